@@ -1,4 +1,4 @@
-"""Record a release: its public surface, a state directory and a progress file, as it leaves them.
+"""Record a release: its public surface, its notebooks, a state directory, a progress file and its export.
 
 ``python tests/released/record.py 0.2.0`` writes the folder ``tests/released/0.2.0``.
 """
@@ -32,6 +32,7 @@ def record(folder: Path) -> None:
     surface["events"] = [text for text in surface["events"] if is_kind(text)]
     (folder / "surface.json").write_text(as_lines(surface), encoding="utf-8")
     record_state(folder)
+    shutil.copytree(HERE.parents[1] / "notebooks", folder / "notebooks", ignore=shutil.ignore_patterns(".*"))
     commit = subprocess.run(
         ["git", "rev-parse", "--short", "HEAD"], cwd=HERE, capture_output=True, text=True, check=False
     )
@@ -45,8 +46,9 @@ def record_state(folder: Path) -> None:
         state = Path(directory)
         with running(state):
             subprocess.run(
-                [sys.executable, "-"],
+                [sys.executable, "-", folder / "progress.csv"],
                 input=(HERE / "write_state.py").read_bytes(),
+                cwd="/",  # code pickled by value records its working directory
                 env=os.environ | {"SUPERLEARNER_PROGRESS": str(folder / "progress.json")},
                 check=True,
             )

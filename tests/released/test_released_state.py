@@ -99,6 +99,20 @@ def test_a_child_that_was_started_later_is_back(opened: Opened):
     assert pool.count_children("jobs").active == 1
 
 
+@pytest.mark.parametrize(
+    ("name", "method", "result"),
+    [
+        ("durable", "report", (["tea ☕ für Zoë", "second"], 0)),
+        ("large", "report", (["tea ☕ für Zoë"], 300_000)),
+        ("upgraded", "report", ("upgraded", ["tea ☕ für Zoë"])),
+        ("upgraded", "ask_friend", (["tea ☕ für Zoë", "second"], 0)),
+    ],
+)
+def test_an_actor_keeps_its_state_class_and_proxies(name, method, result, opened: Opened):
+    actor = opened.cluster.actor(opened.sandbox(name).id)
+    assert getattr(actor, method)().result(timeout=30) == result
+
+
 def test_a_supervisor_has_its_options(opened: Opened):
     tree = opened.sandbox("shop").tree()
     assert (tree.strategy, tree.max_restarts) == ("one_for_one", 7)

@@ -6,6 +6,8 @@ It is read from standard input, so that no path of this machine goes along.
 
 from __future__ import annotations
 
+import sys
+
 import superlearner as sl
 from superlearner.otp import GenServer, Reply, child, supervisor
 from superlearner.teaching import Progress
@@ -28,6 +30,31 @@ class Ledger(GenServer):
                 return Reply(state["total"], state)
             case "all":
                 return Reply(state, state)
+
+
+class Account:
+    """An actor that can hold a large state and another actor's proxy."""
+
+    def __init__(self, padding=0):
+        self.lines, self.padding, self.friend = [], b"ab" * padding, None
+
+    def book(self, text):
+        self.lines.append(text)
+        return len(self.lines)
+
+    def meet(self, friend):
+        self.friend = friend
+
+    def ask_friend(self):
+        return self.friend.report().result()
+
+    def report(self):
+        return self.lines, len(self.padding)
+
+
+class Upgraded(Account):
+    def report(self):
+        return "upgraded", self.lines
 
 
 def ledger(start=0):
@@ -61,15 +88,34 @@ def write_sandboxes(cluster: sl.Cluster) -> None:
         cluster.sandbox(info.id).checkpoint()
 
 
+def write_actors(cluster: sl.Cluster) -> None:
+    durable = cluster.actor(Account, name="durable", durable=True)
+    large = cluster.actor(Account, 150_000, name="large")
+    upgraded = cluster.actor(Account, name="upgraded")
+    for actor in (durable, large, upgraded):
+        actor.book("tea ☕ für Zoë").result()
+    upgraded.meet(durable).result()
+    cluster.sandbox("upgraded").reload(Upgraded)
+    cluster.migrate_sandbox("large", node="auto")
+    for name in ("large", "upgraded"):
+        cluster.sandbox(name).checkpoint()
+    durable.book("second").result()
+
+
 def write_progress(progress: Progress) -> None:
     progress.checked(LESSON, "counter", "wrong")
     progress.hinted(LESSON, "counter", 2)
     progress.checked(LESSON, "counter", "passed")
     progress.checked(LESSON, "process", "wrong")
     progress.revealed(LESSON, "shop")
+    progress.checked("10_slow_is_not_dead", "board", "passed")
+    progress.checked("10_slow_is_not_dead", "long", "wrong", sure="sure", mistake="old")
+    progress.predicted("10_slow_is_not_dead", "notebook", "late", choice="old")
 
 
 if __name__ == "__main__":
     with sl.connect() as running:
         write_sandboxes(running)
+        write_actors(running)
     write_progress(Progress())
+    sl.progress().to_csv(sys.argv[1])
