@@ -94,6 +94,10 @@ class Runner:
             # Break the reference cycle between the error's traceback and this frame: it would keep the message alive.
             del future, work
 
+    def sleep(self, seconds: float) -> Any:
+        """Wait for some seconds of the loop's time; or return an awaitable that does."""
+        return self.run(asyncio.sleep(seconds))
+
     def wait(self, happened: threading.Event, timeout: float) -> bool:
         """Wait until work on the loop has set `happened`; return False after `timeout` seconds."""
         return happened.wait(timeout)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import atexit
 import copy
+import math
 import sys
 import threading
 import weakref
@@ -26,7 +27,15 @@ from superlearner.cluster.client.unsaved_actors import INCOMPLETE, UnsavedActors
 from superlearner.cluster.wire.connection_file import ConnectionInfo, SchedulerAddress
 from superlearner.cluster.wire.offers import Offer
 from superlearner.core.picture.rows import RECONNECTED
-from superlearner.errors import ClusterClosed, ClusterNotFound, ClusterSilent, SuperlearnerError, in_words
+from superlearner.durations import in_seconds
+from superlearner.errors import (
+    ClusterClosed,
+    ClusterNotFound,
+    ClusterSilent,
+    InvalidSpec,
+    SuperlearnerError,
+    in_words,
+)
 from superlearner.sandbox.actor import PROCESS, Invoke, MethodResult
 
 if TYPE_CHECKING:
@@ -261,6 +270,20 @@ class Session:
     def wait(self, happened: threading.Event, timeout: float) -> bool:
         """Wait until an event handler has set `happened`; return False after `timeout` seconds."""
         return self._runner.wait(happened, timeout)
+
+    def time(self) -> float:
+        """Return the time of the loop that serves the connection."""
+        if self._transport is None:
+            raise ClusterClosed("This cluster object has not been opened: await it first.")
+        return self.loop.time()
+
+    def sleep(self, duration: object) -> Any:
+        """Wait for a duration by the clock of `time`."""
+        seconds = in_seconds(duration, "seconds", "no time has passed")
+        if not 0 <= seconds < math.inf:
+            raise InvalidSpec(f"seconds={duration!r} must be finite and 0 or more; no time has passed.")
+        _ = self.transport  # raises unless the session is open
+        return self._runner.sleep(seconds)
 
     def ask(self, verb: str, **kwargs: Any) -> Any:
         """Send a request to the control plane."""

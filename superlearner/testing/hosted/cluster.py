@@ -109,9 +109,9 @@ class Simulation:
         with self.turn():
             return self.play(min(seconds, _LONGEST), done)
 
-    async def pass_time(self, done: Callable[[], bool]) -> None:
+    async def pass_time(self, done: Callable[[], bool], limit: float = _LONGEST) -> None:
         """Let time pass until `done` returns True, in turns with the program around the simulation."""
-        deadline = self.world.time.now + _LONGEST
+        deadline = self.world.time.now + limit
         while not done() and self.world.time.now < deadline:
             self.wait(_SLICE, done)
             await asyncio.sleep(0)
@@ -152,16 +152,16 @@ class VirtualRunner(Runner):
         self.asynchronous = asynchronous
         self._simulation = simulation
 
-    def run(self, work: Coroutine[Any, Any, T]) -> T:
-        """Return the result of `work`; or an awaitable, if the caller awaits."""
+    def run(self, work: Coroutine[Any, Any, T], limit: float = _LONGEST) -> T:
+        """Return the result of `work` within `limit` virtual seconds; or an awaitable, if the caller awaits."""
         if self.asynchronous:
-            return cast("T", self._awaited(work))
+            return cast("T", self._awaited(work, limit))
         task: asyncio.Task[T] | None = None
         try:
             with self._simulation.turn():
                 task = self._simulation.loop.create_task(work)
                 try:
-                    self._simulation.play(_LONGEST, task.done)
+                    self._simulation.play(limit, task.done)
                 finally:
                     if not task.done():  # it was interrupted
                         task.cancel()
@@ -171,16 +171,20 @@ class VirtualRunner(Runner):
                 work.close()
         return _result(task)
 
-    async def _awaited(self, work: Coroutine[Any, Any, T]) -> T:
+    async def _awaited(self, work: Coroutine[Any, Any, T], limit: float) -> T:
         if asyncio.get_running_loop() is self._simulation.loop:
             return await work
         task = self._simulation.loop.create_task(work)
         try:
-            await self._simulation.pass_time(task.done)
+            await self._simulation.pass_time(task.done, limit)
         finally:
             if not task.done():
                 task.cancel()
         return _result(task)
+
+    def sleep(self, seconds: float) -> Any:
+        """Let virtual time pass, even for longer than a request may take."""
+        return self.run(asyncio.sleep(seconds), seconds + _LONGEST)
 
     def wait(self, happened: threading.Event, timeout: float) -> bool:
         """Let virtual time pass until `happened` is set, at most `timeout` seconds."""
