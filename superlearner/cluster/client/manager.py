@@ -7,6 +7,7 @@ import difflib
 import threading
 from collections.abc import Callable, Coroutine, Generator, Mapping
 from dataclasses import fields
+from datetime import timedelta
 from functools import cached_property
 from typing import Any, NoReturn, Self, get_args
 
@@ -265,9 +266,17 @@ class Manager:
         """
         return self._session.wait(happened, timeout)
 
+    def time(self) -> float:
+        """Return the cluster's monotonic time in seconds, which is virtual if it is simulated; never an awaitable."""
+        return self._session.time()
+
     def clock(self) -> float:
-        """Return the seconds of a clock that never goes back: the cluster's own, if that is simulated."""
-        return self._session.loop.time()
+        """Return the same as `time`."""
+        return self.time()
+
+    def sleep(self, seconds: float | str | timedelta) -> Any:
+        """Let the cluster run for a duration, such as ``2`` or ``"500ms"``; a simulated cluster skips the wait."""
+        return self._session.sleep(seconds)
 
     # -- Operations ------------------------------------------------------------------------------------
 
