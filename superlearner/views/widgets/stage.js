@@ -59,7 +59,7 @@ function render({ model, el }) {
     $.figures = make("div"),
     make("div", { class: "told" }, make("div", { class: "reel" }, $.log = make("ul", { class: "log", "aria-label": "What happened" })),
       $.wrong = make("ul", { class: "wrong", "aria-label": "Alerts and faults" })),
-    $.placement = make("div"), $.tables = make("div"));
+    make("div", { class: "charts" }), $.placement = make("div"), $.tables = make("div"));
   root.dataset.part = model.get("part") ?? "";
   el.append(root);
   // Plain keys belong to what has the focus: Lab's own (arrows change the cell, x cuts it) must not run.
@@ -198,6 +198,8 @@ function render({ model, el }) {
     $.time.setAttribute("aria-valuetext", view.wide ? `${moment()}, ${lasting(view.span)} shown` : moment());
     spans();
     log();
+    root.time = { at, from: view.to - view.span, to: view.to, live: view.mode === "live" };
+    root.dispatchEvent(new CustomEvent("sl-time", { bubbles: true }));
   }
   const moment = () => view.range ? lasting(Math.abs(view.range[1] - view.range[0])) : view.mode !== "live" ? clock(view.at, .001) : lost() ? "last known" : "live";
   function spans() {
@@ -379,8 +381,9 @@ function render({ model, el }) {
   root.addEventListener("pointerup", () => { if (pressed()) setTimeout(() => { release(); draw(); }); }); // after the click, if one follows
   // Of a recorded run a click anywhere gives the keys to the time axis.
   root.addEventListener("click", ({ target }) => {
-    if (ended() && !target.closest("button, select, summary, table")) $.time.focus({ preventScroll: true });
+    if (ended() && !target.closest("button, select, summary, table, .charts")) $.time.focus({ preventScroll: true });
   });
+  root.addEventListener("sl-seek", ({ detail: at }) => go(Math.max(run.start.at, Math.min(ended() ? run.last.at : clusterNow(), at))));
   $.play.addEventListener("click", play);
   $.log.addEventListener("keydown", event => {
     const line = event.target.closest("li"), next = { ArrowUp: line?.previousElementSibling, ArrowDown: line?.nextElementSibling }[event.key];
