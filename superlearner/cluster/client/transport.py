@@ -14,6 +14,7 @@ from typing import Any, Protocol
 
 from superlearner import setting
 from superlearner.clocks import unix_time
+from superlearner.cluster.client.call_reports import report_retry
 from superlearner.cluster.client.event_handlers import EventHandler, EventHandlers
 from superlearner.cluster.client.offers import OfferHandler, OfferHandlers
 from superlearner.cluster.wire.addresses import EXEMPT, can_break
@@ -439,6 +440,7 @@ class ClusterTransport:
                     stale, doubt = place, True
                     if decide("closed", idempotent=idempotent) == "unknown":
                         raise NoConnection(_named(sandbox, target), self._why_closed(place)) from None
+                    report_retry()
                     continue
                 except TimeoutError as error:
                     if isinstance(error, SuperlearnerError):
@@ -456,6 +458,8 @@ class ClusterTransport:
                         stale = None
                     case _:
                         return unpack(status, answer, _named(sandbox, target))
+                if leaves_doubt(ended):
+                    report_retry()
         except SuperlearnerError as error:
             if doubt and error.definite:
                 raise doubted(error, _named(sandbox, target)) from error

@@ -1,0 +1,62 @@
+"""Message reports: what callers and traced sandboxes observe of each message, for replays.
+
+Reports are pushed to connected clients. They are never logged or stored, since messages may contain secrets.
+"""
+
+from __future__ import annotations
+
+import reprlib
+from collections.abc import Sequence
+from typing import Any, Literal, NamedTuple
+
+#: A sandbox with this label set to ``"yes"`` reports its messages.
+TRACED = "superlearner-traced"
+#: The kind of the event that carries a report from a sandbox to the control plane.
+MESSAGE = "message"
+#: Maximum characters of a message's text.
+MAX_TEXT = 160
+
+#: The caller observes the first four, the callee the next three. ``skipped``: the rate limit has dropped reports.
+Phase = Literal["sent", "resent", "returned", "failed", "delivered", "duplicate", "replied", "skipped"]
+
+
+class MessageReport(NamedTuple):
+    """One observation of a message."""
+
+    phase: Phase
+    #: Unix time in seconds, on the observer's clock.
+    at: float
+    #: Shared by the reports that one side makes about one message.
+    id: str
+    #: The request, the reply, or the name of the error.
+    text: str = ""
+    #: A pid; empty for a client.
+    source: str = ""
+    #: ``sandbox/name`` or a pid.
+    target: str = ""
+    #: ``call``, ``cast`` or ``send``.
+    verb: str = "call"
+    request_id: str | None = None
+    #: The sender as ``sandbox/name``, if the observer knows that.
+    source_name: str = ""
+
+
+_repr = reprlib.Repr()
+_repr.maxlevel, _repr.maxstring, _repr.maxother = 3, MAX_TEXT, MAX_TEXT
+
+
+def message_text(value: Any) -> str:
+    """Return a short ``repr``; never raise, so that tracing cannot change the outcome of a call."""
+    try:
+        text = _repr.repr(value)
+    except Exception:
+        return type(value).__name__
+    return text if len(text) <= MAX_TEXT else f"{text[: MAX_TEXT - 1]}…"
+
+
+def split_reports(events: Sequence[dict[str, Any]]) -> tuple[list[dict[str, Any]], list[dict[str, Any]]]:
+    """Split a sandbox's serialised events into those to be logged, and its message reports."""
+    return (
+        [event for event in events if event["kind"] != MESSAGE],
+        [event["detail"] for event in events if event["kind"] == MESSAGE],
+    )
