@@ -5,6 +5,7 @@ reads ``check`` for the words and ``lesson`` for the text's markers.
 """
 
 from superlearner.teaching.check import (
+    ChartQuestion,
     Exercise,
     Mistake,
     Observation,
@@ -23,6 +24,7 @@ from superlearner.teaching.progress import Progress
 from superlearner.teaching.trial import Trial
 
 __all__ = [
+    "ChartQuestion",
     "Exercise",
     "InvalidLesson",
     "Lesson",

@@ -6,7 +6,7 @@ import ast
 import re
 from collections.abc import Iterator, Mapping
 
-from superlearner.teaching.check import Exercise, Prediction, Question
+from superlearner.teaching.check import ChartQuestion, Exercise, Prediction, Question
 from superlearner.teaching.lesson import InvalidLesson, Lesson
 from superlearner.teaching.text import Cell
 
@@ -14,6 +14,7 @@ from superlearner.teaching.text import Cell
 _ASKS: Mapping[str, tuple[type[Question], ...]] = {
     "predict": (Prediction,),
     "experiment": (Prediction,),
+    "ask": (ChartQuestion,),
     "check": (Exercise,),
     "use": (Exercise,),
     "solution": (Exercise,),

@@ -3,7 +3,8 @@
 An `Exercise` is a table that can be read aloud: what is done to the learner's work (``script``), which
 mistakes are likely (each with how it shows in the record, and its own hint), and what must hold to pass.
 `judge` reads the table from top to bottom; it never runs anything. A `Prediction` is asked before an experiment,
-and compared afterwards with what that has recorded. A `Recall` asks what an earlier lesson has shown.
+and compared afterwards with what that has recorded. A `Recall` asks what an earlier lesson has shown, and a
+`ChartQuestion` what a chart shows.
 
 >>> from superlearner.core.history import Event
 >>> alive = Exercise("alive", "Start a process", passed=lambda seen: seen.of("process_started"), praise="It runs.")
@@ -255,7 +256,20 @@ class Recall:
     why: str
 
 
-Question = Exercise | Prediction | Recall
+@immutable
+class ChartQuestion:
+    """A question that is answered from a chart, with immediate feedback. A lesson is complete without it."""
+
+    id: str
+    question: str
+    choices: Mapping[str, str]
+    #: The key of the right choice.
+    right: str
+    #: Where the chart shows the answer, and the reason for it.
+    why: str
+
+
+Question = Exercise | Prediction | Recall | ChartQuestion
 
 
 @immutable

@@ -13,7 +13,7 @@ from typing import Any
 from superlearner.immutable import immutable
 from superlearner.teaching.check import Prediction, Question
 from superlearner.teaching.lesson import InvalidLesson, Lesson, find_lessons, lessons_folder
-from superlearner.teaching.progress import Entry, Progress, is_done
+from superlearner.teaching.progress import Entry, Progress, completion, is_done
 from superlearner.teaching.quiz import ROUNDS, Quiz
 from superlearner.teaching.show import Shown
 
@@ -24,7 +24,7 @@ class Row:
 
     lesson: str
     question: str
-    #: ``exercise``, ``prediction`` or ``recall``.
+    #: ``exercise``, ``prediction``, ``recall``, ``chartquestion`` or ``quiz``.
     kind: str
     done: bool
     outcome: str
@@ -99,14 +99,13 @@ class CourseMap:
         """Yield each lesson's name, title, how much of it is done, and what was predicted rightly."""
         for lesson, questions in self._lessons:
             entries = self._progress.entries(lesson.name)
-            done = sum(is_done(question, entries.get(id)) for id, question in questions.items())
             predicted = [
                 entries[id].first
                 for id, question in questions.items()
                 if isinstance(question, Prediction) and id in entries and entries[id].first
             ]
             right = f"{predicted.count('passed')} of {len(predicted)} predicted rightly" if predicted else ""
-            yield lesson.name, lesson.title, done, len(questions), right
+            yield lesson.name, lesson.title, *completion(questions, entries), right
 
     def _gains(self) -> Shown | None:
         """Return the gain for each question of the quiz, once it was answered after the course."""

@@ -149,7 +149,8 @@ class Lesson:
             isinstance(question, Question) for question in declared
         ):
             raise InvalidLesson(
-                f"{self.name}/check.py must define QUESTIONS, a tuple of Exercise, Prediction and Recall."
+                f"{self.name}/check.py must define QUESTIONS, a tuple of "
+                "Exercise, Prediction, Recall and ChartQuestion."
             )
         twice = [id for id, times in Counter(question.id for question in declared).items() if times > 1]
         if twice:

@@ -12,14 +12,14 @@ import json
 import os
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Any, get_args
 
 from superlearner.folders import write_private
 from superlearner.immutable import immutable
-from superlearner.teaching.check import Exercise, Outcome, Question
+from superlearner.teaching.check import ChartQuestion, Exercise, Outcome, Question
 
 #: Names the progress file, where it is not to lie among the user's data.
 PROGRESS_VARIABLE = "SUPERLEARNER_PROGRESS"
@@ -54,6 +54,15 @@ def is_done(question: Question, entry: Entry | None) -> bool:
     """Tell whether a question is behind the learner: an exercise that has passed, any other that was answered."""
     outcome = entry.outcome if entry else "not tried"
     return outcome == "passed" or (outcome == "wrong" and not isinstance(question, Exercise))
+
+
+def completion(questions: Mapping[str, Question], entries: Mapping[str, Entry]) -> tuple[int, int]:
+    """Return how many of a lesson's required questions are done, and how many there are.
+
+    Chart questions are optional: a learner's copy of the notebook may be older than its chart.
+    """
+    required = [question for question in questions.values() if not isinstance(question, ChartQuestion)]
+    return sum(is_done(question, entries.get(question.id)) for question in required), len(required)
 
 
 class Progress:

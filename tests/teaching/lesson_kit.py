@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from superlearner.teaching import build
-from superlearner.teaching.check import Recall
+from superlearner.teaching.check import Exercise, Prediction
 
 
 def cells_of(lesson, *, solution: bool) -> list[str]:
@@ -26,4 +26,4 @@ def verdicts(played: list[tuple[str, str]]) -> list[tuple[str, str]]:
 
 def to_try(lesson) -> list[str]:
     """Return the questions that something has to be run for."""
-    return [id for id, question in lesson.questions().items() if not isinstance(question, Recall)]
+    return [id for id, question in lesson.questions().items() if isinstance(question, Exercise | Prediction)]
