@@ -486,6 +486,39 @@ class SandboxFailed(SuperlearnerError):
     reason: Any = None
 
 
+#: The prefix of the exit reason of a durable sandbox that cannot find its acknowledged state.
+STATE_LOST = "its state is lost"
+
+
+class StateLost(SandboxFailed):
+    """A durable sandbox has no intact checkpoint with everything it acknowledged, so it refuses to start."""
+
+    code = "state_lost"
+    template = "The durable sandbox {id!r} accepts no requests because {reason!w}."
+    advice = (
+        "Call cluster.sandbox(id).reset() to start from scratch, or restore(epoch, seq) to accept an older checkpoint. "
+        "To survive the loss of all workers, a cluster needs a state_dir on reliable storage."
+    )
+    plain_advice = (
+        "Reset it to start from scratch, or restore an older checkpoint. "
+        "To survive the loss of all workers, a cluster needs a state_dir on reliable storage."
+    )
+
+
+class DurabilityWarning(UserWarning):
+    """A durable sandbox was created on a cluster without a ``state_dir``."""
+
+
+def is_state_lost(reason: Any) -> bool:
+    """Return whether an exit reason says that the state of a durable sandbox is lost."""
+    return isinstance(reason, str) and reason.startswith(STATE_LOST)
+
+
+def sandbox_failure(id: str, reason: Any) -> SandboxFailed:
+    """Return the error for a request to a sandbox that failed with this reason."""
+    return (StateLost if is_state_lost(reason) else SandboxFailed)(id, reason)
+
+
 @with_fields
 class SandboxDown(SuperlearnerError):
     """The sandbox has no OS process at the moment; nothing was done to it."""

@@ -50,6 +50,7 @@ _STATUSES: Mapping[type[SuperlearnerError], int] = {
     # The target is in the wrong state.
     e.SandboxExists: 409,
     e.SandboxFailed: 409,
+    e.StateLost: 409,
     e.SandboxDown: 409,
     e.StartFailed: 409,
     e.ReloadFailed: 409,

@@ -13,6 +13,8 @@ from superlearner.immutable import immutable
 
 #: Bytes from which a state is large: fewer versions of it are kept, and its checkpoints wait for each other.
 LARGE = 2**20
+#: Sorts before every (epoch, seq). As a lower bound it means that a checkpoint was stored, but not which one.
+ANY_VERSION = (0, 0)
 
 
 class LargeState(Protocol):
@@ -107,6 +109,12 @@ class CheckpointVersion:
 
     def __lt__(self, other: CheckpointVersion) -> bool:
         return self.version < other.version
+
+
+class TornCheckpoint(CheckpointVersion):
+    """A version that was damaged before it was synced to disk, as by a power cut."""
+
+    __slots__ = ()
 
 
 def _checksum(payload: bytes | LargeState) -> int:

@@ -103,7 +103,7 @@ class Instance:
         Raises
         ------
         StartFailed
-            If the application does not start without a checkpoint either; nothing is left behind.
+            If the application does not start from any checkpoint that it may use; nothing is left behind.
         """
         return await self._run(self._state.start())
 
@@ -203,8 +203,8 @@ class Instance:
                     return await self._run(steps)
             case decisions.CopyVersion(version, to, answers_wait, written):
                 return await services.replicate(version, to, answers_wait=answers_wait, written=written)
-            case decisions.StartHost(version, dirty):
-                return await self._start_host(version, dirty=dirty)
+            case decisions.StartHost(version, dirty, strict):
+                return await self._start_host(version, dirty=dirty, strict=strict)
             case decisions.StopHost(reason):
                 return None if host is None else await host.stop(reason, self.spec.shutdown)
             case decisions.KillHost(reason):
@@ -275,7 +275,7 @@ class Instance:
                 host.ended.add_done_callback(functools.partial(self._on_ended, host))
         return None
 
-    async def _start_host(self, version: CheckpointVersion | None, *, dirty: bool) -> int:
+    async def _start_host(self, version: CheckpointVersion | None, *, dirty: bool, strict: bool) -> int:
         policy, states = self.spec.checkpoint, self._node_services().states
         settings = {
             "sandbox": self.spec.id,
@@ -293,6 +293,7 @@ class Instance:
             "lease": self._node_services().lease_until,
             "limit": setting.get("message-limit"),
             "dirty": dirty,
+            "strict": strict,
         }
         try:
             host = await HostConnection.open(self.spec, self._node_services().fork_server, self, settings)

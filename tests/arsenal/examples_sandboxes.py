@@ -104,6 +104,20 @@ def with_three(world: World):
     return {"id": counted(world).id}
 
 
+def failed_with_three(world: World):
+    sandbox = counted(world, restart="temporary")
+    sandbox.checkpoint()
+    world.cluster.chaos.kill_sandbox(sandbox.id)
+    with pytest.raises(sl.SandboxFailed):
+        sandbox.call("Counter", "increment", idempotent=True)
+    return {"id": sandbox.id}
+
+
+def starts_from_zero(world: World, result, given) -> None:
+    assert result["sandbox"]["status"] == "running"
+    assert state(world, given["id"]) == 0
+
+
 def still_three_after_a_restart(world: World, result, given) -> None:
     assert result["sandbox"]["restarts"] == 1
     assert state(world, given["id"]) == 3
@@ -182,6 +196,7 @@ EXAMPLES = {
     "create_sandbox": Example(wanted, is_made),
     "destroy_sandbox": Example(one, is_gone),
     "restart_sandbox": Example(with_three, still_three_after_a_restart),
+    "reset_sandbox": Example(failed_with_three, starts_from_zero),
     "migrate_sandbox": Example(to_another_node, has_moved),
     "checkpoint_sandbox": Example(with_three, is_stored),
     "list_checkpoints": Example(with_a_checkpoint, has_checkpoints),

@@ -209,6 +209,7 @@ NOT_THERE = {
     "get_fault": "no_fault",
     "read_trace": "no_trace",
     "rebalance": "invalid_spec",
+    "reset_sandbox": "invalid_spec",
     "restore_sandbox": "checkpoint_failed",
     "revert_fault": "no_fault",
     "stop_trace": "no_trace",

@@ -58,7 +58,11 @@ def test_a_checkpoint_that_does_not_work_falls_back_to_the_one_before_it():
     node.everywhere = [version(1, 1)]
     node.outcomes[to_do.StartHost] = [StartFailed("init crashed")]
     assert node.run(node.state.start())["restored"] == [1, 1]
-    assert [event.reason for event in node.of(to_do.RecordEvent)] == ["its checksum is wrong", "init crashed"]
+    assert [event.reason for event in node.of(to_do.RecordEvent)] == [
+        "its checksum is wrong",
+        "init crashed",
+        "checkpoint 3 of epoch 1 could not be restored: its checksum is wrong",
+    ]
 
 
 def test_a_durable_state_that_refuses_to_start_is_not_given_up_for_an_older_one():

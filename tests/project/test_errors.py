@@ -199,6 +199,16 @@ ERRORS = [
         "Choose another id, or destroy_sandbox() the old one first.",
     ),
     (
+        errors.StateLost("shop", "its state is lost: all its checkpoints are damaged"),
+        "state_lost",
+        True,
+        "The durable sandbox 'shop' accepts no requests because its state is lost: all its checkpoints are damaged.",
+        (
+            "Call cluster.sandbox(id).reset() to start from scratch, or restore(epoch, seq) to accept an older "
+            "checkpoint. To survive the loss of all workers, a cluster needs a state_dir on reliable storage."
+        ),
+    ),
+    (
         errors.SandboxFailed("shop", "no money"),
         "sandbox_failed",
         True,
@@ -536,7 +546,7 @@ def test_no_error_is_missing_here():
     every = {
         thing for thing in vars(errors).values() if inspect.isclass(thing) and issubclass(thing, Exception)
     }
-    assert every == {type(row[0]) for row in ERRORS}
+    assert every - {errors.DurabilityWarning} == {type(row[0]) for row in ERRORS}
 
 
 def test_a_notebook_shows_the_own_lines_and_the_message_without_those_of_the_package():

@@ -151,7 +151,7 @@ def older_states_will_do(monkeypatch):
     monkeypatch.setattr(
         SimulatedInstance,
         "__init__",
-        lambda self, node, order: init(self, node, replace(order, expects=None)),
+        lambda self, node, order: init(self, node, replace(order, expects=None, floor=None, exact=None)),
     )
 
 

@@ -353,6 +353,22 @@ async def restart_sandbox(cluster: AwaitedCluster, params: OneSandbox) -> Sandbo
     return SandboxResult(sandbox=SandboxRow.of(await cluster.restart_sandbox(params.id)))
 
 
+@operation(
+    "POST",
+    "/distributed/sandboxes/{id}/resets",
+    access="operate",
+    timeout=60.0,
+    dangerous=True,
+    errors=[NoSandbox, InvalidSpec, SandboxFailed, NoPlacement, NoQuorum, NoConnection],
+)
+async def reset_sandbox(cluster: AwaitedCluster, params: OneSandbox) -> SandboxResult:
+    """Discard the state of a failed or stopped sandbox and start it from scratch.
+
+    A durable sandbox whose state is lost refuses all requests until it is reset.
+    """
+    return SandboxResult(sandbox=SandboxRow.of(await cluster.sandbox(params.id).reset()))
+
+
 class MoveParams(OneSandbox):
     """Where a sandbox is to go."""
 

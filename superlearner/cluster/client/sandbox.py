@@ -347,6 +347,7 @@ class Sandbox:
         """Restart the OS process with the states of an earlier checkpoint; return the new checkpoint.
 
         The current state is saved as a checkpoint first, if the sandbox responds, so that it can be restored too.
+        A failed or stopped sandbox is started from the checkpoint.
 
         Raises
         ------
@@ -381,6 +382,18 @@ class Sandbox:
     def restart(self) -> SandboxInfo:
         """Restart the sandbox's OS process from a new checkpoint, or from the newest one if it does not respond."""
         return self._session.ask("restart", sandbox=self.id)
+
+    def reset(self) -> SandboxInfo:
+        """Discard the state of a failed or stopped sandbox and start it from scratch, for example after `StateLost`.
+
+        If its group has failed, the group restarts; the status stays ``failed`` while another member cannot start.
+
+        Raises
+        ------
+        InvalidSpec
+            The sandbox is running; nothing was changed.
+        """
+        return self._session.ask("reset", sandbox=self.id)
 
     def migrate(self, node: str = "auto") -> Migration:
         """Move the sandbox to another node with its state; if that fails, it keeps running where it was."""

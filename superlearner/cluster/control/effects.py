@@ -171,7 +171,15 @@ class Effects:
     def restore_sandboxes(self, sandboxes: Iterable[KeptSandbox], groups: Iterable[KeptGroup] = ()) -> None:
         """Restore the sandboxes and groups of an earlier run; requests to a sandbox wait until it runs."""
         cause = self.new_cause("remembered")
-        self.handle(RunRemembered(tuple(sandboxes), tuple(groups), cause=cause, at=self.now()))
+        kept = tuple(sandboxes)
+        checkpointed = frozenset(filter(self._was_checkpointed, (one.spec.id for one in kept)))
+        self.handle(RunRemembered(kept, tuple(groups), checkpointed, cause=cause, at=self.now()))
+
+    def _was_checkpointed(self, sandbox: str) -> bool:
+        directory = self._directory
+        return directory is not None and (
+            sandbox in directory.without_state or directory.stored_at(sandbox) is not None
+        )
 
     def not_restored(self, sandbox: str, why: str) -> None:
         """Record that a sandbox of an earlier run is not restored."""
@@ -185,7 +193,7 @@ class Effects:
             self.record(Event("group_not_restored", at=self.now(), reason=reason, detail={"group": group}))
         for sandbox in directory.without_state:
             reason = f"all its files are missing from {directory.folder(sandbox)}"
-            detail = {"checkpoint_epoch": 0, "seq": 0}  # so the restart from nothing raises an alert
+            detail = {"checkpoint_epoch": 0, "seq": 0}
             self.record(
                 Event("checkpoint_refused", at=self.now(), sandbox=sandbox, reason=reason, detail=detail)
             )

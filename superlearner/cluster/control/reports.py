@@ -46,7 +46,7 @@ def control_event(kind: str, fields: Mapping[str, Any], cause: str, at: float) -
         case "instance_exited":
             return InstanceExited(*of("sandbox", "epoch", "reason", "gave_up"), cause=cause, at=at)
         case "checkpoint_stored":
-            stored = [*of("sandbox", "epoch", "seq", "size"), tuple(fields["nodes"])]
+            stored = [*of("sandbox", "epoch", "seq", "size"), tuple(fields["nodes"]), "trouble" not in fields]
             return CheckpointStored(*stored, cause=cause, at=fields["at"])
         case "application_replaced":
             return ApplicationReplaced(*of("sandbox", "epoch", "application"), cause=cause, at=at)

@@ -6,6 +6,7 @@ import asyncio
 import os
 import signal
 from collections.abc import Callable, Coroutine, Mapping
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from importlib.metadata import version
@@ -31,6 +32,7 @@ from superlearner.core.control.events import (
     GroupDestroyRequested,
     GroupRestartRequested,
     MoveRequested,
+    ResetRequested,
     RestartRequested,
 )
 from superlearner.core.control.records import SandboxRecord
@@ -56,6 +58,8 @@ from superlearner.core.snapshots import (
 )
 from superlearner.core.spec import GroupSpec, SandboxSpec, validate_labels
 from superlearner.errors import (
+    CheckpointFailed,
+    GroupFailed,
     InvalidSpec,
     NoConnection,
     NoSandbox,
@@ -64,6 +68,7 @@ from superlearner.errors import (
     SuperlearnerError,
     UnknownNode,
     Unsupported,
+    sandbox_failure,
 )
 from superlearner.otp.application import Packed
 from superlearner.sandbox import payload
@@ -193,7 +198,7 @@ class Requests:
             if record is None:
                 raise NoSandbox(sandbox)
             if record.status == "failed":
-                raise SandboxFailed(sandbox, record.reason)
+                raise sandbox_failure(sandbox, record.reason)
             if record.status == "stopped":
                 raise SandboxFailed(sandbox, f"stopped ({record.reason})")
             fresh = stale is None or (record.address, record.epoch) != stale
@@ -227,6 +232,16 @@ class Requests:
         """Restart a sandbox; return once it runs."""
         return self._info(await self._ask("restart", RestartRequested, sandbox))
 
+    async def reset(self, sandbox: str) -> SandboxInfo:
+        """Discard the state of a sandbox that is down, and start it from scratch."""
+        while (record := self._plane.state.sandboxes.get(sandbox)) and record.status == "restarting":
+            await self._plane.wait_record_change(record)  # it may be searching a new node for a replica
+        # In both cases the reset has taken effect: another member keeps the group down, or a state cannot be saved.
+        with suppress(GroupFailed, CheckpointFailed):
+            await self._ask("reset", ResetRequested, sandbox)
+            await self.checkpoint(sandbox)  # so that the reset outlives the scheduler
+        return await self.sandbox(sandbox)
+
     async def move(self, sandbox: str, node: str) -> Migration:
         """Move a sandbox; return once it serves requests on the new node."""
         target = self._plane.state.move_target(sandbox, node)
@@ -255,7 +270,11 @@ class Requests:
 
     async def restore(self, sandbox: str, epoch: int, seq: int) -> dict[str, Any]:
         """Restart a sandbox from one of its checkpoints; return the new checkpoint with the same content."""
-        _, address, current, *_ = await self._owner(sandbox)
+        try:
+            _, address, current, *_ = await self._owner(sandbox)
+        except SandboxFailed:
+            await self._ask("restore", ResetRequested, sandbox, (epoch, seq))
+            return await self.checkpoint(sandbox)
         stored: dict[str, Any] = await self._on_instance(address, sandbox, current, "restore", epoch, seq)
         await self._wait_stored(sandbox, current, stored)
         return stored

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from superlearner.core.checkpoints import ANY_VERSION
 from superlearner.core.control.events import CheckpointStored
 from superlearner.core.control.index import Index
 from superlearner.core.control.instructions import Addresses, SetPeers
@@ -36,11 +37,13 @@ class Copies:
         """
         current = {work.record.epoch} | ({work.move.epoch} if work.move and work.move.epoch else set())
         current |= {work.seed.epoch} if work.seed else set()
-        if event.epoch not in current:
+        if event.epoch not in current or event.epoch <= work.above:
             detail = {"epoch": event.epoch, "seq": event.seq}
             self._outbox.record("stale_checkpoint", event, work, reason="its epoch is over", detail=detail)
             return
         checkpoint = CheckpointInfo(event.epoch, event.seq, event.size, event.at)
+        if event.safe or work.record.spec.checkpoint.durability != "reply":
+            work.floor, work.chosen = max(work.floor or ANY_VERSION, _version(checkpoint)), None
         before, changed = work.record.checkpoint, False
         for node in event.nodes:
             known = work.copies.get(node)
@@ -66,12 +69,16 @@ class Copies:
     def sources(self, work: Work, first: str | None) -> Addresses:
         """Return the nodes to read a checkpoint from: the newest first, `first` before its equals.
 
-        The last peers follow: one may hold a checkpoint whose report was lost with its sender.
+        The last peers follow: one may hold a checkpoint whose report was lost with its sender. If no node is known to
+        hold the checkpoint that is needed, all nodes follow: one may have rejoined with a replica.
         """
         known = sorted(
             work.copies, key=lambda node: (_version(work.copies[node]), node == first), reverse=True
         )
-        return self._nodes.addresses(dict.fromkeys([*known, *work.peers]))
+        held = _version(work.copies[known[0]]) if known else ANY_VERSION
+        search = work.chosen is not None or held < (work.floor or ANY_VERSION)
+        others = self._nodes.records if search else ()
+        return self._nodes.addresses(dict.fromkeys([*known, *work.peers, *others]))
 
     # -- Peers --
 
@@ -128,7 +135,7 @@ class Copies:
             self.send_peers(work)
 
     def forget(self, work: Work) -> None:
-        """Forget the holders and the peers of a sandbox that is destroyed."""
+        """Forget the holders and the peers of a sandbox that is destroyed or reset."""
         for node in work.copies:
             self.by_holder.remove(node, work.id)
         work.copies.clear()

@@ -104,6 +104,8 @@ class RunRemembered(ControlEvent):
 
     sandboxes: tuple[KeptSandbox, ...]
     groups: tuple[KeptGroup, ...] = ()
+    #: The ids of the sandboxes that had stored a checkpoint.
+    checkpointed: frozenset[str] = frozenset()
 
 
 @immutable
@@ -118,6 +120,15 @@ class RestartRequested(ControlEvent):
     """Somebody wants a sandbox restarted; one that has failed or stopped is started anew."""
 
     sandbox: str
+
+
+@immutable
+class ResetRequested(ControlEvent):
+    """A client accepts a loss of state in order to start a sandbox that has failed or stopped."""
+
+    sandbox: str
+    #: The (epoch, seq) of the checkpoint to start from. None: start from scratch.
+    checkpoint: tuple[int, int] | None = None
 
 
 @immutable
@@ -251,6 +262,8 @@ class CheckpointStored(ControlEvent):
     size: int
     #: The nodes that hold it.
     nodes: tuple[str, ...] = ()
+    #: False: it has too few replicas, so no durable reply relies on it.
+    safe: bool = True
 
 
 @immutable

@@ -54,7 +54,7 @@ from superlearner.core.supervision.instructions import Instruction as Decision
 from superlearner.core.supervision.instructions import Refuse as RefuseStart
 from superlearner.core.supervision.restart import should_restart
 from superlearner.core.supervision.strategy import SupervisorState
-from superlearner.errors import GroupFailed, NoGroup, StartFailed, SuperlearnerError
+from superlearner.errors import GroupFailed, NoGroup, StartFailed, SuperlearnerError, is_state_lost
 
 
 class Remove(NamedTuple):
@@ -525,7 +525,8 @@ class Group:
             if work.fresh:
                 self._sandboxes.refuse_creation(work, event, error)
             elif work.phase not in ("stopped", "failed"):
-                self._sandboxes.leave_down(work, event, self.failure, failed=True)
+                reason = work.record.reason if is_state_lost(work.record.reason) else self.failure
+                self._sandboxes.leave_down(work, event, reason, failed=True)
         self.keep()
         if not self.inbox:
             self._answer_restarters(error)

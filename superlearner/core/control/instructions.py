@@ -83,11 +83,16 @@ class StartInstance(Instruction):
     on_trial: bool = False
     #: The life of the node that it is meant for. A later life does not begin it: the sandbox may be elsewhere by then.
     incarnation: int = 1
-    #: Checkpoints of this epoch or an earlier one are of a sandbox that had this id before, and was destroyed.
+    #: Checkpoints of this epoch or an earlier one are of a sandbox that had this id before, or precede a reset.
     above: int = 0
     #: The (epoch, seq) of the newest checkpoint that a living node is known to hold. An instance that gets neither
     #: this nor a newer one does not start: what was answered before would be lost, while no node has failed.
     expects: tuple[int, int] | None = None
+    #: The newest checkpoint known to have been stored, even if its holders are gone. Starting from an older one loses
+    #: state: a durable sandbox refuses to, any other reports it.
+    floor: tuple[int, int] | None = None
+    #: The only checkpoint to start from: the final one of a migration, or the one that a client chose.
+    exact: tuple[int, int] | None = None
 
 
 @immutable

@@ -45,7 +45,7 @@ from superlearner.core.control.records import Phase, Waiter, Work
 from superlearner.core.control.registry import Registry
 from superlearner.core.control.sandboxes import Sandboxes, explain
 from superlearner.core.supervision.restart import should_restart
-from superlearner.errors import InvalidTransition, MoveFailed, NoSandbox, StartFailed
+from superlearner.errors import CheckpointFailed, InvalidTransition, MoveFailed, NoSandbox, StartFailed
 
 
 class Life:
@@ -91,6 +91,11 @@ class Life:
                 del lost[sandbox]
                 lost[sandbox] = None
 
+    def search_replicas(self, event: ControlEvent) -> None:
+        """Retry the sandboxes whose state is lost: the node that has just joined may hold a replica."""
+        for sandbox in list(self._registry.without_state):
+            self.apply(self._registry.work[sandbox], NodeAvailable(), event)
+
     def unchanged(self, work: Work, fact: Fact, event: ControlEvent) -> None:
         """Change nothing: the fact is late, or what it asks for is under way or done."""
 
@@ -121,6 +126,9 @@ class Life:
         if work.fresh:
             self._sandboxes.refuse_creation(work, event, StartFailed(fact.reason, work.id))
             return
+        if work.chosen is not None:
+            work.chosen = None
+            self._outbox.refuse(work, {"restart": CheckpointFailed(work.id, fact.reason)})
         work.failed_starts += 1
         _avoid(work, event, node, f"it could not start there: {fact.reason}")
         work.restarter.ended(work, event, fact.reason)
@@ -336,7 +344,7 @@ CHANGES: dict[type[Fact], dict[str, Change]] = {
         "starting rebooting quiescing moving waiting held lost stopped failed": Life.refuse_move,
     },
     NodeAvailable: {
-        "lost": Life.start,
+        "lost failed": Life.start,
     },
     BackoffOver: {
         "waiting": Life.start,

@@ -69,6 +69,7 @@ class NodeEvents:
         self._leases.watch(node)
         self._outbox.record("node_joined", event, node=event.node, detail={"address": event.address})
         self._life.start_lost(event)
+        self._life.search_replicas(event)
         self._copies.node_joined()
 
     def lost(self, event: NodeLost) -> None:

@@ -192,7 +192,7 @@ class Work:
     highest: int
     #: Who decides whether and when it is started again: `Alone`, or its `Group`.
     restarter: Restarter
-    #: The last epoch of the sandbox that had this id before; 0 when there was none.
+    #: The last epoch of the sandbox that had this id before, or the last before a reset; else 0.
     above: int = 0
     #: Whether it has never served: then a start that fails refuses the creation.
     fresh: bool = True
@@ -226,6 +226,10 @@ class Work:
     failed_starts: int = 0
     #: The checkpoint that it was created with, until it has served.
     seed: CheckpointVersion | None = None
+    #: See `StartInstance.floor`. The loss of a node never lowers it.
+    floor: tuple[int, int] | None = None
+    #: The checkpoint that a client chose while it was down, until a newer one is stored.
+    chosen: tuple[int, int] | None = None
 
     @property
     def id(self) -> str:

@@ -12,7 +12,7 @@ from typing import Any
 from superlearner.core.control.index import Index
 from superlearner.core.control.nodes import Nodes
 from superlearner.core.control.records import OWNED, ControlPolicy, Phase, SandboxRecord, Work
-from superlearner.errors import InvalidTransition
+from superlearner.errors import InvalidTransition, is_state_lost
 
 
 class Registry:
@@ -33,6 +33,8 @@ class Registry:
         self.by_stop = Index()
         #: Sandboxes that no node can take, the longest waiting first.
         self.lost: dict[str, None] = {}
+        #: Sandboxes outside of groups that failed because their state is lost; a joining node may have a replica.
+        self.without_state: dict[str, None] = {}
         #: Owned sandboxes with fewer peers than their spec asks for, the longest waiting first.
         self.short: dict[str, None] = {}
         #: Token of a back-off timer -> its sandbox.
@@ -86,6 +88,10 @@ class Registry:
             work.phase = phase
             self.mark_short(work)
         work.record = self.sandboxes[work.id] = replace(work.record, status=work.status, **changes)
+        if work.phase == "failed" and work.group is None and is_state_lost(work.record.reason):
+            self.without_state[work.id] = None
+        else:
+            self.without_state.pop(work.id, None)
         self.changed.add(work.id)
 
     def mark_short(self, work: Work) -> None:

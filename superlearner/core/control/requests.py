@@ -1,4 +1,4 @@
-"""Requests for one sandbox: create, destroy, restart or move it. Each is answered or refused once."""
+"""Requests for one sandbox: create, destroy, restart, reset or move it. Each is answered or refused once."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from superlearner.core.control.events import (
     CreateRequested,
     DestroyRequested,
     MoveRequested,
+    ResetRequested,
     RestartRequested,
     RunRemembered,
 )
@@ -21,7 +22,7 @@ from superlearner.core.control.outbox import Outbox
 from superlearner.core.control.records import SandboxRecord, Waiter, Work
 from superlearner.core.control.registry import Registry
 from superlearner.core.control.sandboxes import Sandboxes, explain
-from superlearner.errors import NoPlacement, NoSandbox, SandboxExists, SuperlearnerError
+from superlearner.errors import InvalidSpec, NoPlacement, NoSandbox, SandboxExists, SuperlearnerError
 
 
 class Requests:
@@ -101,6 +102,31 @@ class Requests:
         work = self._registry.work.get(event.sandbox)
         if work is None or work.phase == "destroying":
             self._outbox.add(Refuse(event.cause, NoSandbox(event.sandbox)))
+        else:
+            self._life.apply(work, RestartWanted(), event)
+
+    def reset(self, event: ResetRequested) -> None:
+        """Start a sandbox that is down from scratch, or from a chosen checkpoint; restart its group if that failed."""
+        work = self._registry.work.get(event.sandbox)
+        if work is None or work.phase == "destroying":
+            self._outbox.add(Refuse(event.cause, NoSandbox(event.sandbox)))
+            return
+        if work.phase not in ("failed", "stopped"):
+            error = InvalidSpec(
+                f"The sandbox {work.id!r} is {work.status}, and only a failed or stopped one can be reset; nothing was "
+                "changed. To discard its state anyway, destroy it and create it again."
+            )
+            self._outbox.add(Refuse(event.cause, error))
+            return
+        placement = self._sandboxes.choose_node(work)
+        if placement.node is None:
+            self._outbox.add(Refuse(event.cause, self._sandboxes.no_node(work, placement)))
+            return
+        work.chosen = event.checkpoint
+        if event.checkpoint is None:
+            self._sandboxes.discard_state(work, event)
+        if work.group is not None and (group := self._groups.by_id[work.group]).status == "failed":
+            group.restart(event)
         else:
             self._life.apply(work, RestartWanted(), event)
 

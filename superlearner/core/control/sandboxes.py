@@ -9,8 +9,9 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any, Literal
 
+from superlearner.core.checkpoints import ANY_VERSION
 from superlearner.core.control.copies import Copies
-from superlearner.core.control.events import ControlEvent
+from superlearner.core.control.events import ControlEvent, RunRemembered
 from superlearner.core.control.instructions import (
     Addresses,
     DropCheckpoints,
@@ -28,7 +29,7 @@ from superlearner.core.control.restarter import Restarter
 from superlearner.core.placement import Placement
 from superlearner.core.spec import SandboxSpec
 from superlearner.core.supervision.restart import ASKED, RESTART, Intensity
-from superlearner.errors import NoPlacement, SandboxFailed, SuperlearnerError
+from superlearner.errors import NoPlacement, SuperlearnerError, is_state_lost, sandbox_failure
 
 #: Serial numbers of pids that one instance may use up.
 SERIALS = 1_000_000
@@ -107,6 +108,7 @@ class Sandboxes:
     ) -> None:
         """Order a node to start an instance of a sandbox."""
         spec = work.record.spec
+        chosen = work.chosen if work.seed is None else work.seed.version
         self._outbox.add(
             StartInstance(
                 # The group of a sandbox decides about each end of its OS process, so the instance restarts none.
@@ -123,6 +125,8 @@ class Sandboxes:
                 incarnation=node.incarnation,
                 above=work.above,
                 expects=expects,
+                floor=work.floor,
+                exact=expects if on_trial else chosen,
             )
         )
 
@@ -183,7 +187,7 @@ class Sandboxes:
         detail = {"restart": work.record.spec.restart}
         kind = "sandbox_failed" if failed else "sandbox_stopped"
         self._outbox.record(kind, event, work, reason=reason, detail=detail)
-        error = SandboxFailed(work.id, reason)
+        error = sandbox_failure(work.id, reason)
         self._outbox.refuse(work, {"create": error, "restart": error})
         self._outbox.add(KeepSandbox(KeptSandbox(work.record.spec, work.highest, status, reason)))
 
@@ -198,10 +202,21 @@ class Sandboxes:
             spec.id, spec, "restarting", None, None, before, created_at=event.at, reason=reason
         )
         work = Work(record, phase, self.new_intensity(), before, restarter, fresh=False)
+        if is_state_lost(kept.reason):
+            work.floor = (before + 1, 0)  # above every checkpoint that is left: none of them was enough
+        elif isinstance(event, RunRemembered) and spec.id in event.checkpointed:
+            work.floor = ANY_VERSION
         self._registry.enter(work)
         if kept.down is not None:
             self.leave_down(work, event, kept.reason, failed=kept.down == "failed")
         return work
+
+    def discard_state(self, work: Work, event: ControlEvent) -> None:
+        """Make the next instance of a sandbox that is down ignore all checkpoints so far."""
+        work.above, work.floor = work.highest, None
+        self._copies.forget(work)
+        self._registry.set(work, checkpoint=None, reason="it was reset")
+        self._outbox.record("sandbox_reset", event, work)
 
     def new_intensity(self) -> Intensity:
         """Return the whole restart budget of a sandbox."""

@@ -51,7 +51,7 @@ class Checkpoints:
         #: While True, no checkpoint is stored: this instance does not own the sandbox yet, and a stored one would
         #: fence off the owner.
         self.on_trial = order.on_trial
-        #: What was last stored: ``epoch seq size nodes at``.
+        #: What was last stored: ``epoch seq size nodes at``, and ``trouble`` if it has too few replicas.
         self.stored: dict[str, Any] | None = None
         #: The number of the newest checkpoint.
         self.seq = 0
@@ -63,6 +63,11 @@ class Checkpoints:
         self._relied_on = 0
         self._reported_at: float | None = None
         self._report_due = False
+
+    @property
+    def has_own(self) -> bool:
+        """Whether this instance has stored a checkpoint on its node."""
+        return self.seq > 0 and not self.on_trial
 
     def keep(self, saved: Saved, at: float) -> Steps[CheckpointVersion]:
         """Number a checkpoint that a host made at Unix time `at`, and store it on this node.
@@ -172,6 +177,8 @@ class Checkpoints:
             "nodes": nodes,
             "at": version.at,
         }
+        if trouble:
+            self.stored["trouble"] = trouble
         asked = [self._node, *peers, *([] if copies.left is None else [_CONTROL_PLANE])]
         confirmed = [*nodes, *([_CONTROL_PLANE] if copies.left else [])]
         comes_first = self.durable and self._holders.must_tell(version.seq, asked, confirmed)

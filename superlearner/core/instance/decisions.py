@@ -254,6 +254,8 @@ class StartHost(Decision):
     version: CheckpointVersion | None
     #: Whether the host is to take a checkpoint at once.
     dirty: bool
+    #: Whether the start must fail if any state in the checkpoint cannot be restored.
+    strict: bool = False
 
 
 @immutable

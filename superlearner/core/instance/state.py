@@ -8,11 +8,12 @@ from typing import Any, Literal
 
 from superlearner.core.checkpoints import CheckpointVersion
 from superlearner.core.control.instructions import StartInstance
-from superlearner.core.instance.candidates import Candidates, find
+from superlearner.core.instance.candidates import Candidates, damage, does_not_load, find
 from superlearner.core.instance.checkpoints import Checkpoints
 from superlearner.core.instance.decisions import (
     AllowCheckpoint,
     Begin,
+    EndCheckpoint,
     EndPauses,
     FailRequests,
     HoldRequests,
@@ -92,7 +93,7 @@ class InstanceState:
         Raises
         ------
         StartFailed
-            The application does not start without a checkpoint either.
+            The application does not start from any checkpoint that `Candidates` allows.
         """
         try:
             return (yield from self._launch(first=True))
@@ -103,10 +104,9 @@ class InstanceState:
     def _launch(
         self, again: Any = None, wanted: CheckpointVersion | None = None, *, first: bool = False
     ) -> Steps[dict[str, Any]]:
-        """Start a host from the newest version that works, or from the one that is `wanted`; at last from none.
+        """Start a host from the version that is `wanted`, else from the first candidate that works.
 
-        With durable answers, an older version replaces only a damaged one. A good one is tried again, since the start
-        may have failed for a temporary reason, such as a database that is down. `again` is the reason of a restart.
+        `again` is the reason of a restart.
         """
         candidates = Candidates(self._order, self.checkpoints, first=first)
         # Not in turn: this may wait for other nodes, and `stop` must not.
@@ -119,23 +119,25 @@ class InstanceState:
         self, version: CheckpointVersion | None, candidates: Candidates, again: Any, *, asked: bool
     ) -> Steps[dict[str, Any]]:
         # A host that was restored, or started past a bad checkpoint, takes a checkpoint of its own at once.
-        dirty = version is not None
+        dirty = version is not None or candidates.loss(None) is not None
         while True:
             try:
-                pid = yield from self._start_host(version, dirty=dirty)
+                pid = yield from self._start_host(version, dirty=dirty, strict=asked or candidates.strict)
                 break
             except StartFailed as error:
                 if version is None or isinstance(error, Interrupted) or self.stopping:
                     raise  # an older version would lose what this one has, though nothing is wrong with it
-                if self.checkpoints.durable and version.good and not asked:
-                    raise
-                detail = {"seq": version.seq, "checkpoint_epoch": version.epoch}
-                yield RecordEvent("checkpoint_refused", error.reason, detail)
+                if candidates.strict and not asked:
+                    raise StartFailed(does_not_load(version.version, error.reason), self.spec.id) from error
+                yield from candidates.refuse(version, error.reason)
             asked = False
             version = yield from candidates.next()
-        started: dict[str, Any] = {"pid": pid, "restored": None, "restored_at": None}
+        restored: dict[str, Any] = {"restored": None, "restored_at": None}
         if version is not None:
-            started |= {"restored": list(version.version), "restored_at": version.at}
+            restored = {"restored": list(version.version), "restored_at": version.at}
+        if (loss := candidates.loss(version)) is not None:
+            yield RecordEvent("state_lost", loss, restored)
+        started = {"pid": pid, **restored}
         if again is not None:
             self.restarts += 1
             # Before the new host answers anybody: who gets an answer finds the new host in the registry.
@@ -147,15 +149,17 @@ class InstanceState:
         yield WatchHost()
         return started
 
-    def _start_host(self, version: CheckpointVersion | None, *, dirty: bool) -> Steps[int | None]:
+    def _start_host(
+        self, version: CheckpointVersion | None, *, dirty: bool, strict: bool
+    ) -> Steps[int | None]:
         if version is not None and not version.good:
-            raise StartFailed("its checksum is wrong", self.spec.id)
+            raise StartFailed(damage(version), self.spec.id)
         if self.stopping:
             raise Interrupted(_INTERRUPTED, self.spec.id)
         if not (yield HoldsLease()):
             raise Interrupted("the node's lease has run out", self.spec.id)
         self.gave_up, self.host_up = None, False
-        pid: int | None = yield StartHost(version, dirty)
+        pid: int | None = yield StartHost(version, dirty, strict)
         self.host_up = True
         return pid
 
@@ -332,7 +336,7 @@ class InstanceState:
         stored = yield from self.checkpoints.copy(version, None if self.checkpoints.durable else first)
         if self.checkpoints.durable:
             trouble = yield from self.checkpoints.secure(version)
-            yield SettleAnswers(saved.mark, trouble or saved.incomplete)
+            yield SettleAnswers(saved.mark, trouble)
         return stored if saved.incomplete is None else stored | {"incomplete": saved.incomplete}
 
     def keep(self, saved: Saved, at: float) -> Steps[CheckpointVersion]:
@@ -341,26 +345,32 @@ class InstanceState:
         Raises
         ------
         StaleEpoch, CheckpointFailed
-            The node refuses it.
+            The node refuses it; or it lacks a state, and would replace the checkpoint that durable replies rely on.
         """
-        try:
-            version = yield from self.checkpoints.keep(saved, at)
-        except (StaleEpoch, CheckpointFailed) as error:
-            if self.checkpoints.durable:
-                yield SettleAnswers(saved.mark, str(error))
-            raise
         if saved.skipped != self.skipped:
             self.skipped = saved.skipped
             kind = "checkpoint_incomplete" if saved.skipped else "checkpoint_complete"
             yield RecordEvent(kind, detail={"skipped": dict(saved.skipped)})
-        return version
+        if saved.skipped and self.checkpoints.durable:
+            yield SettleAnswers(saved.mark, saved.incomplete)
+            yield EndCheckpoint()
+            raise CheckpointFailed(self.spec.id, saved.incomplete)
+        try:
+            return (yield from self.checkpoints.keep(saved, at))
+        except (StaleEpoch, CheckpointFailed) as error:
+            if self.checkpoints.durable:
+                yield SettleAnswers(saved.mark, str(error))
+            raise
 
     def saved(self, saved: Saved, at: float) -> Steps[None]:
         """Keep a checkpoint that the host made by its policy, or for durable answers, and copy it."""
         try:
             version = yield from self.keep(saved, at)
         except (StaleEpoch, CheckpointFailed) as error:
-            yield from self.not_saved(str(error), saved.mark)
+            if saved.skipped and self.checkpoints.durable:
+                yield AllowCheckpoint()  # `keep` records this failure once, not for each reply
+            else:
+                yield from self.not_saved(str(error), saved.mark)
         else:
             yield Begin(self._copy(version, saved))
 
@@ -374,7 +384,7 @@ class InstanceState:
             yield from self.checkpoints.copy_newest()
             return
         try:
-            trouble = (yield from self.checkpoints.secure(version)) or saved.incomplete
+            trouble = yield from self.checkpoints.secure(version)
         except Exception as error:  # without an outcome the host would take no checkpoint any more
             trouble = f"{type(error).__name__}: {error}"
         yield from self._dealt_with(saved.mark, trouble)
