@@ -24,6 +24,7 @@ from superlearner.core.history import Event
 from superlearner.core.instance import decisions, moves
 from superlearner.core.instance.decisions import Decision, Interrupted, Saved, Steps
 from superlearner.core.instance.state import InstanceState
+from superlearner.core.message_reports import TRACED
 from superlearner.core.supervision.restart import RESTART
 from superlearner.errors import CheckpointFailed, StartFailed, in_words
 from superlearner.sandbox.durable_replies import DurableRequestQueue
@@ -294,6 +295,7 @@ class Instance:
             "limit": setting.get("message-limit"),
             "dirty": dirty,
             "strict": strict,
+            "traced": self.spec.labels.get(TRACED) == "yes",
         }
         try:
             host = await HostConnection.open(self.spec, self._node_services().fork_server, self, settings)

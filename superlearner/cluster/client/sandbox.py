@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from superlearner import setting
 from superlearner.clocks import unix_time
-from superlearner.cluster.client import validation
+from superlearner.cluster.client import call_reports, validation
 from superlearner.cluster.client.session import Session
 from superlearner.cluster.client.validation import process_address
 from superlearner.core.childspec import Strategy
@@ -145,6 +145,8 @@ class Sandbox:
         else:
             once = (None, validate_request_id(request_id), request)
             work = self._request("once", process_address(target), once, limit, idempotent=True)
+        if call_reports.listeners:
+            work = self._reported(work, "call", target, request, request_id)
         if call_observers:
             work = self._observed(work, target, request)
         return self._session.run(work)
@@ -428,9 +430,15 @@ class Sandbox:
         return value
 
     async def _post(self, verb: str, target: Any, message: Any) -> None:
-        await self._session.transport.post(
-            verb, self.id, target, validation.serialized(message, "the message")
-        )
+        body = validation.serialized(message, "the message")
+        work = self._session.transport.post(verb, self.id, target, body)
+        await (self._reported(work, verb, target, message) if call_reports.listeners else work)
+
+    def _reported(
+        self, work: Coroutine[Any, Any, Any], verb: str, target: Any, message: Any, id: str | None = None
+    ) -> Coroutine[Any, Any, Any]:
+        transport = self._session._transport  # noqa: SLF001 - if the session is closed, `work` raises
+        return call_reports.reported(work, transport, verb, f"{self.id}/{target}", message, id)
 
     def _command(self, verb: str, *args: Any, timeout: float = INSPECT_TIMEOUT, **kwargs: Any) -> Any:
         return self._session.run(self._request("command", verb, (args, kwargs), timeout))
