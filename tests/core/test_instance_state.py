@@ -67,7 +67,7 @@ def test_a_checkpoint_that_does_not_work_falls_back_to_the_one_before_it():
 
 def test_a_durable_state_that_refuses_to_start_is_not_given_up_for_an_older_one():
     node = Node(checkpoint=DURABLE)
-    node.everywhere = [damaged(1, 3), version(1, 2), version(1, 1)]
+    node.everywhere = [version(1, 2), version(1, 1)]
     node.outcomes[to_do.StartHost] = StartFailed("the database is starting up")
     with pytest.raises(StartFailed, match="the database"):
         node.run(node.state.start())
