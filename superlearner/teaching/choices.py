@@ -105,3 +105,28 @@ def stacked(parts: list[Any | None]) -> Any | None:
     import ipywidgets as widgets
 
     return widgets.VBox(shown)
+
+
+def paged(questions: list[Any | None]) -> Any | None:
+    """Return a widget that shows one question at a time, starting with the first; None where there are none."""
+    pages = [question for question in questions if question is not None]
+    if not pages:
+        return None
+    import ipywidgets as widgets
+
+    stack, position = widgets.Stack(pages, selected_index=0), widgets.HTML()
+    back, forward = (
+        widgets.Button(description="Previous question"),
+        widgets.Button(description="Next question"),
+    )
+
+    def turn(by: int) -> None:
+        # A second click may arrive before the button is disabled.
+        index = stack.selected_index = max(0, min(stack.selected_index + by, len(pages) - 1))
+        back.disabled, forward.disabled = index == 0, index == len(pages) - 1
+        position.value = f'<div role="status">Question {index + 1} of {len(pages)}</div>'
+
+    back.on_click(lambda _button: turn(-1))
+    forward.on_click(lambda _button: turn(1))
+    turn(0)
+    return widgets.VBox([stack, widgets.HBox([back, forward, position])])

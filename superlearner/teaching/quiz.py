@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from typing import Any
 
 from superlearner.teaching.check import Recall
-from superlearner.teaching.choices import SURE, arranged, choice_buttons, stacked
+from superlearner.teaching.choices import SURE, arranged, choice_buttons, paged, stacked
 from superlearner.teaching.progress import Entry, Progress
 from superlearner.teaching.show import Shown, show_note
 from superlearner.teaching.values import short
@@ -187,7 +187,7 @@ class Quiz:
         return "\n".join(lines)
 
     def _repr_mimebundle_(self, **_: Any) -> dict[str, Any]:
-        widget = stacked([self._widget(question) for question in self._questions.values()])
+        widget = paged([self._widget(question) for question in self._questions.values()])
         shown = {"text/plain": repr(self)}
         return shown if widget is None else widget._repr_mimebundle_() | shown
 

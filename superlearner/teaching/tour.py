@@ -18,6 +18,13 @@ from superlearner.views.format import seconds
 
 #: What can be broken, by the text of its button.
 BREAKS = {"Kill the process": "process", "Kill its program": "program", "Kill its node": "node"}
+#: Shown above the buttons, so that instructions, buttons and picture are in view together.
+INSTRUCTIONS = (
+    "Buy two or three tickets.",
+    "Kill the process. Who restarts it, and which seat does the next customer get?",
+    "Buy two more, and kill the whole program. Which seat now?",
+    "Kill the node, the largest of the three.",
+)
 
 
 def answer_of(act: Callable[[], str]) -> str:
@@ -76,7 +83,7 @@ class Tour:
             self.sandbox.stop()
 
     def _ipython_display_(self) -> None:
-        """Show the buttons above the live tree; without widgets, say what to type."""
+        """Show instructions and buttons above the live tree; without widgets, say what to type."""
         try:
             import ipywidgets as widgets
         except ImportError:
@@ -102,5 +109,7 @@ class Tour:
         buttons += [
             button(text, lambda what=what: self.kill(what), "warning") for text, what in BREAKS.items()
         ]
-        display(widgets.VBox([widgets.HBox(buttons), said]))
+        items = "".join(f"<li>{text}</li>" for text in INSTRUCTIONS)
+        instructions = widgets.HTML(f'<ol style="margin:0;padding-left:1.5em;line-height:1.5">{items}</ol>')
+        display(widgets.VBox([instructions, widgets.HBox(buttons), said]))
         self._panel = watch(self.sandbox)

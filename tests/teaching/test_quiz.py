@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import ipywidgets
 import pytest
 
 import superlearner as sl
 from superlearner.teaching import Progress
+from superlearner.teaching.choices import paged
 from superlearner.teaching.quiz import ROUNDS, UNKNOWN, Quiz, ten
 
 
@@ -57,3 +59,14 @@ def test_it_can_be_clicked_and_an_instructor_gets_its_answers():
     assert "Choose an answer first." in sure.children[1].value
     buttons["0"].click()
     assert "quiz before the course,killed,quiz,True,passed,passed,guess,1,0,False" in sl.progress().to_csv()
+
+
+def test_questions_are_shown_one_at_a_time_from_the_first():
+    stack, bar = paged([ipywidgets.Label("first"), ipywidgets.Label("second")]).children
+    back, forward, position = bar.children
+    assert (stack.selected_index, back.disabled, forward.disabled) == (0, True, False)
+    forward.click()
+    forward.click()
+    assert (stack.selected_index, back.disabled, forward.disabled) == (1, False, True)
+    back.click()
+    assert "Question 1 of 2" in position.value
