@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import queue
 import threading
 from collections.abc import Iterator
+from dataclasses import replace
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import dask.config
@@ -69,11 +71,13 @@ def test_what_nobody_takes_is_told_and_hurts_nothing(unused_port):
         sandbox.stop()
 
 
-def test_more_than_can_wait_are_told_to_be_lost():
+def test_more_than_can_wait_are_told_to_be_lost(unused_port):
     alert, lost = Alert("flapping-1", "flapping", "warning", "firing", "It is.", since=0.0), []
 
     async def work():
-        hook = webhook.Webhook("http://127.0.0.1:9/", lambda alert, why: lost.append((alert.id, why)))
+        hook = webhook.Webhook(
+            f"http://127.0.0.1:{unused_port}/", lambda alert, why: lost.append((alert.id, why))
+        )
         for _ in range(webhook.WAITING + 1):
             hook.send("alert_firing", alert)
         await hook.close()
@@ -82,7 +86,50 @@ def test_more_than_can_wait_are_told_to_be_lost():
     assert lost == [("flapping-1", "100 others wait already")]
 
 
-@pytest.mark.parametrize("url", ["", "ftp://host/", "https:///path", "host/path"])
-def test_what_is_no_url_is_refused(url):
-    with pytest.raises(InvalidSpec, match="webhook"):
-        webhook.Webhook(url, lambda *_: None)
+def test_an_unexpected_error_is_reported_and_later_alerts_are_still_posted(posted):
+    url, taken = posted
+    alert, failures = Alert("flapping-1", "flapping", "warning", "firing", "<!here> " * 500, since=0.0), []
+
+    async def work():
+        hook = webhook.Webhook(url, lambda _, why: failures.append(why))
+        hook.send("alert_firing", replace(alert, since=object()))
+        hook.send("alert_resolved", alert)
+        try:
+            return await asyncio.to_thread(taken.get, timeout=20)
+        finally:
+            await hook.close()
+
+    body = run(work())
+    assert [why.partition(":")[0] for why in failures] == ["TypeError"]
+    assert body["text"].startswith("[resolved, warning] &lt;!here&gt;")
+    assert body["content"].startswith("[resolved, warning] <!here>")
+    assert len(body["content"]) == 2000
+
+
+@pytest.mark.parametrize(
+    "start",
+    [
+        "",
+        "ftp://a.invalid",
+        "https://",
+        "a.invalid",
+        "https://a..invalid",
+        "http://a.invalid:8o",
+        "http://[::1",
+        "http://a .invalid",
+    ],
+)
+def test_a_malformed_url_is_rejected_without_showing_it(start):
+    with pytest.raises(InvalidSpec, match="webhook is not a valid URL") as raised:
+        webhook.Webhook(f"{start}/secret", lambda *_: None)
+    assert "secret" not in str(raised.value)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("start", [sl.LocalSandboxManager, lambda: sl.Cluster(nodes=1)])
+def test_nothing_starts_with_a_malformed_url(start):
+    with (
+        dask.config.set({"superlearner.alerts.webhook": "https://hooks..invalid/x"}),
+        pytest.raises(sl.SuperlearnerError, match="webhook is not a valid URL"),
+    ):
+        start()

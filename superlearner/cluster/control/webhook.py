@@ -1,15 +1,18 @@
 """Posts alerts to a URL as JSON, in order, when they fire, are acknowledged or are resolved.
 
-The body is ``{"event": "alert_firing", "alert": {...}}`` with the fields of `superlearner.core.alerts.Alert`. A
-failed request is not repeated, but recorded as the event ``alert_not_sent``; the event log has every alert.
+The body is ``{"event": "alert_firing", "alert": {...}, "text": ..., "content": ...}``: the fields of
+`superlearner.core.alerts.Alert`, and a line for Slack (``text``) and Discord (``content``). A failed request is not
+retried, but logged and recorded as the event ``alert_not_sent``. The URL is a secret, so no message repeats it.
 """
 
 from __future__ import annotations
 
 import asyncio
+import html
 import json
 from collections.abc import Callable
 from dataclasses import asdict
+from typing import Any
 from urllib.parse import urlsplit
 
 from superlearner.core.alerts import Alert
@@ -17,6 +20,8 @@ from superlearner.errors import InvalidSpec
 
 #: Timeout in seconds for one request, and the maximum number of queued alerts.
 TIMEOUT, WAITING = 5.0, 100
+#: Discord rejects longer messages.
+_LONGEST_LINE = 2000
 
 
 class Webhook:
@@ -31,9 +36,10 @@ class Webhook:
     """
 
     def __init__(self, url: str, failed: Callable[[Alert, str], None]) -> None:
-        if urlsplit(url).scheme not in {"http", "https"} or not urlsplit(url).hostname:
+        if (problem := _problem_with(url)) is not None:
             raise InvalidSpec(
-                f'The setting superlearner.alerts.webhook is {url!r}: write "https://host/path", or null for none.'
+                f"The setting superlearner.alerts.webhook is not a valid URL: {problem}; nothing was started. "
+                'Write "https://host/path", or null for no webhook.'
             )
         self._url = url
         self._failed = failed
@@ -57,7 +63,7 @@ class Webhook:
             await asyncio.gather(self._task, return_exceptions=True)
 
     async def _run(self) -> None:
-        from tornado.httpclient import AsyncHTTPClient, HTTPError
+        from tornado.httpclient import AsyncHTTPClient
 
         client = AsyncHTTPClient(force_instance=True)
         try:
@@ -68,12 +74,38 @@ class Webhook:
                         self._url,
                         method="POST",
                         headers={"Content-Type": "application/json"},
-                        body=json.dumps({"event": kind, "alert": asdict(alert)}),
+                        body=json.dumps(_body(kind, alert)),
                         follow_redirects=False,
                         connect_timeout=TIMEOUT,
                         request_timeout=TIMEOUT,
                     )
-                except (HTTPError, OSError) as error:
-                    self._failed(alert, str(error))
+                except Exception as error:  # no failure may stop later alerts
+                    self._failed(alert, f"{type(error).__name__}: {error}".replace(self._url, "the URL"))
         finally:
             client.close()
+
+
+def _problem_with(url: object) -> str | None:
+    if not isinstance(url, str) or not url.isprintable() or " " in url:
+        return "it must be a string without whitespace"
+    try:
+        parts = urlsplit(url)
+        if parts.scheme not in {"http", "https"}:
+            return "it must start with http:// or https://"
+        if (parts.hostname or "").encode("idna") and parts.port != 0:
+            return None
+    except ValueError:
+        pass
+    return "its host or port is malformed"
+
+
+def _body(kind: str, alert: Alert) -> dict[str, Any]:
+    line = f"[{kind.removeprefix('alert_')}, {alert.severity}] {alert.summary}"[:_LONGEST_LINE]
+    return {
+        "event": kind,
+        "alert": asdict(alert),
+        # A summary may quote an exception, which must not mention a whole channel.
+        "text": html.escape(line, quote=False),
+        "content": line,
+        "allowed_mentions": {"parse": []},
+    }
