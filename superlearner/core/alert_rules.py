@@ -6,6 +6,7 @@ from collections import deque
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 
+from superlearner.core.alert_state import Risk, ends, loss_of, risk_of
 from superlearner.core.alerts import Condition, Severity, Subject
 from superlearner.core.health import FULL, ROOM, Thresholds
 from superlearner.core.history import Event
@@ -21,13 +22,14 @@ _FAILS = frozenset(
 REPLACED_WITHIN = 30.0
 #: What ends all that is known of one.
 _GONE = frozenset({"node_forgotten", "sandbox_destroyed"})
-#: After these another node tells whether it can write a sandbox's checkpoints.
-_ELSEWHERE = frozenset({"sandbox_restarted", "sandbox_moved"})
-#: What tells of states that are not saved whole, or are again.
-STATE_KINDS = _ELSEWHERE | {
-    *("checkpoint_incomplete", "checkpoint_complete", "checkpoint_failed", "checkpoint_written"),
-    *("state_on_self", "sandbox_reloaded", "sandbox_destroyed"),
-}
+#: The events that begin or end a risk to a sandbox's state.
+STATE_KINDS = frozenset(
+    {
+        *("checkpoint_incomplete", "checkpoint_complete", "checkpoint_failed", "checkpoint_written"),
+        *("state_at_risk", "state_safe", "state_on_self"),
+        *("sandbox_restarted", "sandbox_moved", "sandbox_reloaded", "sandbox_destroyed"),
+    }
+)
 
 
 @immutable
@@ -182,6 +184,18 @@ def of_outdated(sandboxes: Iterable[str]) -> list[Condition]:
     ]
 
 
+def of_failed_nodes(nodes: Mapping[str, str]) -> list[Condition]:
+    """Return a condition for each worker that could not join as a node; the values are the reasons."""
+    return [
+        Condition(
+            Subject("node_failure", node, resource="join"),
+            "critical",
+            f"Worker {node} runs no sandboxes: {reason.rstrip('.')}.",
+        )
+        for node, reason in nodes.items()
+    ]
+
+
 def _of_node(node: NodeFacts, limits: Thresholds) -> Iterator[Condition]:
     failure, wait = Subject("node_failure", node.name), REPLACED_WITHIN if node.planned else 0.0
     if not node.reachable:
@@ -230,7 +244,7 @@ def _of_sandbox(box: SandboxFacts, limits: Thresholds) -> Iterator[Condition]:
         yield Condition(
             Subject("unsaved_state", sandbox=box.id),
             "warning",
-            f"The state of sandbox {box.id} is not saved whole: {box.unsaved}.",
+            f"The state of sandbox {box.id} is at risk: {box.unsaved}.",
             box.node,
         )
     if box.memory is not None and box.memory > limits.nearly:
@@ -252,85 +266,47 @@ class UnsavedStates:
     (True, 'Till keeps self.total outside of its state')
     """
 
-    _lacks: dict[str, dict[str, str]] = field(default_factory=dict)
+    _risks: dict[str, dict[str, Risk]] = field(default_factory=dict)
 
     def note(self, event: Event) -> bool:
         """Take note of an event; return whether it changes anything."""
         if event.kind not in STATE_KINDS or event.sandbox is None:
             return False  # nearly every event
-        if event.kind in _GONE or event.kind == "sandbox_reloaded":
-            return self._lacks.pop(event.sandbox, None) is not None
-        if event.kind == "checkpoint_written" or event.kind in _ELSEWHERE:
-            return self._lacks.get(event.sandbox, {}).pop("disk", None) is not None
-        if event.kind == "checkpoint_failed" and "in" not in event.detail:
-            return False  # the one before it still counts
-        lacks = self._lacks.setdefault(event.sandbox, {})
-        if event.kind == "state_on_self":
-            kept = ", ".join(f"self.{name}" for name in event.detail.get("attributes", ()))
-            lacks[str(event.detail.get("class"))] = (
-                f"{event.detail.get('class')} keeps {kept} outside of its state"
-            )
-        elif event.kind == "checkpoint_failed":
-            known = lacks.get("disk")
-            lacks["disk"] = f"its newest checkpoint is on nodes alone, for {event.reason}"
-            return known != lacks["disk"]
-        else:
-            skipped = event.detail.get("skipped") or {}
-            lacks["checkpoint"] = "; ".join(f"{path}: {why}" for path, why in skipped.items())
-        return True
+        before = self._risks.pop(event.sandbox, {})
+        risks = {key: risk for key, risk in before.items() if not ends(event, risk)}
+        if (new := risk_of(event)) is not None:
+            risks[new.key] = new
+        if risks:
+            self._risks[event.sandbox] = risks
+        return risks != before
 
     def of(self, sandbox: str) -> str | None:
-        """Return what is known of a sandbox, in words."""
-        return "; ".join(filter(None, self._lacks.get(sandbox, {}).values())) or None
+        """Describe the risks to a sandbox's state."""
+        return "; ".join(risk.reason for risk in self._risks.get(sandbox, {}).values()) or None
 
 
 @dataclass(slots=True)
 class LostStates:
-    """Sandboxes that restarted with less state than was stored; each is a condition for `window` seconds.
-
-    >>> lost = LostStates(window=300.0)
-    >>> lost.note(Event("checkpoint_stored", sandbox="shop"))
-    False
-    >>> lost.note(Event("sandbox_restarted", at=10.0, sandbox="shop", detail={"restored": None}))
-    True
-    >>> lost.conditions(20.0)[0].summary, lost.conditions(310.0)
-    ('Sandbox shop has lost its stored state: it began anew.', [])
-    """
+    """Sandboxes that have lost state; each is a condition for `window` seconds after its latest loss."""
 
     window: float = 300.0
-    #: The oldest (epoch, seq) that loses nothing: that of a refused checkpoint, or (0, 0) for any.
-    _stored: dict[str, tuple[int, int]] = field(default_factory=dict)
-    #: The time of the restart, and what the sandbox restarted from instead.
+    #: The time and description of each sandbox's latest loss.
     _lost: dict[str, tuple[float, str]] = field(default_factory=dict)
 
     def note(self, event: Event) -> bool:
-        """Take note of an event; return whether a state was lost."""
-        match event.kind, event.sandbox, event.detail:
-            case "checkpoint_stored", str(id), _:
-                self._stored.setdefault(id, (0, 0))
-            case "checkpoint_refused", str(id), {"checkpoint_epoch": epoch, "seq": seq}:
-                self._stored[id] = max((epoch, seq), self._stored.get(id, (0, 0)))
-            case "sandbox_restarted", str(id), {"restored": restored}:
-                had = self._stored.pop(id, None)
-                if had is not None and not was_asked_for(event.reason) and tuple(restored or ()) < had:
-                    instead = "it went on from an older one" if restored else "it began anew"
-                    self._lost[id] = event.at, instead
-                    return True
-            case "sandbox_destroyed", str(id), _:
-                self._stored.pop(id, None)
-                self._lost.pop(id, None)
-        return False
+        """Take note of an event; return whether state was lost."""
+        if (loss := loss_of(event)) is not None:
+            self._lost[str(event.sandbox)] = event.at, loss
+        elif event.kind == "sandbox_destroyed":
+            self._lost.pop(str(event.sandbox), None)
+        return loss is not None
 
     def conditions(self, at: float) -> list[Condition]:
         """Return a condition for each loss within the window before a time, and drop the older ones."""
         self._lost = {id: lost for id, lost in self._lost.items() if at < lost[0] + self.window}
         return [
-            Condition(
-                Subject("lost_state", sandbox=id),
-                "critical",
-                f"Sandbox {id} has lost its stored state: {instead}.",
-            )
-            for id, (_, instead) in sorted(self._lost.items())
+            Condition(Subject("lost_state", sandbox=id), "critical", loss)
+            for id, (_, loss) in sorted(self._lost.items())
         ]
 
 

@@ -12,6 +12,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import Any, NamedTuple
 
+from superlearner.core.alert_state import what_was_lost
 from superlearner.core.history import Event
 from superlearner.core.last_words import last_words
 from superlearner.core.supervision.restart import is_normal
@@ -64,7 +65,7 @@ def told(event: Event, companion: Event | None = None) -> Said:
     >>> told(Event("moon_landed", sandbox="shop", reason="gravity")).text
     'shop: moon landed (gravity).'
     """
-    line = _process(event, companion) or _alert(event) or _sandbox(event) or _node(event)
+    line = _process(event, companion) or _alert(event) or _state(event) or _sandbox(event) or _node(event)
     return line or Said("·", "quiet", f"{who(event)}: {event.kind.replace('_', ' ')}{why(event)}.")
 
 
@@ -418,6 +419,20 @@ def _group(event: Event) -> Said | None:
             return Said("▲", "warn", text)
         case "group_destroyed":
             return Said("■", "quiet", f"Group {id} was destroyed, with all its sandboxes.")
+        case _:
+            return None
+
+
+def _state(event: Event) -> Said | None:
+    match event.kind:
+        case "state_lost":
+            return Said("▲", "bad", f"{event.sandbox} {what_was_lost(event)}.")
+        case "state_at_risk":
+            return Said("▲", "warn", f"The state of {event.sandbox} is at risk{why(event)}.")
+        case "state_safe":
+            return Said("·", "quiet", f"The state of {event.sandbox} is being saved again.")
+        case "sandbox_reset":
+            return Said("▲", "warn", f"{event.sandbox} was reset: its stored state is discarded.")
         case _:
             return None
 

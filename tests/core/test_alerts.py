@@ -16,7 +16,9 @@ from superlearner.core.alert_rules import (
     SandboxFacts,
     UnsavedStates,
     conditions,
+    of_failed_nodes,
 )
+from superlearner.core.alert_state import risk_of
 from superlearner.core.alerts import AlertBook, Condition, Subject
 from superlearner.core.health import ROOM, Thresholds
 from superlearner.core.history import Event
@@ -224,11 +226,14 @@ def test_a_state_that_is_in_no_checkpoint_is_a_condition_until_it_is():
         "till: log is of type File",
     )
     (found,) = conditions([], [SandboxFacts("shop", "running", unsaved=states.of("shop"))])
-    assert found.summary.endswith("is not saved whole: till: log is of type File.")
+    assert found.summary.endswith("is at risk: till: log is of type File.")
     assert told("checkpoint_complete", skipped={}) == (True, None)
     assert told("checkpoint_failed") == (False, None), "the one before it still counts"
     full = {"in": "state directory"}
-    assert told("checkpoint_failed", **full) == (True, "its newest checkpoint is on nodes alone, for None")
+    assert told("checkpoint_failed", **full) == (
+        True,
+        "its latest checkpoint is not safely in the state directory (None)",
+    )
     assert told("checkpoint_failed", **full)[0] is False
     assert told("checkpoint_written", **full) == (True, None)
     assert told("checkpoint_failed", **full)[0]
@@ -238,27 +243,55 @@ def test_a_state_that_is_in_no_checkpoint_is_a_condition_until_it_is():
     assert told("sandbox_destroyed") == (False, None)
 
 
-def test_a_sandbox_that_goes_on_with_less_than_was_stored_is_a_condition_for_a_while():
-    lost = LostStates(window=60.0)
+@pytest.mark.parametrize(
+    ("until_restart", "kind", "key", "ended"),
+    [
+        (False, "state_safe", "overdue", True),
+        (False, "state_safe", "another", False),
+        (False, "sandbox_restarted", None, False),
+        (True, "sandbox_restarted", None, True),
+        (False, "sandbox_reloaded", None, True),
+        (True, "sandbox_reloaded", None, False),
+    ],
+)
+def test_a_risk_lasts_until_its_cause_is_gone(until_restart, kind, key, ended):
+    states = UnsavedStates()
+    detail = {"risk": "overdue", "until_restart": until_restart, "advice": "Wait."}
+    event = Event("state_at_risk", sandbox="shop", reason="it is busy", detail=detail)
+    assert risk_of(event).summary == "The state of sandbox 'shop' is at risk: it is busy. Wait."
+    assert states.note(event)
+    assert states.note(Event(kind, sandbox="shop", detail={"risk": key})) is ended
+    assert states.of("shop") == (None if ended else "it is busy")
 
-    def told(kind, at=0.0, reason=None, **detail):
-        return lost.note(Event(kind, at=at, sandbox="shop", reason=reason, detail=detail))
 
-    assert not told("sandbox_started")
-    assert not told("sandbox_restarted", restored=None), "nothing had been stored"
-    told("checkpoint_stored")
-    assert not told("sandbox_restarted", restored=[1, 4])
-    told("checkpoint_refused", checkpoint_epoch=2, seq=7)
-    assert not told("sandbox_restarted", restored=[2, 7]), "another copy was good"
-    told("checkpoint_refused", checkpoint_epoch=2, seq=7)
-    assert not told("sandbox_restarted", reason=RESTORED, restored=[2, 6]), "somebody has asked for it"
-    told("checkpoint_refused", checkpoint_epoch=2, seq=7)
-    assert told("sandbox_restarted", at=10.0, restored=[2, 6])
-    assert [found.summary for found in lost.conditions(20.0)] == [
-        "Sandbox shop has lost its stored state: it went on from an older one."
-    ]
-    assert not told("sandbox_destroyed")
+@pytest.mark.parametrize(
+    ("detail", "summary"),
+    [
+        ({"restored": [2, 6]}, "Sandbox shop lost state and resumed from an older checkpoint: why."),
+        ({"restored": None}, "Sandbox shop lost its state and started from scratch: why."),
+        ({"advice": "Do this."}, "Sandbox shop lost state: why. Do this."),
+    ],
+)
+def test_lost_state_is_a_condition_until_it_expires_or_the_sandbox_is_destroyed(detail, summary):
+    lost, event = (
+        LostStates(window=60.0),
+        Event("state_lost", at=10.0, sandbox="shop", reason="why", detail=detail),
+    )
+    assert not lost.note(Event("sandbox_restarted", sandbox="shop", detail=detail))
+    assert lost.note(event)
+    assert [found.summary for found in lost.conditions(20.0)] == [summary]
+    assert lost.conditions(70.0) == []
+    lost.note(event)
+    assert not lost.note(Event("sandbox_destroyed", sandbox="shop"))
     assert lost.conditions(20.0) == []
+
+
+def test_a_worker_that_cannot_join_is_critical():
+    (found,) = of_failed_nodes({"beta": "it does not see state_dir."})
+    assert (found.severity, found.summary) == (
+        "critical",
+        "Worker beta runs no sandboxes: it does not see state_dir.",
+    )
 
 
 def test_an_alert_waits_fires_and_is_resolved():

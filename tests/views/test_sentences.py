@@ -169,6 +169,16 @@ CASES = {
         ),
         "shop/desk has other options: max_restarts 3 → 9.",
     ),
+    "state_lost": (
+        Event("state_lost", sandbox="shop", reason="no replica is left", detail={"restored": None}),
+        "shop lost its state and started from scratch: no replica is left.",
+    ),
+    "state_at_risk": (
+        Event("state_at_risk", sandbox="shop", reason="its checkpoint is overdue"),
+        "The state of shop is at risk (its checkpoint is overdue).",
+    ),
+    "state_safe": (Event("state_safe", sandbox="shop"), "The state of shop is being saved again."),
+    "sandbox_reset": (Event("sandbox_reset", sandbox="shop"), "shop was reset: its stored state is discarded."),
     "state_on_self": (
         Event("state_on_self", sandbox="shop", name="till", detail={"attributes": ["total"]}),
         "shop/till keeps self.total outside of its state: that begins anew where the state comes from a checkpoint.",

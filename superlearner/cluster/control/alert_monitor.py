@@ -26,6 +26,7 @@ from superlearner.core.alert_rules import (
     SandboxFacts,
     conditions,
     of_disk,
+    of_failed_nodes,
 )
 from superlearner.core.alerts import Alert, AlertBook, Condition
 from superlearner.core.bottlenecks import Bottlenecks, Resource, bottlenecks, of_node, of_sandbox
@@ -45,7 +46,7 @@ logger = logging.getLogger(__name__)
 _URGENT = frozenset(
     {
         *("sandbox_failed", "sandbox_lost", "state_on_self", "sandbox_not_kept", "group_not_kept"),
-        "sandbox_not_restored",
+        *("sandbox_not_restored", "state_at_risk", "state_safe", "node_failed"),
         *("checkpoint_incomplete", "checkpoint_complete", "checkpoint_failed", "checkpoint_written"),
     }
 )
@@ -57,6 +58,7 @@ _RECOVERIES = frozenset(
         "node_forgotten",
         "sandbox_started",
         "sandbox_restarted",
+        "sandbox_moved",
         "sandbox_responsive",
         "sandbox_destroyed",
     }
@@ -113,6 +115,7 @@ class AlertMonitor:
         began, now = self._loop.time(), self._plane.now()
         unwritten = self._plane.save_unwritten()
         lately = [*self._flaps.conditions(now), *self._lost.conditions(now), *unwritten]
+        lately += of_failed_nodes(self._plane.failed)
         disk = self.disk()
         self._disk_conditions = of_disk(disk)
         found = conditions(self.nodes(), self.sandboxes(), lately, self._plane.thresholds, disk)
@@ -268,3 +271,4 @@ class AlertMonitor:
     def _on_webhook_failed(self, alert: Alert, why: str) -> None:
         event = alert.as_event("alert_not_sent", self._plane.now())
         self._plane.record(replace(event, reason=why))
+        logger.warning("superlearner: alert %s was not delivered to the webhook: %s", alert.id, why)
