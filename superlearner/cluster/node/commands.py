@@ -162,6 +162,15 @@ class Commands:
             raise InstanceGone(sandbox, epoch, method)
         return await getattr(instance, method)(*args)
 
+    async def request(self, sandbox: str, epoch: int, verb: str, target: str, body: bytes) -> list[Any]:
+        """Send a call or command of the control plane to a sandbox; return the status and body of its response."""
+        instance = self._agent.instances.get((sandbox, epoch))
+        if instance is None:
+            raise InstanceGone(sandbox, epoch, verb)
+        responses: asyncio.Queue[list[Any]] = asyncio.Queue()
+        instance.request([verb, 1, epoch, target, body, None], responses.put_nowait)
+        return (await responses.get())[1:]
+
     async def signal(self, number: int, sandbox: str | None = None, epoch: int = 0) -> None:
         """Send a signal to this node's worker, or to the OS process of one of its sandboxes."""
         if sandbox is None:
@@ -247,6 +256,7 @@ _COMMANDS: dict[str, Callable[..., Coroutine[Any, Any, Any]]] = {
     method.__name__: method
     for method in (
         Commands.instance,
+        Commands.request,
         Commands.signal,
         Commands.follow,
         Commands.store,
