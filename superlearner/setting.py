@@ -11,6 +11,8 @@ import re
 import sys
 import warnings
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from contextvars import ContextVar
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -34,11 +36,18 @@ _DURATIONS = frozenset(
 
 #: A sentence for each value that stands where settings have a section: Dask replaces it by the defaults.
 _no_sections: list[str] = []
+#: The values given to `overridden`, by key.
+_overrides: ContextVar[Mapping[str, Any]] = ContextVar("settings")
 
 
 @cache
 def _defaults() -> dict[str, Any]:
     return _read("superlearner.yaml")
+
+
+@cache
+def _schema() -> dict[str, Any]:
+    return dict(_read("superlearner-schema.yaml")["properties"]["superlearner"])
 
 
 def _read(name: str) -> dict[str, Any]:
@@ -107,13 +116,49 @@ if is_loaded():
 def get(key: str) -> Any:
     """Return the setting ``superlearner.<key>``, such as ``get("telemetry.interval")``."""
     dask_config = _dask_config()
-    value = _MISSING if dask_config is None else dask_config.get(f"superlearner.{key}", _MISSING)
+    value = _overrides.get({}).get(key, _MISSING)
+    if value is _MISSING and dask_config is not None:
+        value = dask_config.get(f"superlearner.{key}", _MISSING)
     if value is _MISSING:
         # Or a `with dask.config.set(...)` that was begun before this module was loaded took the defaults with it.
         value = _defaults()["superlearner"]
         for part in key.split("."):
             value = value[part]
     return _seconds(key, value) if isinstance(value, str) and key in _DURATIONS else value
+
+
+@contextmanager
+def overridden(values: Mapping[str, Any]) -> Iterator[None]:
+    """Change settings for the block and the clusters it starts; unlike ``dask.config.set``, not for other threads.
+
+    >>> with overridden({"lease": "500ms"}):
+    ...     get("lease")
+    0.5
+
+    Raises
+    ------
+    InvalidSpec
+        A value is not valid for its setting.
+    """
+    _dask_config()  # see `is_loaded`
+    refuse_wrong(schemas.wrong(_in_seconds(_nested(values)), _schema(), "superlearner"))
+    token = _overrides.set({**_overrides.get({}), **values})
+    try:
+        yield
+    finally:
+        _overrides.reset(token)
+
+
+def _nested(values: Mapping[str, Any]) -> dict[str, Any]:
+    """Turn dotted keys into sections."""
+    settings: dict[str, Any] = {}
+    for key, value in values.items():
+        *path, name = key.split(".")
+        section = settings
+        for part in path:
+            section = section.setdefault(part, {})
+        section[name] = value
+    return settings
 
 
 def _seconds(key: str, text: str) -> float:
@@ -143,10 +188,10 @@ def judged() -> tuple[dict[str, Any], list[str], list[str]]:
     """Return all settings, the names of those that do not exist, and a sentence for each wrong value."""
     dask_config = _dask_config()
     own = dask_config.get("superlearner", None) or {}  # None: all of its lines are comments
-    schema = _read("superlearner-schema.yaml")["properties"]["superlearner"]
+    schema = _schema()
     if not isinstance(own, Mapping):
         return {}, [], list(schemas.wrong(own, schema, "superlearner"))
-    settings = dict(dask_config.merge(_defaults()["superlearner"], own))
+    settings = dict(dask_config.merge(_defaults()["superlearner"], own, _nested(_overrides.get({}))))
     unknown = list(schemas.unknown(settings, schema, "superlearner"))
     try:
         wrong = list(schemas.wrong(_in_seconds(settings), schema, "superlearner"))

@@ -6,12 +6,15 @@ import asyncio
 import os
 import threading
 from collections.abc import Coroutine
-from concurrent.futures import CancelledError
+from concurrent.futures import CancelledError, wait
 from typing import Any, TypeVar, cast
 
+from superlearner.cluster.client.observer import current_observer
 from superlearner.errors import ClusterClosed, SuperlearnerError
 
 T = TypeVar("T")
+#: Seconds between two calls of an observer during a wait.
+_OBSERVE_INTERVAL = 0.1
 
 
 class Runner:
@@ -79,6 +82,11 @@ class Runner:
         __tracebackhide__ = True  # IPython omits this frame from tracebacks
         future = asyncio.run_coroutine_threadsafe(work, self._loop)
         try:
+            if (observer := current_observer.get()) is not None:
+                observer.waiting()
+                # `wait` alone would miss a future that was cancelled.
+                while not future.done() and not wait([future], _OBSERVE_INTERVAL).done:
+                    observer.waiting()
             return future.result()
         except SuperlearnerError as error:
             # The message is complete; frames of this client's own code would only hide it.

@@ -20,6 +20,7 @@ from superlearner import setting
 from superlearner.cluster.client import validation
 from superlearner.cluster.client.actor_future import register_with_dask
 from superlearner.cluster.client.event_handlers import EventHandler
+from superlearner.cluster.client.observer import current_observer, observed_by
 from superlearner.cluster.client.offers import OfferHandler
 from superlearner.cluster.client.runner import Runner
 from superlearner.cluster.client.transport import ClusterTransport
@@ -57,10 +58,14 @@ _open_sessions: WeakValueDictionary[int, Session] = WeakValueDictionary()
 
 
 def open_sessions() -> list[Session]:
-    """Return the open connections of this process, oldest first."""
+    """Return the open connections of this process, oldest first, but those of the current observer last.
+
+    All simulated clusters have the same address, so a proxy must not prefer one that a background sweep has opened.
+    """
     # Another thread may open one meanwhile, so it iterates over a copy.
     sessions = (reference() for reference in _open_sessions.valuerefs())
-    return [session for session in sessions if session is not None and not session.closed]
+    found = [session for session in sessions if session is not None and not session.closed]
+    return sorted(found, key=lambda session: session.observer is current_observer.get())
 
 
 def location(address: str) -> str:
@@ -161,6 +166,8 @@ class Session:
         self.manager: type[Manager]
         #: What all its managers and their views look at.
         self.picture: LivePicture | None = None
+        #: Watches the code that has created this session.
+        self.observer = current_observer.get()
         self._finder = finder
         self._stop = stop
         self._runner = runner or Runner(asynchronous=asynchronous)
@@ -230,8 +237,12 @@ class Session:
 
     def open_blocking(self) -> None:
         """Open for a synchronous caller; close everything if that fails or is interrupted."""
+        if self._transport is not None and current_observer.get() is not None:
+            return  # another manager for an open session, which an observer's interrupt must not close
         try:
             self.run(self.open())
+            if (observer := current_observer.get()) is not None:
+                observer.opened(self.manager.of(self))
         except BaseException:
             self.close_blocking()
             raise
@@ -259,7 +270,8 @@ class Session:
             return
         try:
             if not self._closed:
-                self.run(self.close())
+                with observed_by(None):
+                    self.run(self.close())
         finally:
             self._runner.close()
 

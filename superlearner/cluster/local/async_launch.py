@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 from collections.abc import Mapping, Sequence
+from contextvars import copy_context
 from functools import partial
 
 from superlearner.cluster.client.actor_future import register_with_dask
@@ -34,7 +35,7 @@ async def start(
         abort=readable,
         meanwhile=_prepare_connection,
     )
-    starting = asyncio.get_running_loop().run_in_executor(None, work)
+    starting = asyncio.get_running_loop().run_in_executor(None, copy_context().run, work)
     cancelled = False
     try:
         while not starting.done():

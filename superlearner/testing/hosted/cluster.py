@@ -10,6 +10,7 @@ from contextlib import contextmanager
 from typing import Any, TypeVar, cast
 
 from superlearner.cluster.client.manager import Manager
+from superlearner.cluster.client.observer import current_observer
 from superlearner.cluster.client.runner import Runner
 from superlearner.cluster.client.session import Session
 from superlearner.cluster.client.transport import ClusterTransport
@@ -98,10 +99,13 @@ class Simulation:
     def play(self, seconds: float, done: Callable[[], bool]) -> bool:
         """Let time pass until `done` returns True, at most some seconds; return whether it did. Call it in a `turn`."""
         until = self.world.time.now + seconds
+        observer = current_observer.get()
         with between_steps() as let_interrupt_through:
             while not done() and self.world.time.step(until):
                 let_interrupt_through()
                 tell_of_stopped()
+                if observer is not None:
+                    observer.waiting()
         return done()
 
     def wait(self, seconds: float, done: Callable[[], bool]) -> bool:
@@ -156,6 +160,9 @@ class VirtualRunner(Runner):
         """Return the result of `work` within `limit` virtual seconds; or an awaitable, if the caller awaits."""
         if self.asynchronous:
             return cast("T", self._awaited(work, limit))
+        if self._simulation.world.ended:
+            work.close()
+            raise ClusterClosed("This cluster object has been closed.")
         task: asyncio.Task[T] | None = None
         try:
             with self._simulation.turn():

@@ -25,12 +25,21 @@ _monitoring: Any = getattr(sys, "monitoring", None)
 _TOOL = 4
 #: Parts of the paths of code that is not the learner's.
 _LIBRARIES = ("/lib/python", "<frozen ", "<string>", str(Path(superlearner.__file__).parent))
-#: When the turns of hosts began that now run, the innermost last.
-_began: list[float] = []
-#: The name of the handler that was stopped last, until the program around the simulation is told.
-_stopped: list[str] = []
 #: So often a handler is looked after, in seconds of computing.
 _LOOK = 0.2
+
+
+class _Handlers(threading.local):
+    """The handlers of one thread: each thread may run a simulation of its own."""
+
+    def __init__(self) -> None:
+        #: When the running turns of hosts began, the innermost last.
+        self.began: list[float] = []
+        #: The name of the handler that was stopped last, until the program around the simulation is told.
+        self.stopped: list[str] = []
+
+
+_thread = _Handlers()
 
 
 class NeverEnds(KeyboardInterrupt):
@@ -50,16 +59,16 @@ def stop_endless_handlers() -> None:
 @contextmanager
 def handling() -> Iterator[None]:
     """Say that the block runs handlers."""
-    _began.append(time.monotonic())
+    _thread.began.append(time.monotonic())
     try:
         yield
     finally:
-        _began.pop()
+        _thread.began.pop()
 
 
 def busy_for() -> float:
     """Return for how many seconds the handlers of a simulated process have been running in one go."""
-    return time.monotonic() - _began[-1] if _began else 0.0
+    return time.monotonic() - _thread.began[-1] if _thread.began else 0.0
 
 
 @contextmanager
@@ -76,8 +85,8 @@ def ending_endless_handlers(seconds: float) -> Iterator[None]:
         if busy_for() > seconds:
             while frame and frame.f_back and any(part in frame.f_code.co_filename for part in _LIBRARIES):
                 frame = frame.f_back
-            _stopped[:] = [frame.f_code.co_qualname if frame else "A handler"]
-            raise NeverEnds(*_stopped)
+            _thread.stopped[:] = [frame.f_code.co_qualname if frame else "A handler"]
+            raise NeverEnds(*_thread.stopped)
 
     before = signal.signal(signal.SIGVTALRM, look)
     signal.setitimer(signal.ITIMER_VIRTUAL, _LOOK, _LOOK)
@@ -86,13 +95,13 @@ def ending_endless_handlers(seconds: float) -> Iterator[None]:
     finally:
         signal.setitimer(signal.ITIMER_VIRTUAL, 0)
         signal.signal(signal.SIGVTALRM, before)
-        _stopped.clear()
+        _thread.stopped.clear()
 
 
 def tell_of_stopped() -> None:
     """Raise `NeverEnds` if a handler was stopped since the last call."""
-    if _stopped:
-        raise NeverEnds(_stopped.pop())
+    if _thread.stopped:
+        raise NeverEnds(_thread.stopped.pop())
 
 
 def _jumped(code: CodeType, _from: int, _to: int) -> Any:

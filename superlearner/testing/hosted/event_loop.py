@@ -5,9 +5,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import io
-import os
-import sys
-import threading
 import traceback
 from asyncio import events, tasks
 from collections.abc import Awaitable, Callable, Iterator
@@ -16,6 +13,7 @@ from typing import Any, TextIO, TypeVar, TypeVarTuple
 
 from superlearner.testing.hosted.endless import handling
 from superlearner.testing.hosted.memory_stream import StreamEnd
+from superlearner.testing.hosted.redirect import redirected
 from superlearner.testing.virtual_time import SimulatedProcess
 
 T = TypeVar("T")
@@ -153,19 +151,12 @@ class HostedLoop(asyncio.BaseEventLoop):
         # From Python 3.14 on a thread has one current task, not one for each loop.
         swap = getattr(tasks, "_swap_current_task", None) if outer is not None else None
         inside = None if swap is None else swap(outer, None)
-        stdout, stderr, getpid = sys.stdout, sys.stderr, os.getpid
-        if self._output is not None:
-            sys.stdout = sys.stderr = self._output
-        if self._pid is not None:
-            # Other threads keep their own: that of ipykernel drops what is printed where it seems to be a fork.
-            here = threading.get_ident()
-            os.getpid = lambda: self._pid if threading.get_ident() == here else getpid()  # type: ignore[assignment,return-value]
         events._set_running_loop(self)  # noqa: SLF001
         try:
-            yield
+            with contextlib.nullcontext() if self._output is None else redirected(self._output, self._pid):
+                yield
         finally:
             events._set_running_loop(outer)  # noqa: SLF001
-            sys.stdout, sys.stderr, os.getpid = stdout, stderr, getpid
             if swap is not None:
                 swap(outer, inside)
 
@@ -176,11 +167,7 @@ class HostedLoop(asyncio.BaseEventLoop):
 
     def _drop_tasks(self) -> None:
         """Drop the tasks of a process that has died. What their code does at its end is not seen."""
-        with (
-            self._running(),
-            contextlib.redirect_stdout(io.StringIO()),
-            contextlib.redirect_stderr(io.StringIO()),
-        ):
+        with self._running(), redirected(io.StringIO(), self._pid):
             for task in asyncio.all_tasks(self):
                 work = task.get_coro()
                 for _ in range(_CLOSINGS):

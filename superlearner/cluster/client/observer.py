@@ -1,0 +1,34 @@
+"""A hook for watching, and interrupting, the clusters that a piece of code uses."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from typing import TYPE_CHECKING, Protocol
+
+if TYPE_CHECKING:
+    from superlearner.cluster.client.manager import Manager
+
+
+class Observer(Protocol):
+    """Watches the code in an `observed_by` block. Signals reach only the main thread; this works in any."""
+
+    def opened(self, cluster: Manager) -> None:
+        """Take note of a blocking cluster that the code has opened."""
+
+    def waiting(self) -> None:
+        """Run repeatedly while the code waits for a cluster; raise `KeyboardInterrupt` to interrupt it."""
+
+
+current_observer: ContextVar[Observer | None] = ContextVar("observer", default=None)
+
+
+@contextmanager
+def observed_by(observer: Observer | None) -> Iterator[None]:
+    """Set the observer for the block; None shields the block from the current one."""
+    token = current_observer.set(observer)
+    try:
+        yield
+    finally:
+        current_observer.reset(token)
