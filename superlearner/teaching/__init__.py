@@ -4,6 +4,8 @@ In a notebook, ``q = lesson("01_a_process_that_dies")`` gives the lesson's quest
 reads ``check`` for the words and ``lesson`` for the text's markers.
 """
 
+import logging
+
 from superlearner.teaching.check import (
     ChartQuestion,
     Exercise,
@@ -22,6 +24,9 @@ from superlearner.teaching.exercise import NoQuestion, Questions, lesson
 from superlearner.teaching.lesson import InvalidLesson, Lesson, LessonNotFound
 from superlearner.teaching.progress import Progress
 from superlearner.teaching.trial import Trial
+
+# Lessons lose state on purpose and show it on the stage. With a handler, logging does not fall back to stderr.
+logging.getLogger("superlearner.cluster.client.state_warnings").addHandler(logging.NullHandler())
 
 __all__ = [
     "ChartQuestion",
