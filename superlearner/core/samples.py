@@ -1,21 +1,24 @@
 """A node's sample in short, as it is kept for hours: in the journal, and behind an open dashboard.
 
-It is ``[at, node, [cpu, memory, network, delay], {sandbox: [memory, cpu, calls, latency]}]``, with the units of
-``cluster.metrics()``. Of a sandbox that did nothing there is only the memory.
+It is ``[at, node, [cpu, memory, network, delay], {sandbox: [memory, cpu, calls, latency, p50, p99, mailbox]}]``,
+with the units of ``cluster.metrics()``. Of a sandbox that did nothing there is only the memory. Journals of
+version 0.1 have no percentiles and no mailbox length.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from itertools import zip_longest
 from typing import Any
 
 #: The figures of a node, and of a sandbox, in the order in which they are kept.
 NODE = ("cpu", "memory", "network", "delay")
-SANDBOX = ("memory", "cpu", "calls", "latency")
+SANDBOX = ("memory", "cpu", "calls", "latency", "p50", "p99", "mailbox")
 #: Digits after the point that are kept of each figure.
 _DIGITS = {"cpu": 2, "memory": 0, "network": 0, "delay": 4, "calls": 1, "latency": 5}
-#: A sandbox that did nothing used no processor time, and answered no calls: there is no latency.
-_IDLE = [0, 0, None]
+_DIGITS |= {"p50": 5, "p99": 5, "mailbox": 0}
+#: A sandbox that did nothing used no CPU time, answered no calls, and has no waiting messages.
+_IDLE = [0, 0, None, None, None, 0]
 #: The number of newest samples that are kept: those of three nodes for two hours.
 KEPT = 10_000
 Short = list[Any]
@@ -29,26 +32,26 @@ def shorten(node: str, sample: Mapping[str, Any]) -> Short:
     >>> shorten("alpha", sample)
     [9.0, 'alpha', [3.14, 67108864, None, None], {'shop': [7400000]}]
     """
-    sandboxes = {id: _row(SANDBOX, figures) for id, figures in sample.get("sandboxes", {}).items()}
-    return [
-        round(sample["at"], 3),
-        node,
-        _row(NODE, sample),
-        {id: row[:1] if row[1:] == _IDLE else row for id, row in sandboxes.items()},
-    ]
+    sandboxes = {id: _sandbox_row(figures) for id, figures in sample.get("sandboxes", {}).items()}
+    return [round(sample["at"], 3), node, _row(NODE, sample), sandboxes]
 
 
 def lengthen(short: Short) -> dict[str, Any]:
     """Return a short sample with the names of ``cluster.metrics()``.
 
     >>> lengthen([9.0, "alpha", [3.14, 67108864, None, None], {"shop": [7400000]}])["sandboxes"]
-    {'shop': {'memory': 7400000, 'cpu': 0, 'calls': 0, 'latency': None}}
+    {'shop': {'memory': 7400000, 'cpu': 0, 'calls': 0, 'latency': None, 'p50': None, 'p99': None, 'mailbox': 0}}
     """
     at, _, figures, sandboxes = short
     rows = {
-        id: dict(zip(SANDBOX, [*row, *_IDLE][: len(SANDBOX)], strict=True)) for id, row in sandboxes.items()
+        id: dict(zip_longest(SANDBOX, row if len(row) > 1 else row + _IDLE)) for id, row in sandboxes.items()
     }
     return {"at": at, **dict(zip(NODE, figures, strict=True)), "sandboxes": rows}
+
+
+def _sandbox_row(figures: Mapping[str, Any]) -> list[float | None]:
+    row = _row(SANDBOX, figures)
+    return row[:1] if [*row[1:-1], row[-1] or 0] == _IDLE else row
 
 
 def _row(names: Sequence[str], figures: Mapping[str, Any]) -> list[float | None]:
