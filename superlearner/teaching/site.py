@@ -55,6 +55,8 @@ def build_site(folder: Path, lessons: list[Lesson], runtime: Path | None = None)
         raise SiteNotBuilt(f"{folder} is no empty folder; nothing was written. Name a new one.")
     try:
         from jupyterlite_pyodide_kernel.constants import PYODIDE_VERSION
+
+        from superlearner.views.panels.chart import bokehjs_bundle
     except ModuleNotFoundError as error:
         raise SiteNotBuilt(f"This needs {error.name}: run `{install_command('site')}`.") from None
     with TemporaryDirectory(prefix="superlearner-site-") as work:
@@ -80,6 +82,7 @@ def build_site(folder: Path, lessons: list[Lesson], runtime: Path | None = None)
         _write(lite / "overrides.json", _OVERRIDES)
         _build(lite, folder, extensions)
         start_early(folder)
+        (folder / "static" / "bokeh.bin").write_bytes(bokehjs_bundle())  # the first chart loads it
         (folder / "index.html").write_text(_welcome(lessons), "utf-8")
     return slow
 

@@ -288,6 +288,8 @@ def _write_pure_wheel(target: Path, package: Distribution) -> None:
 
 def _write_own_wheel(target: Path, lessons: Iterable[Path]) -> None:
     """Write a wheel of this superlearner with some lessons, as far as a browser can use it."""
+    from superlearner.views.panels.chart import PREBUILT, prebuilt_figures
+
     files = {
         name: path
         for name, path in _files_below(Path(superlearner.__file__).parent, "superlearner")
@@ -295,7 +297,8 @@ def _write_own_wheel(target: Path, lessons: Iterable[Path]) -> None:
     }
     for lesson in lessons:
         files |= _files_below(lesson, f"superlearner/teaching/lessons/{lesson.name}")
-    contents = ((name, path.read_bytes()) for name, path in sorted(files.items()))
+    contents = [(name, path.read_bytes()) for name, path in sorted(files.items())]
+    contents.append((f"superlearner/views/static/{PREBUILT}", prebuilt_figures()))
     _write_wheel(target, distribution("superlearner"), contents)
 
 

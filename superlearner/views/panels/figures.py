@@ -1,0 +1,159 @@
+"""The Bokeh figures behind every chart. This is the only module that imports Bokeh.
+
+A figure starts empty, with named models. `Plot.properties` fills them by name: here for ``chart.figure``, and in
+``static/chart.js`` for the page. So a kernel without Bokeh can draw with figures that were serialised in advance.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from importlib.resources import files
+from typing import Any
+
+import bokeh
+from bokeh import models
+from bokeh.core.properties import field, value
+from bokeh.core.serialization import Serializer
+from bokeh.embed import file_html
+from bokeh.plotting import figure
+from bokeh.resources import INLINE
+
+from superlearner.views.panels.plot import COLUMNS, Properties
+
+#: Formats `time` in the reader's time zone, as the stage does; Bokeh's own formatters use UTC.
+_CLOCK = """
+const fractionalSecondDigits = time % 1000 ? 3 : undefined;
+const parts = {hour: "2-digit", minute: "2-digit", second: "2-digit", fractionalSecondDigits};
+return new Date(time).toLocaleTimeString("en-GB", parts);
+"""
+_TIP = '<div style="max-width: 280px; white-space: pre-line"><b>@label</b> {}</div>'
+
+
+def empty_figure(x_axis: str, y_axis: str) -> Any:
+    """Return a figure without data for plots with these types of axes."""
+    ranges = {"category": models.FactorRange, "time": models.Range1d}
+    made = figure(
+        title=models.Title(name="title", text_font_size="13px"),
+        x_range=ranges.get(x_axis, models.DataRange1d)(name="x_range"),
+        y_range=ranges.get(y_axis, models.DataRange1d)(name="y_range"),
+        x_axis_type={"time": "datetime", "log": "log"}.get(x_axis, "auto"),
+        tools="box_zoom,pan,reset,save",
+        active_drag="box_zoom",
+        sizing_mode="stretch_width",
+        outline_line_color=None,
+        min_border_left=52,
+        name="figure",
+    )
+    made.toolbar.update(logo=None, autohide=True)
+    made.xgrid.visible = False
+    for name, axis, kind in (("x", made.xaxis[0], x_axis), ("y", made.yaxis[0], y_axis)):
+        axis.update(name=f"{name}_axis", minor_tick_line_color=None, major_tick_in=0, major_tick_out=4)
+        axis.update(axis_label_text_font_style="normal", axis_label_text_font_size="12px")
+        if kind == "linear":
+            axis.ticker.update(name=f"{name}_ticker", desired_num_ticks=5 if name == "x" else 4)
+        elif kind == "log":
+            axis.formatter.min_exponent = 5
+        elif kind == "time":
+            axis.ticker.desired_num_ticks = 3
+            axis.formatter = models.CustomJSTickFormatter(code=f"const time = tick;{_CLOCK}")
+            made.add_layout(models.Span(name="cursor", dimension="height", line_width=1.5, visible=False))
+    if y_axis == "linear":
+        made.y_range.range_padding = 0.16  # room for the largest marker
+    _add_glyphs(made, x_axis)
+    return made
+
+
+def _add_glyphs(made: Any, x_axis: str) -> None:
+    """Add one renderer for each data source, with tooltips and a legend."""
+    source = {
+        name: models.ColumnDataSource({column: [] for column in columns}, name=name)
+        for name, columns in COLUMNS.items()
+    }
+    line = {"color": "color", "line_dash": field("dash"), "line_width": 2}
+    marker = {"color": "color", "marker": "marker", "fill_alpha": "fill", "line_width": 1.5}
+    bands = made.vstrip(
+        "start", "end", color="color", fill_alpha=0.14, line_alpha=0.5, source=source["bands"]
+    )
+    bars = made.vbar("x", "width", "y", color="color", fill_alpha=0.8, source=source["bars"])
+    lines = made.multi_line("x", "y", **line, source=source["lines"])
+    made.multi_line("x", "y", **line, source=source["joins"])  # no tooltip: it would hide that of a point
+    points = made.scatter("x", "y", size="size", **marker, source=source["points"])
+    made.scatter("x", "y", alpha=0, source=source["extent"])
+
+    # The series are not known yet, so the legend has a data source of its own, whose glyphs have no position.
+    nowhere = value(math.nan)
+    entries = [
+        made.segment(nowhere, nowhere, nowhere, nowhere, **line, line_alpha="line", source=source["entries"]),
+        made.scatter(nowhere, nowhere, **marker, line_alpha="outline", source=source["entries"]),
+    ]
+    items = [models.LegendItem(label=field("label"), renderers=each) for each in (entries, [bands])]
+    legend = models.Legend(items=items, orientation="horizontal", location="left", ncols=4)
+    legend.update(label_text_font_size="11px", glyph_height=14, label_height=14, padding=0, margin=0)
+    legend.update(border_line_color=None, background_fill_alpha=0, spacing=6)
+    made.add_layout(legend, "below")
+
+    clock = {"$snap_x": models.CustomJSHover(code=f"const time = value;{_CLOCK}")}
+    at = {"time": " at $snap_x{custom}", "category": ""}.get(x_axis, " at $snap_x{0,0.[000]}")
+    made.add_tools(
+        models.HoverTool(renderers=[points, bars], tooltips=_TIP.format("@tip"), visible=False),
+        models.HoverTool(
+            renderers=[bands],
+            tooltips=_TIP.format("@tip"),
+            point_policy="follow_mouse",
+            attachment="above",
+            visible=False,
+        ),
+        models.HoverTool(
+            renderers=[lines],
+            tooltips=_TIP.format("$snap_y{0,0.[000]}" + at),
+            formatters=clock if x_axis == "time" else {},
+            visible=False,
+        ),
+    )
+
+
+def update(made: Any, properties: Properties, previous: Properties) -> None:
+    """Set the properties that have changed, which preserves a title or a label that the user has set."""
+    named = {model.name: model for model in made.references()}
+    for name, values in properties.items():
+        if name in named and values != previous.get(name):
+            named[name].update(**_with_nan(values))
+
+
+def labels(made: Any) -> Properties:
+    """Return the title, axis labels and height as they are on a figure, where the user may have changed them."""
+    named = {model.name: model for model in made.references()}
+    editable = {"title": "text", "x_axis": "axis_label", "y_axis": "axis_label", "figure": "frame_height"}
+    found = {name: getattr(named.get(name), key, None) for name, key in editable.items()}
+    return {name: {editable[name]: now} if isinstance(now, str | int) else {} for name, now in found.items()}
+
+
+def _with_nan(data: Any) -> Any:
+    if isinstance(data, dict):
+        return {key: _with_nan(each) for key, each in data.items()}
+    if isinstance(data, list):
+        return [_with_nan(each) for each in data]
+    return math.nan if data is None else data
+
+
+def serialise(made: Any) -> dict[str, Any]:
+    """Return a figure as the JSON of a document, without binding it to one: users may put it into their own."""
+    return {"version": bokeh.__version__, "title": "", "roots": [Serializer(deferred=False).encode(made)]}
+
+
+def grid(figures: Sequence[Any], existing: Any = None) -> Any:
+    """Arrange figures in two columns, in the `existing` layout if there is one."""
+    layout = existing or models.GridBox(sizing_mode="stretch_width", cols=["1fr", "1fr"], spacing=8)
+    layout.children = [(made, *divmod(index, 2)) for index, made in enumerate(figures)]
+    return layout
+
+
+def html(model: Any, title: str) -> str:
+    """Return a web page that shows `model` offline."""
+    return str(file_html(model, INLINE, title, _always_new=True))
+
+
+def bokehjs() -> bytes:
+    """Return the BokehJS bundle of the installed Bokeh."""
+    return files("bokeh").joinpath("server/static/js/bokeh.min.js").read_bytes()
