@@ -129,12 +129,26 @@ class ChildSpec:
     shutdown: Shutdown = 5.0
     significant: bool = False
     type: ChildType = "worker"
+    #: Whether its crash restarts the whole sandbox from the last checkpoint, instead of this child from ``init``.
+    recover: bool = False
 
     def __post_init__(self) -> None:
         if not callable(self.start):
             raise InvalidSpec(f"start={self.start!r} cannot run: write a GenServer class or a function.")
         choice(self.type, "type", get_args(ChildType))
         _validate_child(self)
+        if not isinstance(self.recover, bool):
+            raise InvalidSpec(f"recover={self.recover!r} must be True or False.")
+        if self.recover and self.restart == "temporary":
+            raise InvalidSpec(
+                f"recover=True conflicts with restart='temporary' (child {self.id!r}), which is never restarted: "
+                "write restart='transient' or restart='permanent'."
+            )
+
+    def __setstate__(self, state: list[Any]) -> None:
+        # Specs pickled by earlier releases have no `recover`.
+        for each, value in zip(fields(self), [*state, False], strict=False):
+            object.__setattr__(self, each.name, value)
 
 
 @immutable

@@ -77,6 +77,10 @@ class Kernel:
         self.saved_children: dict[tuple[Any, ...], bytes] = {}
         #: By path: options of supervisors that were changed at run time.
         self.saved_options: dict[tuple[Any, ...], dict[str, Any]] = {}
+        #: By path: why a child of a dynamic supervisor was not restored, although it had a saved state.
+        self.dropped_children: dict[tuple[Any, ...], Any] = {}
+        #: Called with a server whose state is lost because it will restart from `init`.
+        self.on_reset: Callable[[Process], None] | None = None
         #: What a snapshot holds of the processes that reloads have ended, for a roll-back.
         self.ended: dict[str, dict[tuple[Any, ...], Any]] = {"states": {}, "children": {}, "options": {}}
         #: Classes whose use of ``self`` has been reported; see `AttributeCheck`.
@@ -92,6 +96,11 @@ class Kernel:
         self._refs = 0
         #: The pid that stands for code outside of the runtime: the root's parent, and the caller of its calls.
         self.outside = Pid.of(node, sandbox, 0)
+
+    @property
+    def root(self) -> Process | None:
+        """The root supervisor; None once it has exited."""
+        return next((process for process in self.processes.values() if process.path == ()), None)
 
     def new_pid(self) -> Pid:
         """Return a new, unique pid."""

@@ -127,6 +127,8 @@ class Process:
         self.suspended = False
         #: Whether its start was recorded; if the start fails, no exit is recorded either.
         self.announced = False
+        #: Set when its supervisor stops it: True if that is deliberate, False if it is part of a restart.
+        self.retired: bool | None = None
         #: The pid whose exit signal ended it.
         self.ended_by: Pid | None = None
         #: The name of that process, if it had ended before.
@@ -321,6 +323,10 @@ class Process:
             if cause is not None:
                 self.exit_cause, self.ended_by_name = str(cause.seq), cause.name
             self.die("killed" if word == "kill" and not by_link else reason)
+
+    def retire(self, retired: bool) -> None:
+        """Record whether the stop that follows is deliberate."""
+        self.retired = retired
 
     def exited(self) -> asyncio.Future[Any]:
         """Return a future for the exit reason."""

@@ -20,6 +20,7 @@ from superlearner.core.supervision.strategy import initial_children
 from superlearner.errors import BadReturn, CallTimeout, InvalidSpec, NoProcess, ProcessDied, ReloadFailed
 from superlearner.otp import _snapshot
 from superlearner.otp._attribute_check import AttributeCheck
+from superlearner.otp._class_host import ClassHost
 from superlearner.otp._kernel import label
 from superlearner.otp._process import Process, discard, is_async
 from superlearner.otp._server import ServerProcess, is_invalid_state, shortened
@@ -30,14 +31,6 @@ from superlearner.otp.messages import Ignore, NoReply, Stop, exit_reason, find_e
 from superlearner.otp.supervisor import Supervisor
 
 _NEW_STATE = "the new state (a state of None is NoReply(None)), or Stop(reason) to keep the old code"
-
-
-class ClassHost(GenServer):
-    """A GenServer that runs the class which is its first argument; a reload replaces that class, not the server."""
-
-    def convert(self, cls: type, state: Any) -> Any:
-        """Return the state for another class, without changing this one."""
-        raise NotImplementedError
 
 
 @dataclass
@@ -227,7 +220,8 @@ async def _convert_state(process: ServerProcess, spec: Any, *, convert: bool) ->
     """Return the new spec, instance and state of a server, without changing the server."""
     try:
         if isinstance(process.server, ClassHost):
-            return spec, process.server, process.server.convert(spec.args[0], process.state)
+            converting = process.server.convert(spec.args[0], process.state)
+            return spec, process.server, await _await_safely(converting, process.context)
         server: GenServer = spec.start()
         # `init` is not called again, so keep the attributes that it has set on the old instance.
         vars(server).update({**vars(process.server), **vars(server)})

@@ -11,12 +11,13 @@ from functools import partial
 from typing import Any
 
 from superlearner.core.childspec import ChildSpec
-from superlearner.core.supervision.restart import is_normal
+from superlearner.core.supervision.restart import is_normal, should_restart
 from superlearner.core.times import is_wait
 from superlearner.errors import BadReturn
 from superlearner.otp._attribute_check import AttributeCheck
 from superlearner.otp._brief import brief, head
-from superlearner.otp._kernel import Kernel
+from superlearner.otp._class_host import ClassHost
+from superlearner.otp._kernel import Kernel, label
 from superlearner.otp._pid import Done, Pid
 from superlearner.otp._process import CALL, CAST, INFO, SYSTEM, TRACED, Process, Sender, discard, is_async
 from superlearner.otp.genserver import GenServer
@@ -31,6 +32,7 @@ from superlearner.otp.messages import (
     Timeout,
     exit_reason,
     normalize_reason,
+    one_line,
     safe_repr,
 )
 
@@ -115,7 +117,10 @@ class ServerProcess(Process):
             self._run()
             return
         try:
-            result = self.server.restore(saved(), self.state)
+            if isinstance(self.server, ClassHost):
+                result = self.server.load(saved, self.state)
+            else:
+                result = self.server.restore(saved(), self.state)
         except BaseException as error:
             self._start_ended("error", exit_reason(error))
             return
@@ -145,6 +150,28 @@ class ServerProcess(Process):
         if not self._terminating:
             self._check_attributes(reason)
         super().die(reason)
+        if self._loses_state(reason) and (root := self.kernel.root) is not None:
+            if self.recovers:
+                # Immediately, even if supervision is paused: no checkpoint may be taken without this state.
+                root.exit_cause = None if self.exit_event is None else str(self.exit_event.seq)
+                root.die(f"process {label(self)!r} exited: {one_line(reason)}")
+            elif self.state is not None and self.kernel.on_reset is not None:
+                self.kernel.on_reset(self)
+
+    @property
+    def recovers(self) -> bool:
+        """Whether the whole application exits with this server, to be restarted from a checkpoint."""
+        return self.spec.recover or isinstance(self.server, ClassHost)
+
+    def _loses_state(self, reason: Any) -> bool:
+        """Return whether this exit is one that a supervisor answers with a restart from `init`."""
+        if self.path is None or self.outcome is None or self.outcome[0] != "ok":
+            return False
+        if self.retired is not None:
+            return not self.retired and self.spec.restart != "temporary"
+        # A supervisor that has died takes its children with it, whatever the reason.
+        orphaned = self.parent not in self.kernel.processes
+        return should_restart(self.spec.restart, "killed" if orphaned else normalize_reason(reason))
 
     # -- The loop ---------------------------------------------------------------------------------
 

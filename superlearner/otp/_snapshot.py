@@ -4,6 +4,7 @@ the options set by change_supervisor.
 
 from __future__ import annotations
 
+import copyreg
 import importlib
 import io
 import pickle
@@ -16,7 +17,9 @@ from typing import Any, TypeAlias
 import cloudpickle
 
 from superlearner.errors import CheckpointFailed, StartFailed
+from superlearner.otp._class_host import ClassHost
 from superlearner.otp._kernel import Kernel
+from superlearner.otp._loadable import CheckedReducers, Unloadable
 from superlearner.otp._process import Process
 from superlearner.otp._server import ServerProcess
 from superlearner.otp._supervision import SupervisorProcess
@@ -42,7 +45,8 @@ class ModulesByName(cloudpickle.Pickler):  # type: ignore[misc]
 def dumps(value: Any, arrays: list[pickle.PickleBuffer] | None = None) -> bytes:
     """Pickle a value; if plain pickle fails, by value, with the classes of a notebook.
 
-    Large arrays are not copied but appended to `arrays`, if that is given.
+    Large arrays are not copied but appended to `arrays`, if that is given. Raises `Unloadable` for a value that could
+    not be restored.
     """
 
     def is_small(array: pickle.PickleBuffer) -> bool:
@@ -53,20 +57,33 @@ def dumps(value: Any, arrays: list[pickle.PickleBuffer] | None = None) -> bytes:
         return False
 
     callback = None if arrays is None else is_small
+    file = io.BytesIO()
     try:
-        return pickle.dumps(value, protocol=5, buffer_callback=callback)
+        pickler = pickle.Pickler(file, protocol=5, buffer_callback=callback)
+        pickler.dispatch_table = reducers = CheckedReducers(copyreg.dispatch_table)
+        pickler.dump(value)
+        reducers.check_cycles(value)
+        return file.getvalue()
+    except Unloadable:
+        raise
     except Exception:  # pickling may raise any exception
+        file.close()
         try:
             return _by_value(cloudpickle.Pickler, value, arrays, callback)
         except Exception:
             return _by_value(ModulesByName, value, arrays, callback)
 
 
-def _by_value(pickler: Any, value: Any, arrays: list[pickle.PickleBuffer] | None, callback: Any) -> bytes:
+def _by_value(cls: Any, value: Any, arrays: list[pickle.PickleBuffer] | None, callback: Any) -> bytes:
     if arrays:  # left by the attempt before
         arrays.clear()
     with io.BytesIO() as file:
-        pickler(file, protocol=5, buffer_callback=callback).dump(value)
+        # cloudpickle's table is a class attribute, which only __init__ reads.
+        pickler = cls.__new__(cls)
+        pickler.dispatch_table = reducers = CheckedReducers(cls.dispatch_table)
+        pickler.__init__(file, protocol=5, buffer_callback=callback)
+        pickler.dump(value)
+        reducers.check_cycles(value)
         return file.getvalue()
 
 
@@ -76,16 +93,19 @@ def falling(kernel: Kernel) -> bool:
     A snapshot taken now would lack the processes that have already ended. If the sandbox were restarted from it, their
     states would be lost, although earlier snapshots had them.
     """
-    return any(
-        process.state.phase == "ending" or (process.has_dead_child and not process.suspended)
-        for process in kernel.processes.values()
-        if isinstance(process, SupervisorProcess) and process.state is not None
-    )
+    return any(map(_is_falling, kernel.processes.values()))
+
+
+def _is_falling(process: Process) -> bool:
+    if isinstance(process, SupervisorProcess) and process.state is not None:
+        return process.state.phase == "ending" or (process.has_dead_child and not process.suspended)
+    # During an async `terminate`, the state may hold half the effect of the handler that crashed.
+    return process.status == "stopping" and isinstance(process, ServerProcess) and process.recovers
 
 
 def ended(kernel: Kernel) -> bool:
     """Tell whether the root supervisor has ended."""
-    return not any(process.path == () for process in kernel.processes.values())
+    return kernel.root is None
 
 
 def take(kernel: Kernel, *, in_place: bool = False) -> dict[str, Any]:
@@ -119,14 +139,16 @@ def _collect(
         if process.path is None:
             continue
         if isinstance(process, ServerProcess) and process.status != "starting":
-            arrays: list[pickle.PickleBuffer] | None = [] if in_place else None
-            _put(states, skipped, process.path, process.state, arrays)
+            dump = partial(_pickled, process.state, in_place=in_place)
+            if isinstance(process.server, ClassHost):
+                dump = partial(process.server.dump, dump)
+            _put(states, skipped, process.path, dump)
             if process.attribute_check is not None:
                 process.attribute_check.check()
         elif isinstance(process, SupervisorProcess) and process.state is not None:
             added = [(c.key, c.spec) for c in process.state.children.values() if c.added]
             if added:
-                _put(children, skipped, process.path, added)
+                _put(children, skipped, process.path, partial(dumps, added))
             if process.state.adjusted:
                 options[process.path] = process.state.options()
     return {"states": states, "children": children, "options": options, "skipped": skipped}
@@ -139,18 +161,22 @@ def check_attributes(kernel: Kernel) -> None:
             process.attribute_check.check()
 
 
-def _put(
-    into: dict[tuple[Any, ...], Any],
-    skipped: dict[tuple[Any, ...], str],
-    path: Any,
-    value: Any,
-    arrays: list[pickle.PickleBuffer] | None = None,
-) -> None:
+def _pickled(state: Any, *, in_place: bool) -> PickledState:
+    arrays: list[pickle.PickleBuffer] | None = [] if in_place else None
+    pickled = dumps(state, arrays)
+    return [pickled, *arrays] if arrays else pickled
+
+
+def _put(into: dict[Any, Any], skipped: dict[Any, str], path: Any, dump: Callable[[], Any]) -> None:
     try:
-        pickled = dumps(value, arrays)
-        into[path] = [pickled, *arrays] if arrays else pickled
+        into[path] = dump()
     except Exception as error:  # recorded in the snapshot; the other states are kept
-        skipped[path] = f"{type(error).__name__}: {error}"
+        skipped[path] = describe_failure(error)
+
+
+def describe_failure(error: Exception) -> str:
+    """Return why `dumps` has failed."""
+    return str(error) if isinstance(error, Unloadable) else f"{type(error).__name__}: {error}"
 
 
 def prepare(kernel: Kernel, snapshot: dict[str, Any] | None) -> None:

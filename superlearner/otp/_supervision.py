@@ -142,13 +142,17 @@ class SupervisorProcess(Process):
         """Start the children that start_child had added before the checkpoint."""
         saved = self.kernel.saved_children.pop(self.path or (), None)
         for key, spec in [] if saved is None else pickle.loads(saved):
+            path = (*(self.path or ()), key)
+            has_state = path in self.kernel.saved_states or spec.type == "supervisor"
             try:
                 await self._execute(
                     self._strategy_state.handle(StartRequested(spec, key, at=self.loop.time()))
                 )
-            except (StartFailed, AlreadyStarted):
+            except (StartFailed, AlreadyStarted) as error:
                 if self._strategy_state.spec.kind != "dynamic":
                     raise
+                if has_state:
+                    self.kernel.dropped_children[path] = error
 
     @property
     def _strategy_state(self) -> SupervisorState:
@@ -208,9 +212,10 @@ class SupervisorProcess(Process):
                             self._strategy_state.handle(ChildStartFailed(start.key, failure[0], at=now))
                         )
                 case StopChild() as stop:
-                    await self._stop(stop)
+                    await self._stop(stop, retired=self._retires(queue))
                 case StopTogether(children):
-                    await asyncio.gather(*map(self._stop, children))
+                    retired = self._retires(queue)
+                    await asyncio.gather(*(self._stop(stop, retired=retired) for stop in children))
                 case Retry(key):
                     # One iteration later, at the end of the own mailbox, so that other messages are handled first, as
                     # in OTP.
@@ -227,6 +232,18 @@ class SupervisorProcess(Process):
                     raise Exit(reason)
                 case never:
                     assert_never(never)
+
+    def _retires(self, remaining: deque[Instruction]) -> bool:
+        """Return whether a child that is stopped before the `remaining` instructions is not meant to run again."""
+        last = remaining[-1] if remaining else None
+        if not isinstance(last, End | GiveUp):
+            return not isinstance(last, StartChild)
+        if self.retired is not None:
+            return self.retired
+        if self.path == () or self.outcome is None:
+            return True  # the whole application exits, or this supervisor never started
+        auto_shutdown = isinstance(last, End) and self.status != "stopping"
+        return auto_shutdown and self.spec.restart != "permanent"
 
     def _record(self, record: Record) -> None:
         process = self.running.get(record.key)
@@ -291,8 +308,9 @@ class SupervisorProcess(Process):
         if process.dead:  # it ended before this supervisor continued
             self.kernel.record_exit(process, start.spec.name or str(process.id))
 
-    async def _stop(self, stop: StopChild) -> None:
+    async def _stop(self, stop: StopChild, *, retired: bool) -> None:
         process = self.running[stop.key]
+        process.retire(retired)
         self._keys.pop(process.pid, None)
         process.exit_cause = self._cause
         exited = process.exited()
@@ -412,6 +430,12 @@ class SupervisorProcess(Process):
         if self.state is None or self.state.spec.kind != "partition":
             return None
         return [c.pid if c.status == "running" else None for c in self.state.children.values()]
+
+    def retire(self, retired: bool) -> None:
+        # If this supervisor is killed, it does not get to stop its children.
+        super().retire(retired)
+        for process in self.running.values():
+            process.retire(retired)
 
     def crash(self, error: BaseException) -> None:
         self.die(exit_reason(error))

@@ -127,7 +127,10 @@ class Exit(Exception):
         return f"Exit({one_line(self.reason)})"
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, Exit) and self.args == other.args
+        try:
+            return isinstance(other, Exit) and self.args == other.args
+        except Exception:  # the reason's own __eq__ may raise
+            return False
 
     def __hash__(self) -> int:
         return hash((Exit, self.traceback))
@@ -222,7 +225,8 @@ def _user_frames(error: BaseException) -> TracebackType | None:
 def find_error(reason: Any) -> BaseException | None:
     """Return the exception inside an exit reason, at any depth."""
     if isinstance(reason, Exit):
-        return find_error(reason.reason) or reason
+        inner = find_error(reason.reason)
+        return reason if inner is None else inner  # not `or`: an exception may define __bool__ or __len__
     if isinstance(reason, BaseException):
         return reason
     if isinstance(reason, tuple):

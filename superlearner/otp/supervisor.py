@@ -21,7 +21,7 @@ logger = logging.getLogger(__name__)
 
 #: A `shutdown` from this number of seconds on may have been meant in milliseconds.
 _SUSPICIOUS = 1000
-_CHILD_OPTIONS = ("id", "name", "restart", "shutdown", "significant")
+_CHILD_OPTIONS = ("id", "name", "restart", "shutdown", "significant", "recover")
 
 
 class Supervisor:
@@ -49,6 +49,7 @@ class Supervisor:
         "restart": "permanent",
         "shutdown": 5.0,
         "significant": False,
+        "recover": False,
     }
 )
 def child(target: Any, *args: Any, **options: Any) -> ChildSpec | SupervisorSpec:
@@ -62,6 +63,9 @@ def child(target: Any, *args: Any, **options: Any) -> ChildSpec | SupervisorSpec
     - ``shutdown``: ``"brutal_kill"``, seconds, or ``"infinity"``; default: 5.0, for supervisors ``"infinity"``;
     - ``significant``: whether its exit may end the supervisor, see ``auto_shutdown``; default: False.
 
+    Beyond OTP, ``recover=True`` keeps a GenServer's state: where a supervisor would restart it from ``init``, the whole
+    sandbox restarts from its last checkpoint instead. A plain `Runtime` has no checkpoints, and stops.
+
     ``child(spec, id="other")`` returns a copy of a spec with other options. Raises `InvalidSpec`.
 
     >>> child(GenServer, id="counter").restart
@@ -73,6 +77,11 @@ def child(target: Any, *args: Any, **options: Any) -> ChildSpec | SupervisorSpec
     """
     refuse_unknown("child", {k: v for k, v in options.items() if k not in _CHILD_OPTIONS}, _CHILD_OPTIONS)
     _warn_about_milliseconds(options.get("shutdown"))
+    start = target.start if isinstance(target, ChildSpec) else target
+    if not (isinstance(start, type) and issubclass(start, GenServer)) and options.pop("recover", False):
+        raise InvalidSpec(
+            "recover=True applies only to a GenServer: set it on each child whose state must survive."
+        )
     if isinstance(target, ChildSpec | SupervisorSpec):
         if args:
             raise InvalidSpec(

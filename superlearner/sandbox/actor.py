@@ -1,7 +1,7 @@
 """The process of an actor: runs the methods of an ordinary class, one at a time; the object is its state.
 
-Plain methods run in a thread of their own, so they may block. Whatever a method raises is raised in the caller, and the
-actor continues. The proxy is in `superlearner.cluster.client.actor`.
+``__init__``, ``__setstate__`` and plain methods share one thread, so they may block. Whatever a method raises is raised
+in the caller, and the actor continues. The proxy is in `superlearner.cluster.client.actor`.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ import copy
 import copyreg
 import functools
 import inspect
+import threading
 import uuid
 from collections.abc import Awaitable, Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
@@ -23,10 +24,11 @@ from superlearner.errors import StartFailed
 from superlearner.immutable import immutable
 from superlearner.otp import NoReply, Reply, child, supervisor
 from superlearner.otp._async_runtime import timed_out
+from superlearner.otp._class_host import ClassHost
 from superlearner.otp._process import this_process
-from superlearner.otp._reload import ClassHost
 from superlearner.otp._server import ServerProcess
 from superlearner.otp.messages import exit_reason
+from superlearner.sandbox import background_work
 from superlearner.sandbox.payload import dumps, dumps_error, loads
 
 #: The registered name of every actor's process; the sandbox has the actor's name.
@@ -125,7 +127,9 @@ class ActorServer(ClassHost):
     """Runs the methods of one object, which is the process's state."""
 
     def __init__(self) -> None:
-        self._thread = ThreadPoolExecutor(1, thread_name_prefix="actor")
+        #: Never set in a simulated cluster, which runs everything in one thread.
+        self._has_thread = threading.Event()
+        self._thread = ThreadPoolExecutor(1, thread_name_prefix="actor", initializer=self._has_thread.set)
 
     def init(self, cls: type, *_: Any) -> Any:
         """Leave ``__init__`` to `handle_continue`, so that it may take any time before the first call."""
@@ -154,18 +158,44 @@ class ActorServer(ClassHost):
         """Show the object, once there is one."""
         return None if isinstance(state, _Unmade) else state
 
-    def restore(self, saved: Any, state: Any) -> Any:
+    async def load(self, unpickle: Callable[[], Any], state: Any) -> Any:
         """Continue with the object from a checkpoint, without calling ``__init__``."""
+        saved = await self._rebuild(unpickle)
         return NoReply(state, continue_="__init__") if isinstance(saved, _Unmade) else NoReply(saved)
 
-    def convert(self, cls: type, state: Any) -> Any:
+    def dump(self, pickle: Callable[[], Any]) -> Any:
+        """Pickle the object; in the actor's idle thread only if necessary, as switching threads slows durable calls."""
+        try:
+            return pickle()
+        except Exception as error:
+            if "same thread" not in str(error):  # as sqlite3 says, if __getstate__ reads from a connection
+                raise
+        return self._thread.submit(pickle).result()
+
+    async def convert(self, cls: type, state: Any) -> Any:
         """Return a copy of the object as one of the new class, as if that was restored from a checkpoint."""
         if isinstance(state, _Unmade):
             return state
-        converted = copy.copy(_AsOther(state, cls))
+        converted = await self._rebuild(copy.copy, _AsOther(state, cls))
         if type(converted) is not cls:  # its own __reduce__ has named a class
             converted.__class__ = cls
         return converted
+
+    async def _rebuild(self, work: Callable[..., Any], *args: Any) -> Any:
+        """Run `work`, which calls ``__setstate__``, in the actor's thread."""
+        try:
+            return await self._run("__setstate__", work, *args)
+        except _Raised as raised:
+            raise raised.error from None
+        finally:
+            this_process("__setstate__").current = None
+
+    def background_work(self, state: Any) -> list[str]:
+        """Describe the object's threads, tasks and log handlers."""
+        if isinstance(state, _Unmade):
+            return []
+        threads = background_work.threads(type(state)) if self._has_thread.is_set() else ()
+        return sorted({*threads, *background_work.tasks(type(state)), *background_work.log_handlers(state)})
 
     async def handle_call(self, request: Any, sender: Any, state: Any) -> Any:
         """Reply with a `MethodResult`."""
@@ -306,8 +336,6 @@ def actor_application(
     server = child(
         ActorServer, cls, args, kwargs, durable, made, start_timeout, id=cls.__name__, name=PROCESS
     )
-    # Its own supervisor would start it without its state: when the process dies, the sandbox does, and goes on from the
-    # newest checkpoint.
     return supervisor([server], id="root", max_restarts=0)
 
 

@@ -85,6 +85,9 @@ class _Pickler(cloudpickle.Pickler):  # type: ignore[misc]
     """Also pickles wrapped functions by value; cloudpickle alone would pickle them by reference."""
 
     def reducer_override(self, obj: Any) -> Any:
+        if type(obj) is io.TextIOWrapper and obj not in (sys.stdout, sys.stderr) and obj.writable():
+            # cloudpickle would send a StringIO, and writes to it would never reach the file.
+            raise pickle.PicklingError("a file that is open for writing cannot be sent; pass its path")
         wrapped = getattr(obj, "__wrapped__", None)
         # Created empty and filled afterwards, as a function may call itself.
         if isinstance(obj, _CACHED) and _is_by_value(wrapped):

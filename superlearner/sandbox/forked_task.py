@@ -13,14 +13,20 @@ from typing import Any, NoReturn
 
 import msgpack
 
+from superlearner.sandbox import usage
+
 _MOST = 2**16
+#: Seconds between checks of the child, and the number of consecutive idle checks after which it has stalled.
+_CHECK_INTERVAL, _IDLE_CHECKS = 0.25, 6
+#: CPU seconds between two checks below which a child is idle; polling for a lock takes a clock tick now and then.
+_IDLE_CPU = 0.015
 
 
 class ForkedTask:
     """A child that runs `work`, and its result. Creating one raises OSError if no process can be started.
 
-    Only the forking thread lives on in the child. If another one held a lock that `work` needs, the child hangs: after
-    `timeout` seconds it is killed.
+    Only the forking thread lives on in the child. If `work` needs another thread, as polars does, or a lock that one
+    held, the child deadlocks. It is killed when it has been idle for 1.5 s, or after `timeout` seconds.
 
     Parameters
     ----------
@@ -58,7 +64,19 @@ class ForkedTask:
             os.close(pipe)
         os.set_blocking(self._pipe, False)
         loop.add_reader(self._pipe, self._on_readable)
-        self._timer = loop.call_later(timeout, self.cancel)
+        self._deadline = loop.time() + timeout
+        self._timer = loop.call_later(_CHECK_INTERVAL, self._check_progress, 0.0, 0)
+
+    def _check_progress(self, cpu_before: float, idle_checks: int) -> None:
+        try:
+            cpu = usage.work(self._pid).cpu_time
+        except OSError:  # it has exited, or this process is out of file descriptors
+            cpu = cpu_before
+        idle_checks = idle_checks + 1 if cpu - cpu_before < _IDLE_CPU and usage.is_waiting(self._pid) else 0
+        if idle_checks >= _IDLE_CHECKS or self._loop.time() >= self._deadline:
+            self.cancel()
+        else:
+            self._timer = self._loop.call_later(_CHECK_INTERVAL, self._check_progress, cpu, idle_checks)
 
     def cancel(self) -> None:
         """Kill the child, unless it has ended."""
@@ -77,7 +95,11 @@ class ForkedTask:
         # The application may wait for any child of this process.
         with contextlib.suppress(ChildProcessError):
             os.waitpid(self._pid, 0)
-        self._then(msgpack.unpackb(self._result) if self._result else None)
+        try:
+            result = msgpack.unpackb(self._result)
+        except ValueError:  # it died before it had written everything
+            result = None
+        self._then(result)
 
 
 def _run(work: Callable[[], Any], pipe: int) -> NoReturn:

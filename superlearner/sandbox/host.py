@@ -15,7 +15,7 @@
  ``["save", number, settle]`` | ``["saved", number, payload, handled, next_serial, skipped]``, ``["not_saved", ...]`` |
  ``["stored"]``: the checkpoint for durable responses was stored, or has failed | none |
  ``["copied"]``: the last large checkpoint was stored, or has failed | none |
- ``["ping", end of the extended lease or None]`` | ``["pong", handled, mailbox, processes]`` once it runs |
+ ``["ping", end of the extended lease or None]`` | ``["pong", handled, mailbox, processes, delay]`` once it runs |
  ``["stop", reason, timeout]`` | ``["ended", reason]``, then the end of file |
 
 The host also sends, without a request:
@@ -37,7 +37,6 @@ import contextlib
 import faulthandler
 import functools
 import inspect
-import math
 import os
 import signal
 import socket
@@ -48,8 +47,6 @@ from collections.abc import Callable, Coroutine, Mapping
 from types import FrameType
 from typing import Any, NoReturn
 
-from superlearner.core.checkpoint_pace import CheckpointPace
-from superlearner.core.checkpoints import LARGE
 from superlearner.core.spec import Resources
 from superlearner.core.supervision.restart import is_normal
 from superlearner.errors import (
@@ -62,17 +59,16 @@ from superlearner.errors import (
     Unsupported,
     in_words,
 )
-from superlearner.otp import Runtime, _snapshot, as_application
+from superlearner.otp import Runtime, as_application
 from superlearner.otp._blocking import blocking_at
 from superlearner.otp._deadlines import Deadline, Deadlines
 from superlearner.otp._kernel import Kernel
-from superlearner.otp._server import ServerProcess
 from superlearner.otp.messages import add_explainer, explain, normalize_reason, one_line
 from superlearner.sandbox.batched_calls import BatchedCalls, ResponseBatcher
 from superlearner.sandbox.checkpointed_responses import CheckpointedResponses, ResponseWriter, post_deferred
+from superlearner.sandbox.checkpointer import Checkpointer
 from superlearner.sandbox.cluster_gateway import ClusterGateway
 from superlearner.sandbox.event_sender import EventSender
-from superlearner.sandbox.forked_task import ForkedTask
 from superlearner.sandbox.frames import FrameError, FrameStream
 from superlearner.sandbox.limits import (
     EXIT_BROKEN,
@@ -87,9 +83,9 @@ from superlearner.sandbox.limits import (
 from superlearner.sandbox.once import OnceCalls, Response
 from superlearner.sandbox.payload import cut, dumps, dumps_error, loads
 from superlearner.sandbox.prctl import PR_SET_NAME, prctl
-from superlearner.sandbox.state_files import FILED, delete, host_file, read_snapshot, write_snapshot
+from superlearner.sandbox.state_files import read_snapshot
+from superlearner.sandbox.state_losses import check_restore, report_reset
 from superlearner.sandbox.tree_reports import TreeReports
-from superlearner.sandbox.unsaved_states import UnsavedStates
 
 #: The commands that clients may send; call, cast and send have frames of their own.
 COMMANDS = frozenset(
@@ -121,22 +117,9 @@ UNSAVED_COMMANDS = frozenset(
 )
 #: Seconds that an ending host waits for its last frames to be read.
 _CLOSE_TIMEOUT = 5.0
-#: Seconds between checks of the message count, for messages not caused by a client.
-_COUNT_INTERVAL = 0.02
-#: Maximum seconds between two pings of the node.
-_PING_INTERVAL = 1.0
-#: Seconds until a restored state is saved again. Copies of it exist, and many hosts may be starting now.
-_FIRST_SAVE = 0.5
 #: Seconds for which events are batched during the start.
 _START_BATCH = 0.01
 _LEASE_GRACE = 0.05
-_SETTLE_INTERVAL = 0.002
-#: Seconds for a checkpoint from which a forked child takes the next one, and seconds that it may take.
-_FORK_FROM, _FORK_TIMEOUT = 0.05, 60.0
-#: Bytes of a state that the node takes without a file, where none can be written. It would be busy with more for long.
-_MOST_SENT = 2**24
-#: Bytes of memory that the application has allocated from which it takes the first one.
-_FORK_FROM_MEMORY = 2**26
 #: Maximum number of different timeouts with a shared timer; calls with other timeouts get a timer each.
 _MAX_SHARED_TIMERS = 16
 
@@ -257,22 +240,9 @@ class Host:
         self._event_sender = EventSender(self._send_events)
         #: None until the tree has started.
         self._trees: TreeReports | None = None
-        self._unsaved = UnsavedStates()
+        self._checkpointer: Checkpointer
         #: How many messages had been handled at the last ping.
         self._seen = 0
-        self._saved_at = 0
-        self._pace = CheckpointPace()
-        #: How many checkpoints were begun.
-        self._saves = 0
-        #: Whether a forked child is to take the next checkpoint, as the last one took long. None: there was none yet.
-        self._forks: bool | None = None
-        #: Bytes of private memory before the application was started.
-        self._data_before = 0
-        self._forked: ForkedTask | None = None
-        #: When the periodic checkpoints were paused; None: they are not.
-        self._idle_since: float | None = None
-        #: The message count at which the next checkpoint is due.
-        self._save_due = math.inf
         #: Whether the whole tree has started; a checkpoint before that would lack processes.
         self._started = False
         self._leaving = False
@@ -333,6 +303,9 @@ class Host:
         """Send what has changed in the process tree since the last report."""
         self._send_events([])
 
+    def _save_if_due(self) -> None:
+        self._checkpointer.save_if_due()
+
     def _finish(self, code: int) -> None:
         if not self._done.done():
             self._done.set_result(code)
@@ -364,18 +337,18 @@ class Host:
                 if self._started:
                     self._watch_lease()
                     self._pong()
-                    self._resume_saving()
+                    self._checkpointer.resume()
             case ["stored"]:
                 if self._checkpointed is not None:
                     self._checkpointed.stored()
-            case ["copied"]:
-                self._pace.end(self._loop.time())
+            case ["copied"] if self._started:
+                self._checkpointer.copied()
             case ["once", number, target, payload, timeout]:
                 self._once(number, _target(target), payload, timeout)
             case ["save", number, _] if not self._started:
                 self.write(["not_saved", number, "it has not started yet"])
             case ["save", number, settle]:
-                self._save_soon(number, settle)
+                self._checkpointer.save_soon(number, settle)
             case ["stop", reason, timeout]:
                 self._spawn(self._stop(reason, timeout))
             case ["load", title, limits, application]:
@@ -498,14 +471,13 @@ class Host:
             self._kernel.send(target, message)
 
     def _pong(self) -> None:
-        """Answer a ping: with the numbers of handled messages, waiting messages, and processes."""
+        """Answer a ping with the counts of messages and processes, and with what delays the next checkpoint."""
         if self._trees is not None and self._rt.handled != self._seen:
             self._trees.schedule_states()  # caused by internal messages or timers
             self._seen = self._rt.handled
-        self.write(["pong", self._rt.handled, self._count_mail(), len(self._kernel.processes)])
-
-    def _count_mail(self) -> int:
-        return sum(len(process.mailbox) for process in self._kernel.processes.values())
+        processes = self._kernel.processes.values()
+        waiting = sum(len(process.mailbox) for process in processes)
+        self.write(["pong", self._rt.handled, waiting, len(processes), self._checkpointer.delay()])
 
     async def _command(self, number: int, verb: str, payload: bytes) -> None:
         replies = self if verb in UNSAVED_COMMANDS else self._replies
@@ -565,8 +537,7 @@ class Host:
     async def _start(self) -> None:
         config = self._config
         self._event_sender.pause = _START_BATCH
-        if config["forks"]:
-            self._data_before = data_size()
+        data_before = data_size() if config["forks"] else 0
         limit, age = config["request_ids"]
         self._once_calls = OnceCalls(limit, age, self._encode)
         try:
@@ -585,7 +556,10 @@ class Host:
                 gateway=self._gateway,
             )
             await self._rt.start()
-            self._kernel = self._unsaved.kernel = kernel = self._rt.kernel
+            self._kernel = kernel = self._rt.kernel
+            if restore is not None:
+                check_restore(kernel, restore, strict=config.get("strict", False))
+            self._checkpointer = Checkpointer(kernel, self._once_calls, config, self._stream, self.write)
             trees = TreeReports(
                 lambda: self._rt.tree_now,
                 lambda: len(kernel.processes),
@@ -595,9 +569,10 @@ class Host:
             self._replies, self._post_call = self, self._kernel.post_call
             if config["durable"]:
                 self._replies = self._checkpointed = CheckpointedResponses(
-                    self._loop, self.write, lambda: self._save_soon(0)
+                    self._loop, self.write, self._checkpointer.save_soon
                 )
                 self._post_call = functools.partial(post_deferred, self._kernel)
+                kernel.on_reset = report_reset
         except BaseException as error:
             reason = error.reason if isinstance(error, StartFailed) else error
             if isinstance(reason, BaseException) and not isinstance(reason, SuperlearnerError):
@@ -612,10 +587,7 @@ class Host:
         self.write(["ready"])
         self._started = True
         self._spawn(self._wait())
-        self._saved_at = -1 if config["dirty"] else self._rt.handled
-        if config["messages"] is not None:
-            self._save_due = self._rt.handled + config["messages"]
-        self._watch_policy()
+        self._checkpointer.start(restore, data_before)
         if config["lease"] is not None:
             self._lease = max(config["lease"], self._lease or 0.0)
             self._watch_lease()
@@ -650,179 +622,6 @@ class Host:
             # After a long handler the frame that extends the lease may still be unread: read it, then check again.
             overdue_again = functools.partial(self._watch_lease, overdue=True)
             self._lease_timer = self._loop.call_later(_LEASE_GRACE, overdue_again)
-
-    # -- Checkpoints
-
-    def _watch_policy(self) -> None:
-        if self._config["dirty"]:
-            self._loop.call_later(_FIRST_SAVE, self._save_if_dirty)
-        if self._config["every"] is not None:
-            self._loop.call_later(self._config["every"], self._on_time)
-        if self._config["messages"] is not None:
-            self._loop.call_later(_COUNT_INTERVAL, self._on_count)
-
-    def _on_time(self) -> None:
-        if self._rt.handled == self._saved_at and self._config["every"] >= _PING_INTERVAL:
-            # An idle host is woken only by pings. One that has new state to save resumes this timer.
-            self._idle_since = self._loop.time()
-            return
-        self._loop.call_later(self._config["every"], self._on_time)
-        self._save_if_dirty()
-
-    def _resume_saving(self) -> None:
-        """Resume the periodic checkpoints if there is new state since they were paused."""
-        if self._idle_since is not None and self._rt.handled != self._saved_at:
-            due, self._idle_since = self._idle_since + self._config["every"], None
-            self._loop.call_at(due, self._on_time)
-
-    def _on_count(self) -> None:
-        # Counts messages that were not caused by a client.
-        self._loop.call_later(_COUNT_INTERVAL, self._on_count)
-        self._save_if_due()
-
-    @property
-    def _falling(self) -> bool:
-        """Whether processes have ended whose states a checkpoint would lack; they may start again, or the host ends."""
-        return self._rt.falling or _snapshot.ended(self._kernel)
-
-    def _save_soon(self, number: int, settle: float = 0) -> None:
-        """Take a checkpoint now if possible, else as `_save_settled` does."""
-        if settle or self._falling:
-            self._spawn(self._save_settled(number, settle))
-        else:
-            self._save(number)
-
-    async def _save_settled(self, number: int, settle: float) -> None:
-        """Take a checkpoint when all mailboxes are empty and no call is being handled, or after `settle` seconds.
-
-        Wait while supervisors are handling exits: the whole tree may be about to end.
-        """
-        deadline = self._loop.time() + settle
-        # There is no event for an empty mailbox.
-        while self._falling or (self._has_work() and self._loop.time() < deadline):  # noqa: ASYNC110
-            await asyncio.sleep(_SETTLE_INTERVAL)
-        self._save(number)
-
-    def _has_work(self) -> bool:
-        """Tell whether a message waits in a mailbox, or a server is handling a call."""
-        return self._count_mail() > 0 or any(
-            isinstance(process, ServerProcess) and process.unanswered and not process.idle
-            for process in self._kernel.processes.values()
-        )
-
-    def _save_if_due(self) -> None:
-        if self._rt.handled >= self._save_due:
-            self._save_if_dirty()
-
-    def _save_if_dirty(self) -> None:
-        # If the instance does not read, do not send more.
-        if self._rt.handled == self._saved_at or self._stream.blocked or self._leaving:
-            return
-        if self._falling or not self._pace.allows(self._loop.time()):
-            return  # until the next check
-        if not self._save_forked():
-            self._save(0)
-
-    def _save(self, number: int) -> None:
-        if self._kernel.in_place:
-            self._kernel.in_place.postpone(number, functools.partial(self._save, number))
-            return
-        if self._forked is not None:
-            forked, self._forked = self._forked, None  # its state is older
-            forked.cancel()
-        began, path = self._begin_save()
-        frame = self._take_checkpoint(number, path)
-        slow = self._loop.time() - began >= _FORK_FROM
-        self._forks = slow and self._config["forks"]
-        # A child takes the next one of a state that is small, but slow: that holds up nobody.
-        if _costs(frame) or (slow and not self._forks):
-            self._pace.begin(began)
-        if not isinstance(frame[2], list):  # else when its copies are stored
-            self._pace.end(self._loop.time())
-        try:
-            self.write(frame)
-        except FrameError as error:
-            self.write(["not_saved", number, str(error)])
-
-    def _begin_save(self) -> tuple[float, str | None]:
-        """Note that the present state is being saved; return the time, and the path for a large state."""
-        # If the state could not be saved, do not retry before it has changed.
-        self._saved_at = self._rt.handled
-        if self._config["messages"] is not None:
-            self._save_due = self._saved_at + self._config["messages"]
-        self._saves += 1
-        folder = self._config["states"]
-        return self._loop.time(), folder and host_file(folder, os.getpid(), self._saves)
-
-    def _save_forked(self) -> bool:
-        """Have a forked child take the checkpoint, if this pays; return whether it does."""
-        if self._forks is None:
-            self._forks = self._config["forks"] and data_size() - self._data_before >= _FORK_FROM_MEMORY
-        if not self._forks or self._kernel.in_place:
-            return False
-        _snapshot.check_attributes(self._kernel)
-        began, path = self._begin_save()
-        assert path is not None
-
-        def finish(frame: list[Any] | None) -> None:
-            if self._forked is forked and frame is not None:
-                self._forked = None
-                if not _costs(frame):
-                    self._pace = CheckpointPace()  # the next one need not wait
-                if not isinstance(frame[2], list):
-                    self._forks = self._loop.time() - began >= _FORK_FROM
-                    self._pace.end(self._loop.time())
-                self.write(frame)
-                return
-            delete(path)
-            if self._forked is forked:
-                # It hung, or died. This process takes a newer checkpoint, and each later one.
-                self._forked, self._config["forks"] = None, False
-                self._save(0)
-
-        work = functools.partial(self._take_checkpoint, 0, path)
-        try:
-            self._forked = forked = ForkedTask(self._loop, work, finish, _FORK_TIMEOUT)
-        except OSError:
-            self._forks = False
-            return False
-        self._pace.begin(began)
-        return True
-
-    def _take_checkpoint(self, number: int, path: str | None) -> list[Any]:
-        """Return the frame with a checkpoint, or with the reason why there is none."""
-        try:
-            snapshot = _snapshot.take(self._kernel, in_place=True)
-            if answers := self._once_calls.snapshot():
-                snapshot["answers"] = answers
-            skipped = [
-                ["/".join(map(str, path)), why] for path, why in self._unsaved.explain(snapshot["skipped"])
-            ]
-            payload = _large_state(path, snapshot) or dumps(snapshot, "the checkpoint")
-            return ["saved", number, payload, self._saved_at, snapshot["next_serial"], skipped]
-        except BaseException as error:  # as in `_reply`
-            return ["not_saved", number, cut(f"{type(error).__name__}: {error}")]
-
-
-def _costs(frame: list[Any]) -> bool:
-    """Tell whether the checkpoint after this one waits for long: it was large, or has failed."""
-    kind, _, payload, *_ = frame
-    return kind == "not_saved" or (payload[1] if isinstance(payload, list) else len(payload)) >= LARGE
-
-
-def _large_state(path: str | None, snapshot: dict[str, Any]) -> list[Any] | None:
-    """Write a snapshot to a file for the node; return None if it is to be sent, as it is small enough."""
-    states = map(_snapshot.parts, snapshot["states"].values())
-    size = sum(memoryview(part).nbytes for state in states for part in state)
-    if path is None or size < FILED:
-        return None
-    try:
-        return write_snapshot(path, snapshot)
-    except OSError:
-        # The disk is full, or the limit for files too low.
-        if size > _MOST_SENT:
-            raise
-        return None
 
 
 class _ResponseRecorder:

@@ -10,8 +10,11 @@ from collections.abc import Callable, Mapping
 from dataclasses import asdict
 from typing import Any, Protocol
 
+from superlearner.clocks import unix_time
 from superlearner.core.checkpoints import CheckpointVersion, LargeState
+from superlearner.core.history import Event
 from superlearner.core.instance.decisions import Interrupted, Saved
+from superlearner.core.overdue_changes import OverdueChanges
 from superlearner.core.spec import SandboxSpec
 from superlearner.errors import CheckpointFailed, StaleEpoch, StartFailed
 from superlearner.sandbox.forkserver import ForkServer, HostProcess
@@ -119,6 +122,9 @@ class HostConnection:
         self._reported_reason: Any = None
         self._linger_timer: asyncio.TimerHandle | None = None
         self._watchdog = Watchdog(process, spec, self.ping, self._kill_now, self._on_health)
+        self._overdue = OverdueChanges(spec.checkpoint.every)
+        #: The sandbox, node and epoch, for events.
+        self._origin: dict[str, Any] = {}
         #: Number of handled messages at the last pong.
         self.handled = 0
         #: Number of messages waiting in mailboxes at the last pong.
@@ -143,6 +149,7 @@ class HostConnection:
         else:
             process = await fork_server.host()
         connection = cls(spec, process, fork_server, owner)
+        connection._origin = {key: config[key] for key in ("sandbox", "node", "epoch")}
         try:
             order = load + pack(["start", dict(config)])
             # Send now, so that the host starts while this process prepares others.
@@ -297,9 +304,11 @@ class HostConnection:
                 self.outgoing.take(message)
             case ["events", events, tree]:
                 self._owner.on_events(events, tree)
-            case ["pong", handled, mailbox, processes]:
+            case ["pong", handled, mailbox, processes, delay]:
                 self.handled, self.mailbox, self.processes = handled, mailbox, processes
                 self._watchdog.pong()
+                if delay is not None:
+                    self._overdue.unsaved(delay, self._loop.time())
             case ["durable", number, status, payload]:
                 self._owner.on_durable_response(number, status, payload)
             case ["saved", number, payload, _, next_serial, skipped]:
@@ -345,6 +354,10 @@ class HostConnection:
             self._ready.exception()
 
     def _on_saved(self, number: int, saved: Saved) -> None:
+        if saved.skipped:
+            self.checkpoint_kept()  # an incomplete checkpoint has its own alert
+        else:
+            self._overdue.unsaved("the node has not stored its checkpoint", self._loop.time())
         waiting = self._saves.get(number)
         if waiting is None:
             self._owner.on_checkpoint(saved)
@@ -356,6 +369,8 @@ class HostConnection:
                 waiting.set_exception(error.with_traceback(None))
 
     def _on_not_saved(self, number: int, reason: str) -> None:
+        if self._ready.done():
+            self._overdue.unsaved(reason, self._loop.time())
         waiting = self._saves.get(number)
         if waiting is None:
             self._owner.on_not_saved(reason, self._owner.on_checkpoint_taken())
@@ -393,6 +408,18 @@ class HostConnection:
         """Ask the host whether it responds; `lease` is the end of its extended lease."""
         self._watchdog.pinged = True
         self.write(["ping", lease])
+        if (reason := self._overdue.check(self._loop.time())) is not None and not self.ended.done():
+            self._report_overdue("state_at_risk", reason)
+
+    def checkpoint_kept(self) -> None:
+        """Record that the node has stored the host's latest checkpoint."""
+        if self._overdue.saved():
+            self._report_overdue("state_safe")
+
+    def _report_overdue(self, kind: str, reason: str | None = None) -> None:
+        detail = {"risk": "overdue", "until_restart": True}
+        event = Event(kind, at=unix_time(), reason=reason, detail=detail, **self._origin)
+        self._owner.on_events([event.as_dict()], None)
 
     def _on_health(self, responsive: bool) -> None:
         if not responsive:

@@ -13,6 +13,7 @@ import io
 import pickle
 from collections.abc import Callable
 from typing import Any
+from weakref import WeakValueDictionary
 
 from superlearner.clocks import monotonic
 from superlearner.core.request_ids import Kept, Remembered, RequestMemory
@@ -51,14 +52,14 @@ class OnceSender(Sender):
 
     def answer(self, value: Any) -> None:
         """Record the reply, and send it to all callers waiting for it."""
-        calls = self.calls or _current
+        calls = self.calls or _calls_here()
         if calls is not None:
             calls.answered(self.id, value, None, running_handler())
         super().answer(None)
 
     def fail(self, error: BaseException) -> None:
         """Record the error; a call that was still in the mailbox has had no effect."""
-        calls = self.calls or _current
+        calls = self.calls or _calls_here()
         if calls is not None and self.request is not None:
             calls.undone(self.id, error)
         elif calls is not None:
@@ -67,13 +68,17 @@ class OnceSender(Sender):
 
     def on_deferred(self) -> None:
         """Record that the call has had its effect, although the reply comes later."""
-        calls = self.calls or _current
+        calls = self.calls or _calls_here()
         if calls is not None:
             calls.memory.owed(self.id, monotonic())
 
 
-#: The calls of this OS process, for the senders in a restored state.
-_current: OnceCalls | None = None
+#: The calls of each host by the id of its event loop, for restored senders. Simulated hosts share an interpreter.
+_hosts: WeakValueDictionary[int, OnceCalls] = WeakValueDictionary()
+
+
+def _calls_here() -> OnceCalls | None:
+    return _hosts.get(id(asyncio.get_running_loop()))
 
 
 class OnceCalls:
@@ -88,8 +93,7 @@ class OnceCalls:
     """
 
     def __init__(self, limit: int, age: float, encode: Encode) -> None:
-        global _current  # noqa: PLW0603 - a host has one
-        _current = self
+        _hosts[id(asyncio.get_running_loop())] = self
         self.memory = RequestMemory(limit, age)
         self._encode = encode
         self._waiting: dict[str, list[asyncio.Future[Response]]] = {}

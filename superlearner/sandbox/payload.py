@@ -334,6 +334,12 @@ def _configured_folders() -> frozenset[Path]:
     return frozenset(Path(line) for line in named if line and Path(line).is_absolute())
 
 
+@functools.lru_cache(maxsize=256)
+def is_library_file(file: str) -> bool:
+    """Return whether a source file belongs to Python, to an installed package or to this one."""
+    return file.startswith(("<frozen ", _PACKAGE + os.sep, *_prefixes(_INSTALLED)))
+
+
 def _is_below(path: Path, roots: tuple[Path, ...]) -> bool:
     return any(root in path.parents for root in roots)
 

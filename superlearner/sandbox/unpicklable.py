@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import inspect
+from collections import deque
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -60,7 +61,7 @@ def _parts(value: Any) -> Iterator[tuple[str, Any]]:
     """Yield the parts of `value`, each with its step of the path."""
     if isinstance(value, dict):
         yield from ((f"[{key!r}]", part) for key, part in value.items())
-    elif isinstance(value, list | tuple):
+    elif isinstance(value, list | tuple | deque):
         yield from ((f"[{number}]", part) for number, part in enumerate(value))
     elif inspect.isfunction(value):
         yield from _function_parts(value)
@@ -68,6 +69,8 @@ def _parts(value: Any) -> Iterator[tuple[str, Any]]:
         yield from ((f".{field.name}", getattr(value, field.name)) for field in dataclasses.fields(value))
     elif hasattr(value, "__dict__") and not _has_own_reduce(type(value)):
         yield from ((f".{name}", part) for name, part in vars(value).items() if not name.startswith("__"))
+    elif hasattr(type(value), "__slots__") and isinstance(state := object.__getstate__(value), tuple):
+        yield from ((f".{name}", part) for name, part in state[1].items())
 
 
 def _function_parts(function: Any) -> Iterator[tuple[str, Any]]:

@@ -161,6 +161,11 @@ def has_ended(pid: int) -> bool:
     return _state(pid) in (None, b"Z", b"X") if sys.platform == "linux" else False
 
 
+def is_waiting(pid: int) -> bool:
+    """Return whether a process sleeps or is stopped, rather than waiting for a CPU or a disk; True if unknown."""
+    return _state(pid) not in (b"R", b"D")
+
+
 def _state(pid: int) -> bytes | None:
     try:
         return _stat(pid)[0]

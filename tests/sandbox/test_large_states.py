@@ -20,7 +20,7 @@ from superlearner.core import checkpoint_pace
 from superlearner.core.checkpoints import CheckpointVersion
 from superlearner.core.spec import Checkpoint, Resources
 from superlearner.errors import CheckpointFailed
-from superlearner.sandbox import host
+from superlearner.sandbox import checkpointer
 from superlearner.sandbox.state_files import FILED, LARGE, StateFile, StateFolder, read_snapshot
 
 BY_HAND = Checkpoint(every=None)
@@ -130,7 +130,7 @@ async def test_without_room_for_a_file_a_very_large_state_is_not_stored(node):
     box = await node.start(checkpoint=BY_HAND, resources=Resources(disk=LARGE))
     await box.call("increment")
     await box.instance.checkpoint()
-    await box.call(("set", bytes(host._MOST_SENT + 1)))
+    await box.call(("set", bytes(checkpointer._MOST_SENT + 1)))
     with pytest.raises(CheckpointFailed, match="File too large"):
         await box.instance.checkpoint()
     await kill(node, box)
@@ -185,7 +185,7 @@ def forking(timeout=60.0):
 
     def change():
         checkpoint_pace.REST = 0
-        host._FORK_FROM, host._FORK_TIMEOUT = 0, timeout
+        checkpointer._FORK_FROM, checkpointer._FORK_TIMEOUT = 0, timeout
 
     return change
 
@@ -218,7 +218,7 @@ class Slow:
     """A small state that is slow to pickle."""
 
     def __getstate__(self):
-        time.sleep(2 * host._FORK_FROM)
+        time.sleep(2 * checkpointer._FORK_FROM)
         return {"content": b"x"}
 
 

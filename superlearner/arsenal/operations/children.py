@@ -114,6 +114,9 @@ class NewChild(OneSupervisor):
         None, description="Seconds to stop in an orderly way; null: that of the spec, or OTP's."
     )
     significant: bool | None = Field(None, description="Null: that of the spec, or false.")
+    recover: bool | None = Field(
+        None, description="Whether its crash restarts the sandbox from its checkpoint; null: as in the spec."
+    )
 
 
 class StartedChild(Result):
@@ -143,7 +146,7 @@ async def start_child(cluster: AwaitedCluster, params: NewChild) -> StartedChild
     sandbox = cluster.sandbox(params.id)
     options = {
         name: value
-        for name in ("name", "restart", "shutdown", "significant")
+        for name in ("name", "restart", "shutdown", "significant", "recover")
         if (value := getattr(params, name)) is not None
     }
     if params.child is not None:

@@ -1,0 +1,31 @@
+"""The interface between the runtime and the server that runs an actor."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from superlearner.otp.genserver import GenServer
+
+
+class ClassHost(GenServer):
+    """A GenServer that runs the class which is its first argument; a reload replaces that class, not the server.
+
+    It always behaves as a child with ``recover=True``.
+    """
+
+    async def load(self, unpickle: Callable[[], Any], state: Any) -> Any:
+        """Unpickle the saved state, and return what `restore` would."""
+        raise NotImplementedError
+
+    def dump(self, pickle: Callable[[], Any]) -> Any:
+        """Pickle the state, between two messages."""
+        raise NotImplementedError
+
+    async def convert(self, cls: type, state: Any) -> Any:
+        """Return the state for another class, without changing this one."""
+        raise NotImplementedError
+
+    def background_work(self, state: Any) -> list[str]:
+        """Describe what the object has set up outside its state, which no checkpoint restores."""
+        raise NotImplementedError

@@ -1,0 +1,192 @@
+"""Detects, while a state is being pickled, objects that would not load or would load as something else.
+
+A trial load would double the time and memory of a checkpoint, and would run ``__setstate__`` and ``__del__``, which may
+open, lock or delete things. Instead, this module inspects what ``__reduce_ex__`` returns for one object of each class.
+The only application code it runs is the constructor of an exception, and ``__getattr__`` and ``__hash__`` on an empty
+instance.
+"""
+
+from __future__ import annotations
+
+import copyreg
+import inspect
+import io
+import pickle
+import sys
+from collections.abc import Callable, Mapping
+from operator import methodcaller
+from types import FunctionType, ModuleType
+from typing import Any
+from weakref import WeakKeyDictionary
+
+Reducer = Callable[[Any], Any]
+_REDUCE: Reducer = methodcaller("__reduce_ex__", 5)
+_NEW = copyreg.__newobj__  # type: ignore[attr-defined]
+#: By class: the combinations of state and argument types that have passed the checks.
+_passed: WeakKeyDictionary[type, set[tuple[str, ...]]] = WeakKeyDictionary()
+
+
+class Unloadable(pickle.PicklingError):
+    """An object can be pickled, but not restored from its pickle."""
+
+
+class CheckedReducers(dict[type, Reducer]):
+    """The ``dispatch_table`` for one pickle; raises `Unloadable`. Further objects of a class add no Python call.
+
+    Parameters
+    ----------
+    reducers
+        The table that the pickler would otherwise use.
+    """
+
+    def __init__(self, reducers: Mapping[type, Reducer]) -> None:
+        self._reducers = reducers
+        #: Classes like the nodes of a graph: they hold a set or dict, and need their attributes to be hashed.
+        self._nodes: set[type] = set()
+
+    def __missing__(self, cls: type) -> Reducer:
+        if cls is io.TextIOWrapper:
+            return _reduce_file
+        if (registered := self._reducers.get(cls)) is not None:
+            self[cls] = registered
+            return registered
+        if issubclass(cls, type):
+            raise KeyError(cls)  # a class with a metaclass, which is pickled by name
+        if cls.__name__ == "memmap" and cls.__module__.startswith("numpy"):
+            return _reduce_memmap
+        return self._check
+
+    def _check(self, obj: Any) -> Any:
+        cls, reduced = type(obj), _REDUCE(obj)
+        if not isinstance(obj, BaseException):  # whether an exception loads depends on its arguments
+            self[cls] = _REDUCE
+        if not isinstance(reduced, tuple) or not 2 <= len(reduced) <= 5:
+            return reduced
+        make, args, state, *_ = *reduced, None
+        shape = tuple(type(part).__name__ for part in (state, *args))
+        if shape not in _passed.get(cls, ()):
+            try:
+                _check_constructor(make, args)
+                if make is _NEW and state is not None:
+                    _check_state(args[0], state)
+            except Exception as error:
+                raise Unloadable(f"loading it would raise {_describe(error)}") from None
+            _passed.setdefault(cls, set()).add(shape)
+        if make is _NEW and _is_node(cls, state):
+            self._nodes.add(cls)
+        return reduced
+
+    def check_cycles(self, value: Any) -> None:
+        """After pickling `value`: refuse a cycle that puts an object into a set or dict before it has attributes."""
+        if not self._nodes:
+            return
+        file = io.BytesIO()
+        try:
+            _SkeletonPickler(file, self._reducers, self._nodes).dump(value)
+        except RecursionError:  # too deep to check
+            return
+        pickle.loads(file.getvalue())
+
+
+def _describe(error: Exception) -> str:
+    if isinstance(error, RecursionError):  # its text varies with the depth of the stack
+        return "RecursionError: __getattr__ uses an attribute that is not set yet"
+    return f"{type(error).__name__}: {error}"
+
+
+def _reduce_file(file: Any) -> Any:
+    for name in ("stdout", "stderr"):
+        if file is getattr(sys, name):
+            return getattr, (sys, name)
+    raise Unloadable("an open file cannot be restored")  # cloudpickle would turn it into a StringIO
+
+
+def _reduce_memmap(array: Any) -> Any:
+    if array.mode in ("r+", "w+"):
+        raise Unloadable("a writable memory map would be restored as a copy, detached from its file")
+    return _REDUCE(array)
+
+
+def _check_constructor(make: Any, args: tuple[Any, ...]) -> None:
+    """Raise if ``make(*args)`` would reject its arguments."""
+    if make is _NEW:
+        _bind(args[0].__new__, args)
+    elif not inspect.isclass(make):
+        _bind(make, args)
+    elif type(make).__call__ is type.__call__:
+        _bind(make.__new__, (make, *args))
+        _bind(make.__init__, (None, *args))
+        if issubclass(make, BaseException) and not hasattr(make, "__del__"):
+            make(*args)
+
+
+def _bind(function: Any, args: tuple[Any, ...]) -> None:
+    if isinstance(function, FunctionType) and not hasattr(function, "__signature__"):
+        try:
+            inspect.signature(function, follow_wrapped=False).bind(*args)
+        except TypeError as error:
+            raise TypeError(f"{function.__name__}(): {error}") from None
+
+
+def _check_state(cls: type, state: Any) -> None:
+    """Raise if pickle could not give `state` to a new instance of a class without ``__setstate__``."""
+    if hasattr(cls, "__setstate__"):
+        return
+    if hasattr(cls, "__getattr__"):
+        if (empty := _empty_instance(cls)) is not None and not callable(getattr(empty, "__setstate__", id)):
+            raise TypeError("__getattr__ must raise AttributeError for '__setstate__'")
+        return
+    parts = state if isinstance(state, tuple) and len(state) == 2 else (state,)
+    if not all(part is None or isinstance(part, dict) for part in parts):
+        raise TypeError("__getstate__ does not return a dict, and there is no __setstate__")
+
+
+def _empty_instance(cls: Any) -> Any:
+    """Return an instance without attributes; None if creating or discarding one might have side effects."""
+    plain = cls.__new__ in (object.__new__, dict.__new__, list.__new__) and not hasattr(cls, "__del__")
+    return cls.__new__(cls) if plain else None
+
+
+def _is_node(cls: type, state: Any) -> bool:
+    if not inspect.isfunction(cls.__hash__) or type(state) is not dict:
+        return False
+    if any(isinstance(value, set | dict) for value in state.values()):
+        try:
+            hash(_empty_instance(cls))
+        except Exception:
+            return True
+    return False
+
+
+class _Placeholder:
+    """Replaces an object in a trial load. With `needs_state`, it cannot be hashed before its state is set."""
+
+    def __init__(self, needs_state: bool = False, *_: Any) -> None:
+        self._needs_state = needs_state
+
+    def __setstate__(self, _: Any) -> None:
+        self._needs_state = False
+
+    def __hash__(self) -> int:
+        if self._needs_state:
+            raise Unloadable("loading a reference cycle would call __hash__ before the attributes are set")
+        return id(self)
+
+
+class _SkeletonPickler(pickle.Pickler):
+    """Pickles the structure of a value, with a `_Placeholder` for each object: loading it runs no application code."""
+
+    def __init__(self, file: io.BytesIO, reducers: Mapping[type, Reducer], nodes: set[type]) -> None:
+        super().__init__(file, 5)
+        self._reducers, self._nodes = reducers, nodes
+
+    def reducer_override(self, obj: Any) -> Any:
+        if obj is _Placeholder:
+            return NotImplemented
+        if isinstance(obj, type | FunctionType | ModuleType):
+            return _Placeholder, ()
+        reduced = self._reducers.get(type(obj), _REDUCE)(obj)
+        if isinstance(reduced, str):
+            return _Placeholder, ()
+        _, args, state, items, pairs, *_ = tuple(reduced) + (None,) * 3
+        return _Placeholder, (type(obj) in self._nodes, args), [*(items or ()), *(pairs or ()), state]
