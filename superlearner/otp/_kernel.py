@@ -55,6 +55,7 @@ class Kernel:
         on_event: Callable[[Event], None] | None = None,
         copy_messages: bool = False,
         gateway: Gateway | None = None,
+        tracer: Callable[[Kernel], Tracer] | None = None,
     ) -> None:
         self.loop = loop
         #: Reaches other sandboxes; None: there are none.
@@ -71,7 +72,7 @@ class Kernel:
         #: deleted.
         self.on_change: Callable[[], None] = _ignore
         self.handled = 0
-        self.tracer: Tracer | None = None
+        self.tracer: Tracer | None = None if tracer is None else tracer(self)
         #: By path in the tree: what returns the state to restore at the first start, and children to start again.
         self.saved_states: dict[tuple[Any, ...], Callable[[], Any]] = {}
         self.saved_children: dict[tuple[Any, ...], bytes] = {}
@@ -286,9 +287,12 @@ class Kernel:
         request_id: str | None = None,
     ) -> asyncio.Future[Any]:
         assert self.gateway is not None
-        if self.tracer is not None:
-            self.tracer.sent_remote(str(address), (CALL, Sender(caller, request=request)))
-        return self.gateway.call(address, request, caller, timeout, request_id)
+        if self.tracer is None:
+            return self.gateway.call(address, request, caller, timeout, request_id)
+        self.tracer.sent_remote(str(address), (CALL, Sender(caller, request=request)))
+        reply = self.gateway.call(address, request, caller, timeout, request_id)
+        self.tracer.note_call(str(address), request, caller, request_id, reply)
+        return reply
 
     async def call(self, target: Any, request: Any, timeout: float | None, caller: Pid) -> Any:
         """Send a call and wait for the reply."""
@@ -357,9 +361,9 @@ class Kernel:
 
     def _post_remote(self, address: SandboxAddress, kind: int, message: Any) -> None:
         assert self.gateway is not None
-        self.gateway.post("cast" if kind == CAST else "send", address, message)
         if self.tracer is not None:
             self.tracer.sent_remote(str(address), (kind, message))
+        self.gateway.post("cast" if kind == CAST else "send", address, message)
 
     def reply(self, sender: Sender, value: Any) -> None:
         """Reply to a call whose handler returned without a reply."""

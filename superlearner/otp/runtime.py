@@ -71,6 +71,7 @@ class Runtime:
         start_timeout: float | None = None,
         copy_messages: bool = False,
         gateway: Gateway | None = None,
+        _tracer: Callable[[Kernel], Any] | None = None,
     ) -> None:
         self.asynchronous = asynchronous
         self._app = as_application(app)
@@ -83,6 +84,7 @@ class Runtime:
             "on_event": on_event,
             "copy_messages": copy_messages,
             "gateway": gateway,
+            "tracer": _tracer,
         }
         self._restore, self._start_timeout = restore, start_timeout
         self._engine: AsyncRuntime | None = None

@@ -112,6 +112,9 @@ class Stamped:
 class Tracer:
     """Stamps and records messages while there is at least one collector."""
 
+    #: Whether it stays installed without a collector.
+    permanent = False
+
     def __init__(self, kernel: Kernel) -> None:
         self._kernel = kernel
         self._clocks: dict[Pid, int] = {}
@@ -131,6 +134,14 @@ class Tracer:
         sender = self._sender(entry)
         self._ids += 1
         self._note("send", self._tick(sender, 0), sender, address, entry, self._ids)
+
+    def note_call(
+        self, address: str, request: Any, caller: Pid, request_id: str | None, reply: asyncio.Future[Any]
+    ) -> None:
+        """Observe a call to another sandbox; for subclasses."""
+
+    def note_duplicate(self, target: Any, request: Any, caller: Pid, request_id: str) -> None:
+        """Observe a repeated request that gets the stored reply; for subclasses."""
 
     def _sender(self, entry: Entry) -> Pid:
         if entry[0] == CALL:
@@ -204,7 +215,7 @@ def end_collecting(kernel: Kernel, collector: Collector) -> None:
     tracer = kernel.tracer
     if tracer is not None and collector in tracer.collectors:
         tracer.collectors.remove(collector)
-        if not tracer.collectors:
+        if not tracer.collectors and not tracer.permanent:
             kernel.tracer = None
 
 

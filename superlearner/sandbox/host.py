@@ -80,6 +80,7 @@ from superlearner.sandbox.limits import (
     data_size,
     name_in,
 )
+from superlearner.sandbox.message_reporter import MessageReporter
 from superlearner.sandbox.once import OnceCalls, Response
 from superlearner.sandbox.payload import cut, dumps, dumps_error, loads
 from superlearner.sandbox.prctl import PR_SET_NAME, prctl
@@ -554,6 +555,7 @@ class Host:
                 restore=restore,
                 on_event=self._event_sender.add,
                 gateway=self._gateway,
+                _tracer=MessageReporter if config.get("traced") else None,
             )
             await self._rt.start()
             self._kernel = kernel = self._rt.kernel

@@ -113,6 +113,8 @@ class OnceCalls:
         future: asyncio.Future[Response] = kernel.loop.create_future()
         match self.memory.ask(id, _digest(target, request, body), monotonic()):
             case Kept(status=int(status), body=answer):
+                if kernel.tracer is not None:
+                    kernel.tracer.note_duplicate(target, request, caller, id)
                 future.set_result((status, answer))
                 return future
             case "another":
