@@ -24,6 +24,7 @@ from superlearner.core.operations import Operation
 from superlearner.errors import NoSandbox, SuperlearnerError
 from superlearner.teaching.check import (
     BROKE,
+    ChartQuestion,
     Exercise,
     Observation,
     Prediction,
@@ -44,7 +45,7 @@ from superlearner.teaching.lesson_nodes import restore_nodes
 from superlearner.teaching.notebook import NOTEBOOK, Choice, interruptible, own_labels, own_name
 from superlearner.teaching.own_faults import acknowledge_own
 from superlearner.teaching.program import run_source, standalone
-from superlearner.teaching.progress import Entry, Progress, is_done
+from superlearner.teaching.progress import Entry, Progress, completion, is_done
 from superlearner.teaching.record import MAIN, read_events
 from superlearner.teaching.replay import Replay
 from superlearner.teaching.schedules import in_words, try_work
@@ -140,11 +141,8 @@ class Questions:
         return cover._repr_mimebundle_()
 
     def _cover(self) -> Shown:
-        entries = self._entries()
-        done = sum(is_done(question, entries.get(id)) for id, question in self._questions.items())
-        return show_note(
-            self.lesson.title, f"{done} of {len(self._questions)} done. q.progress() lists them."
-        )
+        done, required = completion(self._questions, self._entries())
+        return show_note(self.lesson.title, f"{done} of {required} done. q.progress() lists them.")
 
     @property
     def _real(self) -> bool:
@@ -272,7 +270,18 @@ class Questions:
             widget=stacked(widgets),
         )
 
-    def _recall_buttons(self, question: Recall, refused: str) -> Any:
+    def ask(self, about: str, choice: Any = ...) -> Shown:
+        """Ask a question about a chart; a click, or a typed `choice`, gets immediate feedback."""
+        question = self._question(about)
+        if not isinstance(question, ChartQuestion):
+            raise NoQuestion(f"{about!r} is not a question about a chart: use q.check({about!r}, ...).")
+        if isinstance(choice, str) and choice in question.choices:
+            return show_note(question.question, self._recalled(question, choice))
+        refused = _refused(choice)
+        text = f"{refused} From the chart:".strip()
+        return show_question("ask", question, text, self._recall_buttons(question, refused))
+
+    def _recall_buttons(self, question: Recall | ChartQuestion, refused: str) -> Any:
         return choice_buttons(
             question.question,
             arranged(question.question, question.choices),
@@ -281,7 +290,7 @@ class Questions:
             said=escape(refused),
         )
 
-    def _recalled(self, question: Recall, choice: str) -> str:
+    def _recalled(self, question: Recall | ChartQuestion, choice: str) -> str:
         right = choice == question.right
         self._save(
             lambda: self._progress.checked(
@@ -433,6 +442,8 @@ class Questions:
         self._memory.last = about
         if isinstance(question, Recall):
             return self.recall(about)
+        if isinstance(question, ChartQuestion):
+            return self.ask(about)
         if isinstance(question, Prediction) and about in self._memory.seen and cluster is None and not events:
             return self._show_comparison(question, self._memory.seen[about])
         seen = Observation(tuple(events), {name: comparable(value) for name, value in values.items()})
@@ -525,6 +536,8 @@ class Questions:
         question = self._question(about)
         if isinstance(question, Recall):
             return show_note("Hint", "Guess: the answer is shown at once.")
+        if isinstance(question, ChartQuestion):
+            return show_note("Hint", 'Press "Run all" above the chart, then hover over its points.')
         verdict = self._memory.verdicts.get(about)
         read = self._memory.hints_read.setdefault(about, [])
         if verdict is not None and verdict.hint and verdict.hint not in read:
@@ -606,11 +619,15 @@ class Questions:
             title = question.title if isinstance(question, Exercise) else question.question
             if is_done(question, entry) and entry is not None:
                 items.append(f"done ({outcome_word(question, entry.outcome)}): {title}")
+            elif isinstance(question, ChartQuestion):
+                items.append(f"optional: {title}")
             else:
                 items.append(f"to do ({entry.outcome if entry else 'not tried'}): {title}")
-        passed = sum(is_done(question, entries.get(id)) for id, question in self._questions.items())
-        text = f"{passed} of {len(items)} done. Kept in {self._progress.path}; it is yours, delete it as you like."
-        if passed < len(items):
+        passed, required = completion(self._questions, entries)
+        text = (
+            f"{passed} of {required} done. Kept in {self._progress.path}; it is yours, delete it as you like."
+        )
+        if passed < required:
             text += " What is not passed yet can be tried again: run its step from its first cell on."
         return show_note(self.lesson.title, text, items=items)
 

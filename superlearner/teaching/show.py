@@ -15,7 +15,16 @@ from typing import Any
 
 from superlearner.core.history import Event
 from superlearner.core.operations import Operation
-from superlearner.teaching.check import Evidence, Exercise, Prediction, Question, Recall, Verdict, known_at
+from superlearner.teaching.check import (
+    ChartQuestion,
+    Evidence,
+    Exercise,
+    Prediction,
+    Question,
+    Recall,
+    Verdict,
+    known_at,
+)
 from superlearner.teaching.choices import arranged
 from superlearner.teaching.values import short
 from superlearner.views.format import after
@@ -147,7 +156,7 @@ def show_note(title: str, text: str, *, code: str | None = None, items: Sequence
     return Shown("\n".join(lines), _box(_PLAIN, f"<b>{escape(title)}</b>", body))
 
 
-def show_question(verb: str, question: Prediction | Recall, text: str, widget: Any) -> Shown:
+def show_question(verb: str, question: Prediction | Recall | ChartQuestion, text: str, widget: Any) -> Shown:
     """Draw a question with its choices: buttons where widgets can be used, else the words to type."""
     items = [f'"{key}": {said}' for key, said in arranged(question.question, question.choices).items()]
     typed = f'{text} click, or write q.{verb}("{question.id}", ...) with one of these words.'
