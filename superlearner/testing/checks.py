@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from superlearner.core.checkpoints import CheckpointVersion
-from superlearner.core.control.events import ControlEvent, NodeJoined, RestartRequested, TimerFired
+from superlearner.core.control.events import ControlEvent, NodeJoined, Quiesced, RestartRequested, TimerFired
 from superlearner.core.control.instructions import GiveUpNode, Instruction, Record, SetTimer, StartInstance
 from superlearner.core.history import Event
 from superlearner.immutable import immutable
@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 ONE_OWNER = "no two instances of a sandbox hold a valid lease at the same time"
 EPOCHS = "a name resolves to at most one (node, epoch), and epochs never go down"
 DURABLE = "an acknowledged durable write is not lost while fewer nodes fail than there are copies"
+FORWARD = "no caller sees the state of a durable sandbox go backwards, unless it was reset"
+MIGRATED = "a migration starts from the final checkpoint or rolls back"
 INTENSITY = "nothing is restarted more often than its intensity allows"
 LIVENESS = "once faults end and a quorum is back, every sandbox that should run does run"
 NOTHING_LEFT = "nothing is left behind of what was stopped"
@@ -63,7 +65,7 @@ class Checks:
     def __init__(self, cluster: SimulatedCluster) -> None:
         self._cluster = cluster
         self._acks: defaultdict[str, list[_AcknowledgedWrite]] = defaultdict(list)
-        #: By destroyed sandbox: its last epoch; later writes of that epoch or older ones do not count.
+        #: By destroyed or reset sandbox: its last epoch; later writes of that epoch or older ones do not count.
         self._over: dict[str, int] = {}
         #: By sandbox: its highest epoch in the registry. By (sandbox, epoch): its node.
         self._epochs: dict[str, int] = {}
@@ -80,6 +82,8 @@ class Checks:
         self._restarts: defaultdict[str, list[float]] = defaultdict(list)
         self._in_place: defaultdict[tuple[str, int], list[float]] = defaultdict(list)
         self._executed: Counter[str] = Counter()
+        #: By (sandbox, epoch) of a migration's target: the final checkpoint of the source.
+        self._final: dict[tuple[str, int], tuple[int, int]] = {}
 
     def after_step(self) -> None:
         """Check after every step that no sandbox has two owners."""
@@ -99,6 +103,8 @@ class Checks:
             match instruction:
                 case StartInstance():
                     self._started(instruction)
+                    if isinstance(event, Quiesced) and instruction.on_trial:
+                        self._final[event.sandbox, instruction.epoch] = event.epoch, event.seq
                 case GiveUpNode(_, address):
                     self._given_up[address] = self._cluster.virtual_time.now
                     if isinstance(event, TimerFired):
@@ -129,7 +135,7 @@ class Checks:
                 self._heard.add(str(event.node))
             case "node_suspected" | "node_lost":
                 self._heard.discard(str(event.node))
-            case "sandbox_destroyed":
+            case "sandbox_destroyed" | "sandbox_reset":
                 self._acks.pop(str(event.sandbox), None)
                 self._restarts.pop(str(event.sandbox), None)
                 self._over[str(event.sandbox)] = max(
@@ -197,18 +203,26 @@ class Checks:
             self._acks[written.sandbox].append(_AcknowledgedWrite(written, self._cluster.virtual_time.now))
 
     def serving(self, instance: SimulatedInstance) -> None:
-        """Check an instance that begins to serve: it must have all writes that a node still has, and no others."""
+        """Check an instance that begins to serve: it must have restored the right checkpoint."""
         over = self._over.get(instance.spec.id, 0)
         if instance.epoch > over >= instance.restored[0] > 0:
             what = f"epoch {instance.epoch} of {instance.spec.id!r} has the state of epoch {instance.restored[0]}"
-            raise Violation(NOTHING_LEFT, f"{what}, which was destroyed")
+            raise Violation(NOTHING_LEFT, f"{what}, which was destroyed or reset")
+        if instance.restored < (final := self._final.pop(instance.key, instance.restored)):
+            raise Violation(
+                MIGRATED, f"{instance.spec.id!r} starts from {instance.restored} instead of {final}"
+            )
+        if not instance.state.checkpoints.on_trial:  # else its migration may have been rolled back
+            self.has_acknowledged_writes(instance)
+
+    def has_acknowledged_writes(self, instance: SimulatedInstance) -> None:
+        """Check that the state that callers can see has every acknowledged write."""
         for ack in self._acks.get(instance.spec.id, ()):
-            if ack.written.value > instance.value:
-                kept = [address for address in ack.written.holders if self._has_it(address, ack)]
-                if kept:
-                    where = f"epoch {instance.epoch} on {instance.node.address}"
-                    what = f"{ack.written}, which {kept} had, is not in {where}: {instance.value}"
-                    raise Violation(DURABLE, what)
+            if ack.written.value > instance.value and instance.answers:
+                missing = f"is not in epoch {instance.epoch} on {instance.node.address}: {instance.value}"
+                if kept := [address for address in ack.written.holders if self._has_it(address, ack)]:
+                    raise Violation(DURABLE, f"{ack.written}, which {kept} had, {missing}")
+                raise Violation(FORWARD, f"{ack.written} {missing}")
 
     def _has_it(self, address: str, ack: _AcknowledgedWrite) -> bool:
         """Tell whether a holder still has a write: it has neither died nor been given up. A cut link is no failure."""

@@ -44,6 +44,10 @@ class Faults:
         """Request a restart."""
         self._ask(client, "restart", sandbox)
 
+    def reset(self, client: str, sandbox: str) -> None:
+        """Request that a failed sandbox starts from scratch."""
+        self._ask(client, "reset", sandbox)
+
     def move(self, client: str, sandbox: str, node: str) -> None:
         """Request a migration."""
         self._ask(client, "move", sandbox, node)
@@ -60,6 +64,11 @@ class Faults:
     def crash(self, node: str, seconds: float) -> None:
         """Kill a node's worker process; its nanny starts the next one after some seconds."""
         self._cluster.end_node(self._cluster.nodes[node], restart_after=seconds)
+
+    def crash_all(self, seconds: float) -> None:
+        """Kill all worker processes at the same time, and with them every replica."""
+        for node in self._cluster.schedule.nodes:
+            self.crash(node, seconds)
 
     def pause(self, node: str, seconds: float) -> None:
         """Freeze a node's worker process; its hosts continue until their lease expires."""
@@ -122,6 +131,19 @@ class Faults:
         for instance in self._owners(sandbox):
             if instance.host is not None:
                 instance.host.exit(reason)
+
+    def raise_(self, sandbox: str) -> None:
+        """Make the handler of a sandbox's next call raise, which crashes its process."""
+        for instance in self._owners(sandbox):
+            if instance.host is not None:
+                instance.host.raises = True
+
+    def poison(self, sandbox: str, seconds: float) -> None:
+        """Make the checkpoints that a sandbox takes in the next seconds unloadable, with valid checksums."""
+        for instance in self._owners(sandbox):
+            if instance.host is not None:
+                instance.host.loadable = False
+                self._cluster.later(seconds, partial(setattr, instance.host, "loadable", True))
 
     def _owners(self, sandbox: str) -> list[SimulatedInstance]:
         return [i for i in self._cluster.hosts.get(sandbox, ()) if i.answers]

@@ -38,8 +38,12 @@ class SimulatedHost(SimulatedProcess):
         self.value = 0
         self.applied: frozenset[str] = frozenset()
         self.memory: RequestMemory = node.cluster.parts.memory(1000, 600.0)
+        #: Whether the state can be restored from a checkpoint.
+        self.loadable = True
+        #: Whether the handler of the next call raises.
+        self.raises = False
         if version is not None:
-            self.value, self.applied, kept = pickle.loads(bytes(version.payload))
+            self.value, self.applied, self.loadable, kept = pickle.loads(bytes(version.payload))
             self.memory.restore(kept, self.time())
         #: Decides when to take checkpoints for durable replies.
         self.commit = GroupCommit()
@@ -51,7 +55,11 @@ class SimulatedHost(SimulatedProcess):
 
     def state(self) -> bytes:
         """Return its state, as stored in a checkpoint."""
-        return pickle.dumps((self.value, self.applied, self.memory.snapshot(self.time())))
+        return pickle.dumps((self.value, self.applied, self.loadable, self.memory.snapshot(self.time())))
+
+    def crash_process(self) -> None:
+        """Crash the counter, a ``recover=True`` child: the host exits without another checkpoint."""
+        self.exit("a handler raised")
 
     def exit(self, reason: Any) -> None:
         """End with this reason."""

@@ -16,7 +16,7 @@ from superlearner.core.instance.decisions import Decision, Interrupted, Saved, S
 from superlearner.core.instance.state import InstanceState
 from superlearner.core.request_ids import Kept
 from superlearner.core.supervision.restart import was_asked_for
-from superlearner.errors import CheckpointFailed, NotDurable, ProcessDied, StaleEpoch
+from superlearner.errors import CheckpointFailed, NotDurable, ProcessDied, StaleEpoch, StartFailed
 from superlearner.immutable import immutable
 from superlearner.testing.host import SimulatedHost
 from superlearner.testing.virtual_time import Lock, Promise, Task
@@ -251,6 +251,9 @@ class SimulatedInstance:
         await node.process.sleep(node.start_time())
         if not host.alive:
             raise Interrupted(host.reason, self.spec.id)
+        if not host.loadable:
+            host.die()
+            raise StartFailed("the state cannot be unpickled", self.spec.id)
         if dirty:
             node.process.call_later(0.0, self._take, host)
 
@@ -302,6 +305,11 @@ class SimulatedInstance:
         await self.node.process.sleep(0.002)
         if host is None or host is not self.host or not host.alive:
             return  # the host has ended: the call fails elsewhere
+        if host.raises:
+            host.raises = False
+            host.crash_process()
+            return
+        self.node.cluster.checks.has_acknowledged_writes(self)
         host.value += 1
         self.node.cluster.checks.executed(call)
         if has_id:

@@ -20,6 +20,7 @@ from superlearner.core.control.events import (
     NodeLost,
     Quiesced,
     QuiesceFailed,
+    ResetRequested,
     RestartRequested,
     TimerFired,
 )
@@ -41,7 +42,7 @@ from superlearner.core.control.instructions import (
     StopInstance,
 )
 from superlearner.core.control.records import ControlPolicy
-from superlearner.errors import InvalidTransition, NoSandbox, SandboxFailed, StartFailed
+from superlearner.errors import InvalidTransition, NoSandbox, StartFailed, sandbox_failure
 from superlearner.testing.channels import ChannelPool
 from superlearner.testing.checks import CONSISTENT, Violation
 from superlearner.testing.network import ConnectionEnd
@@ -146,7 +147,7 @@ class SimulatedPlane:
             if record is None:
                 raise NoSandbox(sandbox)
             if record.status in ("failed", "stopped"):
-                raise SandboxFailed(sandbox, record.reason)
+                raise sandbox_failure(sandbox, record.reason)
             here = (str(record.address), record.epoch)
             if record.status == "running" and (here != stale or waited >= STALE_FOR):
                 return here
@@ -333,5 +334,6 @@ _REQUESTS: dict[str, Any] = {
     "create": CreateRequested,
     "destroy": DestroyRequested,
     "restart": RestartRequested,
+    "reset": ResetRequested,
     "move": MoveRequested,
 }

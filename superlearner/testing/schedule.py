@@ -62,8 +62,11 @@ class Schedule:
         rng = random.Random(seed)
         names = _names(NODES, rng.choice((3, 3, 4, 5)) if nodes is None else nodes)
         spaces = _names(SANDBOXES, rng.choice((1, 2, 3)) if sandboxes is None else sandboxes)
-        steps = sorted(_draw(rng, names, spaces), key=lambda step: step.at)
+        steps = list(_draw(rng, names, spaces))
         watched, durable = rng.random() < 0.4, rng.random() < 0.8
+        if len(names) <= _NODES_TO_A_CLUSTER and rng.random() < 0.4:
+            steps += _threaten_state(rng, names, spaces, until=max(step.at for step in steps))
+        steps.sort(key=lambda step: step.at)
         return cls(seed, names, watched=watched, durable=durable, steps=tuple(steps))
 
     def only(self, kept: Sequence[int]) -> Schedule:
@@ -126,6 +129,18 @@ def _draw(rng: random.Random, nodes: tuple[str, ...], sandboxes: tuple[str, ...]
         when = round(rng.uniform(1.0, at + 4.0), 3)
         durable, has_id = rng.random() < 0.6, rng.random() < 0.5
         yield Step(when, "call", (rng.choice(CLIENTS), rng.choice(sandboxes), n, durable, has_id))
+
+
+def _threaten_state(
+    rng: random.Random, nodes: tuple[str, ...], sandboxes: tuple[str, ...], until: float
+) -> Iterator[Step]:
+    """Yield a fault that endangers the state of a sandbox, a step that needs that state, and later a reset."""
+    client, sandbox, at = rng.choice(CLIENTS), rng.choice(sandboxes), rng.uniform(1.5, until)
+    faults = {"poison": (sandbox, 3.0), "raise_": (sandbox,), "crash_all": (rng.choice((0.2, 1.0, 4.0)),)}
+    fault, then = rng.choice(list(faults)), rng.choice(("move", "move", "kill", "restart", "crash"))
+    yield Step(round(at, 3), fault, faults[fault])
+    yield Step(round(at + rng.uniform(0.0, 2.0), 3), then, _arguments(rng, then, nodes, (sandbox,)))
+    yield Step(round(at + rng.uniform(2.0, 6.0), 3), "reset", (client, sandbox))
 
 
 def _arguments(

@@ -44,6 +44,10 @@ def _steps(nodes: tuple[str, ...]) -> st.SearchStrategy[Step]:
         "part": st.tuples(st.sets(node, min_size=1).map(lambda some: tuple(sorted(some))), _SECONDS),
         "break_": st.tuples(st.just("scheduler"), node, st.just("commands")),
         "kill": st.tuples(sandbox),
+        "raise_": st.tuples(sandbox),
+        "poison": st.tuples(sandbox, _SECONDS),
+        "crash_all": st.tuples(_SECONDS),
+        "reset": st.tuples(client, sandbox),
         "slow": st.tuples(node, _DELAY, _SECONDS),
     }
     at = st.floats(0.8, 12.0).map(lambda when: round(when, 3))

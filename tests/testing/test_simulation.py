@@ -50,9 +50,9 @@ def test_the_faults_reach_what_they_are_for():
         "sandbox_moved",
         "sandbox_exited",
     }
-    wanted |= {"move_rolled_back", "sandbox_destroyed", "stale_checkpoint"}
+    wanted |= {"move_rolled_back", "sandbox_destroyed", "stale_checkpoint", "sandbox_reset"}
     assert wanted - kinds == set()
-    answers = {"call ok", "call NoConnection", "call TimeoutError", "call ProcessDied"}
+    answers = {"call ok", "call NoConnection", "call TimeoutError", "call ProcessDied", "call StateLost"}
     assert answers - outcomes == set()
 
 
@@ -78,9 +78,24 @@ BROKEN = {
     "a node is replaced when it is suspected, seen by its sandboxes": checks.ONE_OWNER,
     "a lease counts from the grant's arrival": checks.OUTWAITED,
     "the quorum is not asked for": checks.QUORUM,
-    LATE: checks.DURABLE,
+    LATE: checks.FORWARD,
     "request ids are forgotten on a restore": checks.ONCE,
 }
+
+
+@pytest.mark.parametrize(
+    ("undo", "broken"),
+    [
+        pytest.param(undone.migrations_fall_back, {checks.MIGRATED}, marks=pytest.mark.slow),
+        (undone.lost_replicas_are_forgotten, {checks.FORWARD}),
+        (undone.durable_sandboxes_fall_back, {checks.DURABLE, checks.FORWARD}),
+        (undone.crashed_processes_restart_fresh, {checks.DURABLE, checks.FORWARD}),
+    ],
+)
+def test_random_schedules_detect_a_missing_restore_rule(undo, broken, monkeypatch):
+    undo(monkeypatch)
+    reports = map(simulate, range(SEEDS))
+    assert next((report.broken for report in reports if not report.ok), None) in broken
 
 
 # -- What was found: the mistake, what it broke, and the schedule, as short as it could be made --
@@ -140,7 +155,7 @@ FOUND = [
     ),
     pytest.param(
         undone.older_states_will_do,
-        checks.DURABLE,
+        checks.MIGRATED,
         Schedule(
             1,
             NODES,

@@ -12,11 +12,13 @@ from superlearner.core.control.machine import ControlState
 from superlearner.core.control.nodes import Nodes
 from superlearner.core.durability import Holders, ReplyGate
 from superlearner.core.instance import checkpoints
+from superlearner.core.instance.candidates import Candidates
 from superlearner.core.instance.state import InstanceState
 from superlearner.core.lease import HeldLease
 from superlearner.core.request_ids import RequestMemory
 from superlearner.testing import Parts
 from superlearner.testing.checks import Checks
+from superlearner.testing.host import SimulatedHost
 from superlearner.testing.instance import SimulatedInstance
 from superlearner.testing.node import SimulatedNode
 from superlearner.testing.plane import SimulatedPlane
@@ -147,12 +149,40 @@ def broken_means_gone(monkeypatch):
 
 
 def older_states_will_do(monkeypatch):
+    _orders_without(monkeypatch, expects=None, floor=None, exact=None)
+
+
+def _orders_without(monkeypatch, **fields):
     init = SimulatedInstance.__init__
     monkeypatch.setattr(
-        SimulatedInstance,
-        "__init__",
-        lambda self, node, order: init(self, node, replace(order, expects=None, floor=None, exact=None)),
+        SimulatedInstance, "__init__", lambda self, node, order: init(self, node, replace(order, **fields))
     )
+
+
+def migrations_fall_back(monkeypatch):
+    _orders_without(monkeypatch, exact=None)
+
+
+def lost_replicas_are_forgotten(monkeypatch):
+    _orders_without(monkeypatch, floor=None)
+
+
+def durable_sandboxes_fall_back(monkeypatch):
+    init = Candidates.__init__
+
+    def lenient(self, *args, **kwargs):
+        init(self, *args, **kwargs)
+        self.strict = self._exact is not None
+
+    newest = Candidates._acknowledged
+    monkeypatch.setattr(Candidates, "__init__", lenient)
+    monkeypatch.setattr(
+        Candidates, "_acknowledged", lambda self: self._next_older() if self._refused else newest(self)
+    )
+
+
+def crashed_processes_restart_fresh(monkeypatch):
+    monkeypatch.setattr(SimulatedHost, "crash_process", lambda host: setattr(host, "value", 0))
 
 
 def moves_without_quorum(monkeypatch):
