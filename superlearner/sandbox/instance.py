@@ -236,6 +236,8 @@ class Instance:
             # The first five cases are needed for each durable reply, so they come first.
             case decisions.StoreVersion(version):
                 services.checkpoints.put(version, version.kept(self.spec.checkpoint.keep))
+                if host is not None:
+                    host.checkpoint_kept()
             case decisions.Begin(steps, recovers):
                 task = self._spawn(self._run(steps))
                 self._recovery = task if recovers else self._recovery
