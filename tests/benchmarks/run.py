@@ -54,7 +54,8 @@ def _own(function: str, *arguments: Any, part: str | None = None) -> Source:
 def _latencies(part: str) -> dict[str, Source]:
     return {
         "dask rpc echo, two processes": Source("peers_dask", "rpc_echo", part=part),
-        "dask actor": Source("peers_dask", "actor", part=part),
+        "dask actor": Source("peers_dask", "actor", (False,), part),
+        "dask actor, direct": Source("peers_dask", "actor", (True,), part),
         "ray": Source("peers_ray", "call", part=part),
         "xoscar": Source("peers_xoscar", "call", part=part),
     }
@@ -62,7 +63,8 @@ def _latencies(part: str) -> dict[str, Source]:
 
 def _in_flight(actors: int) -> dict[str, Source]:
     return {
-        "dask actor": Source("peers_dask", "in_flight", (actors,)),
+        "dask actor": Source("peers_dask", "in_flight", (actors, False)),
+        "dask actor, direct": Source("peers_dask", "in_flight", (actors, True)),
         "ray": Source("peers_ray", "in_flight", (actors,)),
         "xoscar": Source("peers_xoscar", "in_flight", (actors,)),
     }
@@ -187,6 +189,7 @@ FIGURES = {
     ),
     "call_latency": Figure("us", _own("call_latency", part="median"), _latencies("median"), note=_LATENCY),
     "call_latency_p99": Figure("us", _own("call_latency", part="p99"), _latencies("p99"), note=_LATENCY),
+    "actor_latency": Figure("us", _own("actor_latency", part="median"), _latencies("median"), note=_LATENCY),
     "call_latency_sync": Figure("us", _own("call_latency_sync")),
     "durable_call": Figure(
         "plain calls", _own("durable_call", 1, part="durable"), runs=3, note=_DURABLE + " One call at a time."
