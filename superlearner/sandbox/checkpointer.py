@@ -15,6 +15,7 @@ from superlearner.otp._kernel import Kernel
 from superlearner.otp._server import ServerProcess
 from superlearner.sandbox.forked_task import ForkedTask
 from superlearner.sandbox.frames import FrameError, FrameStream
+from superlearner.sandbox.held_actors import held_actors
 from superlearner.sandbox.limits import data_size
 from superlearner.sandbox.once import OnceCalls
 from superlearner.sandbox.payload import cut, dumps
@@ -231,6 +232,7 @@ class Checkpointer:
         if number or self._background or not self._saves or not self._config["durable"]:
             self._list_background()
         self._saves += 1
+        held_actors.before_checkpoint()
         folder = self._config["states"]
         return self._loop.time(), folder and host_file(folder, os.getpid(), self._saves)
 

@@ -70,6 +70,7 @@ from superlearner.sandbox.checkpointer import Checkpointer
 from superlearner.sandbox.cluster_gateway import ClusterGateway
 from superlearner.sandbox.event_sender import EventSender
 from superlearner.sandbox.frames import FrameError, FrameStream
+from superlearner.sandbox.held_actors import held_actors
 from superlearner.sandbox.limits import (
     EXIT_BROKEN,
     EXIT_FENCED,
@@ -113,7 +114,7 @@ UNSAVED_COMMANDS = frozenset(
     {
         *("kill", "terminate", "crash"),
         *("tree", "processes", "process", "events", "trace", "whereis", "which_children", "count_children"),
-        *("start_trace", "read_trace", "stop_trace"),
+        *("start_trace", "read_trace", "stop_trace", "held_actors"),
     }
 )
 #: Seconds that an ending host waits for its last frames to be read.
@@ -357,6 +358,8 @@ class Host:
                 self._load(application)
             case ["start", config]:
                 self._config = config
+                if self._configure is _configure:  # simulated hosts share their OS process
+                    held_actors.sandbox = config["sandbox"]
                 self._spawn(self._start())
 
     def _call(self, number: int, target: Any, payload: bytes, timeout: float | None) -> None:
@@ -494,6 +497,8 @@ class Host:
             self._reply(replies, number, value, "the state" if verb == "get_state" else "the reply")
 
     def _method(self, verb: str) -> Callable[..., Any]:
+        if verb == "held_actors":
+            return held_actors.among
         if verb not in COMMANDS:
             known = ", ".join(sorted(COMMANDS))
             raise Unsupported(f"A sandbox has no command {verb!r}. There are: {known}.")
