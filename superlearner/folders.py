@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import os
+import re
 import shutil
 import stat
 import tempfile
@@ -11,10 +12,28 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from superlearner.errors import SuperlearnerError
+from superlearner.errors import InvalidSpec, SuperlearnerError
 
 #: What the system says where a disk, or a user's share of it, is full.
 _FULL = {errno.ENOSPC, errno.EDQUOT}
+#: A URL's scheme, also in fsspec's chained form, and after `Path` has merged its slashes. One letter is a drive.
+_URL = re.compile(r"\s*([A-Za-z][A-Za-z0-9+.-]+):[/:]")
+
+
+def local_path(path: str | os.PathLike[str], what: str) -> Path:
+    """Return a path that a user gave as `what`; raise `InvalidSpec` if it is a URL.
+
+    >>> local_path("s3://bucket/state", "state_dir")
+    Traceback (most recent call last):
+        ...
+    superlearner.errors.InvalidSpec: state_dir is a URL (s3://...), but must be a path; nothing was created. ...
+    """
+    if url := _URL.match(os.fspath(path)):  # the rest may hold a password
+        raise InvalidSpec(
+            f"{what} is a URL ({url[1]}://...), but must be a path; nothing was created. Give a path on a local or "
+            "mounted file system."
+        )
+    return Path(path)
 
 
 def runtime_dir() -> Path:
@@ -43,6 +62,7 @@ def state_dir() -> Path:
 
 def _private(path: Path, variable: str) -> Path:
     """Make `path` with access for its owner only; refuse one that somebody else owns. `variable` names another."""
+    local_path(path, variable)
     try:
         path.mkdir(mode=0o700, parents=True, exist_ok=True)
     except OSError as error:

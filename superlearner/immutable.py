@@ -96,8 +96,12 @@ def _getstate(self: Any) -> list[object]:
 
 
 def _setstate(self: Any, state: list[object]) -> None:
-    for each, value in zip(fields(self), state, strict=False):
+    known = fields(self)
+    for each, value in zip(known, state, strict=False):
         object.__setattr__(self, each.name, value)
+    for each in known[len(state) :]:  # added since an earlier release stored it
+        if each.default is not MISSING:
+            object.__setattr__(self, each.name, each.default)
 
 
 #: Methods that all classes share.

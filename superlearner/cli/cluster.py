@@ -58,7 +58,7 @@ def _waiting() -> str:
 
     if not state_path().exists():  # no cluster has run yet
         return ""
-    from superlearner.cluster.wire.state_dir import StateDirectory
+    from superlearner.cluster.storage.state_dir import StateDirectory
 
     directory = StateDirectory(state_path())
     try:
@@ -75,7 +75,7 @@ def _waiting() -> str:
 
 def stored_states(path: str | Path) -> dict[str, float | None]:
     """Return when the newest state of each sandbox that a start brings back was stored; None: it has none."""
-    from superlearner.cluster.wire.state_dir import StateDirectory
+    from superlearner.cluster.storage.state_dir import StateDirectory
 
     directory = StateDirectory(path)
     try:
@@ -90,7 +90,7 @@ def stored_states(path: str | Path) -> dict[str, float | None]:
 
 def unreadable(path: str | Path) -> dict[str, str]:
     """Return why each sandbox and group cannot be brought back, by its name."""
-    from superlearner.cluster.wire.state_dir import StateDirectory
+    from superlearner.cluster.storage.state_dir import StateDirectory
 
     directory = StateDirectory(path)
     with suppress(FileNotFoundError):  # no cluster has run yet
@@ -247,7 +247,7 @@ def start(nodes: list[str] | None, *, as_json: bool) -> None:
 
 def _stored(connection: ConnectionInfo) -> list[str]:
     """Return the ids of the sandboxes that a running cluster keeps on disk."""
-    from superlearner.cluster.wire.state_dir import StateDirectory
+    from superlearner.cluster.storage.state_dir import StateDirectory
 
     if connection.state is None:
         return []

@@ -39,4 +39,4 @@ async def _start(scheduler: Scheduler, state_dir: str) -> None:
         await scheduler  # which waits for its preloads before it serves the control plane's client
         await scheduler.register_scheduler_plugin(ControlPlane(state=state_dir), idempotent=True)
     except Exception:
-        logger.exception("superlearner: the control plane could not start with the directory %s", state_dir)
+        logger.exception("superlearner: the control plane could not start with superlearner.state-dir")

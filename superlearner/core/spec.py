@@ -191,6 +191,9 @@ class Checkpoint:
     #: ``"interval"``: answers leave at once, and what came after the newest checkpoint may be lost. ``"reply"``: an
     #: answer leaves when its effect is stored.
     durability: Durability = _INTERVAL
+    #: Whether a reply also waits until its checkpoint is synced to disk, and so survives a power cut. It implies
+    #: ``durability="reply"`` and needs a state directory. Otherwise checkpoints are synced every two seconds.
+    fsync: bool = False
 
     @property
     def chosen_durability(self) -> Durability | None:
@@ -208,6 +211,15 @@ class Checkpoint:
                 f'durability={self.durability!r} must be "interval" (answers leave at once; what came after the newest '
                 'checkpoint may be lost) or "reply" (an answer leaves when its effect is stored).'
             )
+        if not isinstance(self.fsync, bool):
+            raise InvalidSpec(f"fsync={self.fsync!r} must be True or False.")
+        if self.fsync:
+            if self.chosen_durability == "interval":
+                raise InvalidSpec(
+                    'fsync=True makes replies wait for the disk, but with durability="interval" they wait for nothing: '
+                    'write durability="reply", or leave out fsync.'
+                )
+            object.__setattr__(self, "durability", "reply")
         _count(self.messages, "messages", none_means="no checkpoints by count")
         _count(self.copies, "copies", least=0)
         _count(self.keep, "keep", least=1)

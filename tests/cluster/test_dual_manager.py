@@ -18,7 +18,7 @@ from contract_kit import listening
 
 import superlearner as sl
 from superlearner.cluster.client.transport import ClusterTransport
-from superlearner.cluster.wire.state_dir import StateDirectory
+from superlearner.cluster.storage.state_dir import StateDirectory
 
 
 @pytest.fixture(scope="module")

@@ -13,7 +13,7 @@ import pytest
 from cluster_kit import awaiting, dask_by_hand, run, wait_for_nodes
 
 import superlearner as sl
-from superlearner.cluster.wire.state_dir import DurableCheckpoints
+from superlearner.cluster.storage.checkpoint_files import CheckpointFiles
 from superlearner.core.durability import NEEDED
 from superlearner.errors import NotDurable
 from superlearner.otp import GenServer, Reply, call, child, supervisor
@@ -267,7 +267,7 @@ def test_a_state_is_written_once_that_is_possible_though_no_message_arrives(clus
         folder.unlink()
         away.rename(folder)
         written()
-    assert DurableCheckpoints(folder.parent.parent).newest(fresh) is not None
+    assert CheckpointFiles(folder.parent.parent).newest(fresh) is not None
 
 
 def test_what_a_local_manager_has_answered_is_in_its_directory(tmp_path):

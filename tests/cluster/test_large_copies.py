@@ -15,9 +15,11 @@ from distributed.core import Server
 from superlearner.cluster.control.held_states import hold_copy, hold_here
 from superlearner.cluster.node import commands
 from superlearner.cluster.node.agent import NodeAgent
+from superlearner.cluster.node.checkpoint_writer import CheckpointWriter
 from superlearner.cluster.node.commands import NODE_OP, ChannelNodeClient, Commands
 from superlearner.cluster.node.state_copies import changed_block
-from superlearner.cluster.wire.state_dir import DurableCheckpoints, StateDirectory
+from superlearner.cluster.storage.checkpoint_files import CheckpointFiles
+from superlearner.cluster.storage.state_dir import StateDirectory
 from superlearner.core.checkpoints import CheckpointStore, CheckpointVersion
 from superlearner.core.control.kept import KeptSandbox
 from superlearner.core.durability import SilentPeers, why_not_durable
@@ -48,7 +50,6 @@ class Node(NodeAgent):
         self.fork_server = SimpleNamespace(adjust_spares=lambda: None)
         self._lost = set()
         self._silent = SilentPeers()
-        self._durable = None
         self.lease = SimpleNamespace(holds=True)
         self.worker = SimpleNamespace(address="here")
         self._peers = ChannelNodeClient({})
@@ -63,6 +64,8 @@ class Node(NodeAgent):
         return self
 
     async def __aexit__(self, *_):
+        if self.writer is not None:
+            await self.writer.close()
         await self._peers.close()
         await self.server.close()
 
@@ -214,15 +217,14 @@ def test_the_state_directory_has_what_no_other_node_takes(tmp_path, reachable):
             directory = StateDirectory(tmp_path)
             directory.folder("shop").parent.mkdir()
             directory.save_sandbox(KeptSandbox(SandboxSpec("shop"), epoch=1))
-            alpha._durable = DurableCheckpoints(tmp_path)
-            alpha._unwritten = {}
+            alpha.writer = CheckpointWriter(alpha, CheckpointFiles(tmp_path), retry=1)
             peers = [("beta", beta.server.address)]
             if not reachable:
                 await beta.server.close()
             version = CheckpointVersion.of("shop", 1, 1, state_of(alpha.states))
             copies = await alpha.replicate(version, peers, written=False)
             assert (copies.nodes, copies.in_directory) == ((("beta",), False) if reachable else ((), True))
-            assert alpha._durable.newest("shop") == (None if reachable else (1, 1))
+            assert alpha.writer.files.newest("shop") == (None if reachable else (1, 1))
 
     run(work())
 
@@ -235,7 +237,7 @@ def test_a_checkpoint_counts_as_stored_only_with_the_newest_application(tmp_path
         async with Node(tmp_path) as alpha:
             directory, before = StateDirectory(tmp_path), KeptSandbox(SandboxSpec("shop", b"old"), epoch=1)
             directory.folder("shop").parent.mkdir()
-            alpha._durable, alpha._unwritten = DurableCheckpoints(tmp_path), {}
+            alpha.writer = CheckpointWriter(alpha, CheckpointFiles(tmp_path), retry=1)
             directory.save_sandbox(before)
             version = CheckpointVersion.of("shop", 1, 1, b"state")
             assert (await alpha.replicate(version, [])).in_directory
@@ -257,7 +259,7 @@ def test_no_epoch_begins_twice_though_the_disk_was_full_when_it_began(tmp_path):
     directory = StateDirectory(tmp_path)
     directory.lock()
     directory.save_sandbox(KeptSandbox(SandboxSpec("shop", b""), epoch=3))
-    DurableCheckpoints(tmp_path).put(CheckpointVersion.of("shop", 4, 1, b"state"), keep=3)
+    CheckpointFiles(tmp_path).put(CheckpointVersion.of("shop", 4, 1, b"state"), keep=3)
     (kept,) = directory.load_sandboxes()
     assert kept.epoch == 4
     directory.close()
@@ -265,13 +267,14 @@ def test_no_epoch_begins_twice_though_the_disk_was_full_when_it_began(tmp_path):
 
 def test_a_large_state_has_the_same_file_as_its_bytes(tmp_path):
     with_files, directory = StateFolder(str(tmp_path)), StateDirectory(tmp_path)
-    durable, reader = DurableCheckpoints(tmp_path), DurableCheckpoints(tmp_path, with_files)
-    directory.open()
+    durable, reader = CheckpointFiles(tmp_path), CheckpointFiles(tmp_path, with_files)
+    directory.lock()
     directory.folder("shop").mkdir()
     as_bytes = CheckpointVersion.of("shop", 1, 1, CONTENT, at=1.5, next_serial=7)
     durable.put(as_bytes, keep=3)
     (file,) = directory.folder("shop").glob("*.checkpoint")
     written = file.read_bytes()
+    file.unlink()
     durable.put(CheckpointVersion.of("shop", 1, 1, state_of(with_files), at=1.5, next_serial=7), keep=3)
     assert file.read_bytes() == written
     (found,) = reader.others("shop", ())
@@ -284,9 +287,9 @@ def test_a_large_state_has_the_same_file_as_its_bytes(tmp_path):
 @pytest.mark.parametrize("place", [0, 20, 60, LARGE, -1, -12])
 def test_a_damaged_file_is_refused(tmp_path, place):
     with_files, directory = StateFolder(str(tmp_path)), StateDirectory(tmp_path)
-    directory.open()
+    directory.lock()
     directory.folder("shop").mkdir()
-    durable = DurableCheckpoints(tmp_path, with_files)
+    durable = CheckpointFiles(tmp_path, with_files)
     durable.put(CheckpointVersion.of("shop", 1, 1, state_of(with_files)), keep=3)
     (file,) = directory.folder("shop").glob("*.checkpoint")
     written = bytearray(file.read_bytes())
@@ -299,9 +302,9 @@ def test_a_damaged_file_is_refused(tmp_path, place):
 
 def test_a_state_is_not_lost_where_there_is_no_room_for_its_file(tmp_path, monkeypatch):
     with_files, directory = StateFolder(str(tmp_path)), StateDirectory(tmp_path)
-    directory.open()
+    directory.lock()
     directory.folder("shop").mkdir()
-    durable = DurableCheckpoints(tmp_path, with_files)
+    durable = CheckpointFiles(tmp_path, with_files)
     durable.put(CheckpointVersion.of("shop", 1, 1, state_of(with_files)), keep=3)
 
     def full(*_):

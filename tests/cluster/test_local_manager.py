@@ -14,7 +14,7 @@ from cluster_kit import awaiting, run
 
 import superlearner as sl
 from superlearner.cluster.local.plane import LocalPlane
-from superlearner.cluster.wire.state_dir import StateDirectory
+from superlearner.cluster.storage.state_dir import StateDirectory
 
 
 @pytest.fixture

@@ -29,6 +29,7 @@ from superlearner.cluster.control.webhook import Webhook
 from superlearner.cluster.local import daemon, picture_socket
 from superlearner.cluster.local.launch import AlreadyRuns
 from superlearner.cluster.local.locks import STARTING, locked
+from superlearner.cluster.storage.state_dir import StateDirectory
 from superlearner.cluster.wire.connection_file import (
     ConnectionInfo,
     connection_path,
@@ -36,7 +37,6 @@ from superlearner.cluster.wire.connection_file import (
     state_path,
 )
 from superlearner.cluster.wire.journal import Journal, read_broken_off
-from superlearner.cluster.wire.state_dir import StateDirectory
 from superlearner.core.alerts import Alert
 from superlearner.core.control.kept import KeptSandbox
 from superlearner.core.history import Event

@@ -20,8 +20,8 @@ from hypothesis import strategies as st
 import superlearner as sl
 from superlearner.arsenal.http import tokens
 from superlearner.cluster.control.recorder import Recorder
+from superlearner.cluster.storage.state_dir import StateDirectory
 from superlearner.cluster.wire.connection_file import ConnectionInfo
-from superlearner.cluster.wire.state_dir import StateDirectory
 from superlearner.core.checkpoints import CheckpointVersion
 from superlearner.core.history import Event
 from superlearner.errors import SuperlearnerError

@@ -16,7 +16,7 @@ from superlearner.core.picture.rows import EventWithRows, with_rows
 from superlearner.core.picture.snapshot import ClusterSnapshot
 from superlearner.core.samples import lengthen
 from superlearner.errors import InvalidSpec, SuperlearnerError
-from superlearner.folders import state_dir
+from superlearner.folders import local_path, state_dir
 
 
 class History:
@@ -105,7 +105,7 @@ def open_history(path: str | Path | None = None) -> History:
     SuperlearnerError
         There is no journal.
     """
-    found = state_dir() if path is None else Path(path)
+    found = state_dir() if path is None else local_path(path, "The journal's location")
     if found.is_dir():
         found /= "journal.sqlite"
     if not found.exists():

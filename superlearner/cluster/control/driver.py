@@ -31,12 +31,13 @@ from superlearner.cluster.node.agent import (
     NODE_REJOINED_OP,
     SETTLED_OP,
 )
+from superlearner.cluster.storage.state_dir import StateDirectory
 from superlearner.cluster.wire.link_faults import LOCAL_ENDPOINT, Endpoint
-from superlearner.cluster.wire.state_dir import StateDirectory
 from superlearner.core.checkpoints import CheckpointVersion
 from superlearner.core.control.events import (
     ApplicationReplaced,
     ControlEvent,
+    CreateRequested,
     DestroyRequested,
     NodeForgotten,
     NodeJoined,
@@ -70,7 +71,7 @@ from superlearner.core.picture.trees import TreeRows
 from superlearner.core.plain import from_plain
 from superlearner.core.supervision.restart import LEFT
 from superlearner.core.unused_sandboxes import UnusedSandboxes
-from superlearner.errors import StartFailed, SuperlearnerError, UnknownNode, no_such_node
+from superlearner.errors import StartFailed, SuperlearnerError, UnknownNode, Unsupported, no_such_node
 
 
 class NodeLauncher(Protocol):
@@ -104,6 +105,8 @@ class ControlDriver(Effects):
     endpoint: Endpoint = LOCAL_ENDPOINT
     #: Prefix of its alert ids.
     prefix = ""
+    #: Whether ``fsync=True`` needs a state directory; a simulation ignores the option.
+    has_disks = False
 
     def __init__(self, directory: StateDirectory | None = None) -> None:
         super().__init__(directory)
@@ -193,6 +196,7 @@ class ControlDriver(Effects):
         match kind:
             case "node_ready" if not self.state.is_over(fields["node"], fields["began"]):
                 node = fields["node"]
+                self._drop_orphans(fields["address"], fields.pop("replicas", {}))
                 self._end_predecessors(fields)
                 self.failed.pop(node, None)
                 self.known[node] = {**fields, "up": True, "joined_at": now, "watched": self.watch(fields)}
@@ -230,8 +234,19 @@ class ControlDriver(Effects):
                 self._on_events(fields["events"], fields.get("sandbox"), fields.get("tree"))
             case _:
                 self.handle(control_event(kind, fields, cause, now))
-                if kind == "checkpoint_stored":
+                if kind == "checkpoint_stored" and "trouble" not in fields:
                     self.drop_left(fields["sandbox"], (fields["epoch"], fields["seq"]))
+
+    def _drop_orphans(self, address: str, replicas: Mapping[str, int]) -> None:
+        """Have a joining node delete the replicas, given with their epochs, of sandboxes destroyed in its absence."""
+
+        async def drop(sandbox: str) -> None:
+            with suppress(OSError):  # it is gone again
+                await self.nodes.ask(address, "drop", sandbox, replicas[sandbox])
+
+        for sandbox in replicas:
+            if sandbox not in self.state.sandboxes:
+                self._spawn(drop(sandbox), address)
 
     def _hold_large(self, worker: str, version: dict[str, Any], address: str, number: int) -> None:
         """Keep a large state of the only node, and confirm that."""
@@ -337,6 +352,8 @@ class ControlDriver(Effects):
 
     async def ask(self, event: ControlEvent) -> Any:
         """Handle a request; return the value of its `Answer`, or raise the error of its refusal."""
+        if isinstance(event, CreateRequested) and event.spec.checkpoint.fsync:
+            self._require_directory(event.spec.id)
         future: asyncio.Future[Any] = self._loop.create_future()
         self._waiting[event.cause] = future
         try:
@@ -344,6 +361,13 @@ class ControlDriver(Effects):
             return await future
         finally:
             self._waiting.pop(event.cause, None)
+
+    def _require_directory(self, sandbox: str) -> None:
+        if self.has_disks and self._directory is None:
+            raise Unsupported(
+                f"Sandbox {sandbox!r} was not created: fsync=True needs a state directory, and there is none. Give the "
+                "cluster or manager a state_dir, or leave out fsync."
+            )
 
     def keep_unnamed(self, sandboxes: Iterable[str], client: object = None) -> None:
         """Keep unnamed actors for a while, after which nobody may want them any more."""

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-import os
 import pkgutil
+from pathlib import Path
 from typing import Any
 
 from distributed import Client, Security
@@ -12,8 +12,10 @@ from distributed.comm.addressing import parse_address, parse_host_port
 from distributed.comm.registry import get_backend
 
 from superlearner import setting
+from superlearner.cluster.storage import probe
 from superlearner.cluster.wire.connection_file import SchedulerAddress
 from superlearner.errors import ClusterNotFound, InvalidSpec, Unsupported
+from superlearner.folders import local_path
 
 _EXAMPLE = 'write one such as "tls://host:8786", or give a Dask client'
 
@@ -75,6 +77,7 @@ async def install(address: str, security: Security, state_dir: str | None = None
             if not running:
                 await _check_workers(client, timeout)
                 await _check_settings(client)
+                state_dir = state_dir or await client.run_on_scheduler(_configured_directory)
                 if state_dir is not None:
                     await _check_directory(client, state_dir)
             elif state_dir is not None and used != state_dir:
@@ -105,6 +108,16 @@ async def _plane_state(dask_scheduler: Any) -> tuple[bool, str | None]:
     return plane is not None, None if plane is None else plane.state_path
 
 
+def _configured_directory(dask_scheduler: Any) -> str | None:
+    """Return the state directory with which the scheduler's preload failed to start: it must not run without one."""
+    configured = setting.get("state-dir")
+    if configured is None or all(
+        one.name != "superlearner.cluster.preload" for one in dask_scheduler.preloads
+    ):
+        return None
+    return str(local_path(configured, "The scheduler's setting superlearner.state-dir").absolute())
+
+
 async def _wait_for_agents(timeout: float, dask_scheduler: Any) -> None:
     from superlearner.cluster.control.plane import PLUGIN_NAME
 
@@ -120,14 +133,26 @@ def _dashboard(client: Client) -> str | None:
 
 
 async def _check_directory(client: Client, state_dir: str) -> None:
-    """Refuse a state directory that a worker does not see."""
-    await client.run_on_scheduler(os.makedirs, state_dir, 0o700, exist_ok=True)
-    missing = [worker for worker, found in (await client.run(os.path.isdir, state_dir)).items() if not found]
-    if missing:
-        raise Unsupported(
-            f"The directory {state_dir} does not exist on the worker at {missing[0]}; no sandbox was started. Name "
-            "one that the scheduler and all workers share."
-        )
+    """Refuse a state directory that a worker does not share with the scheduler."""
+    expected = await client.run_on_scheduler(_make_directory, state_dir)
+    answers = await client.run(probe.why_not_shared, state_dir, expected, on_error="return")
+    for worker, why in answers.items():
+        if isinstance(why, str):  # a worker that gave no answer is checked again when it joins
+            raise Unsupported(
+                f"The directory {state_dir} {why} on the worker at {worker}; no sandbox was started. {probe.ADVICE}"
+            )
+
+
+def _make_directory(state_dir: str) -> str | None:
+    """Create the state directory in the scheduler's process, and return its fingerprint."""
+    try:
+        Path(state_dir).mkdir(0o700, parents=True, exist_ok=True)
+    except OSError as error:
+        raise InvalidSpec(
+            f"state_dir={state_dir!r} cannot be created on the scheduler ({error.strerror}); no sandbox was started. "
+            "Name a directory that it may write."
+        ) from None
+    return probe.fingerprint(state_dir)
 
 
 async def _check_scheduler(client: Client) -> None:

@@ -23,12 +23,12 @@ from superlearner.cluster.control.faults import FaultControl
 from superlearner.cluster.node.agent import LEASE_OP, REPORT_OP, START_OP, node_name
 from superlearner.cluster.node.commands import ChannelNodeClient
 from superlearner.cluster.node.plugin import NodePlugin, find_instance
+from superlearner.cluster.storage.state_dir import StateDirectory
 from superlearner.cluster.wire.addresses import EXEMPT, can_break
 from superlearner.cluster.wire.channel import CONTROL_OP, INSTALLED_TOPIC
 from superlearner.cluster.wire.dask_streams import send_on
 from superlearner.cluster.wire.link_faults import LOCAL_ENDPOINT
 from superlearner.cluster.wire.process_exits import ProcessWatcher
-from superlearner.cluster.wire.state_dir import StateDirectory
 from superlearner.cluster.wire.tls import keep_errors_apart_in
 from superlearner.core.checkpoints import CheckpointVersion
 from superlearner.core.control.instructions import StartInstance
@@ -37,6 +37,7 @@ from superlearner.core.faults import SCHEDULER
 from superlearner.core.history import Event
 from superlearner.core.lease import surely_over
 from superlearner.core.supervision.restart import RETIRED
+from superlearner.errors import Unsupported
 from superlearner.sandbox.actor import UNNAMED_ACTOR
 
 PLUGIN_NAME = "superlearner"
@@ -70,6 +71,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
 
     name = PLUGIN_NAME
     idempotent = True
+    has_disks = True
 
     def __init__(
         self,
@@ -81,7 +83,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
     ) -> None:
         super().__init__(None if state is None else StateDirectory(state))
         #: The state directory, if there is one.
-        self.state_path = state
+        self.state_path = None if self._directory is None else str(self._directory.path)
         self._journal_path = journal
         self._takes_over = takes_over
         if launcher is None and state is not None:  # nobody else keeps this cluster's events
@@ -157,8 +159,16 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
     async def wait_first_node(self) -> None:
         """Wait for a node, if there is none yet, as Dask's tasks wait for a worker."""
         while self._lacks_nodes():
+            if self.failed and self._worker_names() <= self.failed.keys():
+                name, reason = next(iter(self.failed.items()))
+                raise Unsupported(
+                    f"No worker can run sandboxes, so nothing was started. Worker {name}: {reason}"
+                )
             self._ask_for_worker()
             await self.wait_change()
+
+    def _worker_names(self) -> set[str]:
+        return {node_name(worker.name) for worker in self.scheduler.workers.values()}
 
     def _lacks_nodes(self) -> bool:
         """Tell whether there is no node, and Dask has to start one."""
@@ -234,6 +244,8 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         On this machine the kernel reports the exit of its process. Elsewhere the expiry of its lease decides, if it
         has one.
         """
+        if self.failed and self.launcher is None:
+            self.failed = {name: self.failed[name] for name in self.failed.keys() & self._worker_names()}
         node = self._node_at(worker)
         if node is None:
             return

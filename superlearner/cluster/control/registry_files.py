@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from superlearner.cluster.wire.state_dir import StateDirectory
+from superlearner.cluster.storage.state_dir import StateDirectory
 from superlearner.core.control.kept import KeptGroup, KeptSandbox
 
 Kept = KeptSandbox | KeptGroup
@@ -13,41 +13,52 @@ class RegistryFiles:
 
     def __init__(self, directory: StateDirectory) -> None:
         self._directory = directory
-        #: What could not be written, with the reason, by type and id.
-        self._unwritten: dict[tuple[type[Kept], str], tuple[Kept, str]] = {}
+        #: What each file should hold, by type and id.
+        self._wanted: dict[tuple[type[Kept], str], Kept] = {}
+        #: Why some of them could not be written.
+        self._unwritten: dict[tuple[type[Kept], str], OSError] = {}
 
     def save(self, kept: Kept) -> str | None:
         """Write a sandbox or a group; return why that failed. Then `save_unwritten` tries again."""
         key = type(kept), kept.spec.id
+        self._wanted[key] = kept
         try:
             if isinstance(kept, KeptSandbox):
                 self._directory.save_sandbox(kept)
             else:
                 self._directory.save_group(kept)
         except OSError as error:
-            reason = f"it could not be written to {self._directory.path}: {error}"
-            self._unwritten[key] = kept, reason
-            return reason
+            self._unwritten[key] = error
+            return self._reason(error)
         self._unwritten.pop(key, None)
         return None
 
     def save_unwritten(self) -> None:
         """Write what could not be written before, as far as that is possible."""
-        for kept, _ in list(self._unwritten.values()):
-            self.save(kept)
+        for key in self._failures():
+            self.save(self._wanted[key])
 
     def unwritten(self, kind: type[Kept]) -> dict[str, str]:
         """Return why each sandbox or group that is missing or outdated could not be written, by id."""
-        return {id: reason for (of, id), (_, reason) in self._unwritten.items() if of is kind}
+        return {id: self._reason(error) for (of, id), error in self._failures().items() if of is kind}
+
+    def _failures(self) -> dict[tuple[type[Kept], str], OSError]:
+        failures = self._directory.unsynced() | self._unwritten
+        return {key: error for key, error in failures.items() if key in self._wanted}
+
+    def _reason(self, error: OSError) -> str:
+        return f"it could not be written to {self._directory.path}: {error}"
 
     def forget_sandbox(self, sandbox: str, epoch: int) -> None:
         """Delete all files of a sandbox, unless an epoch later than `epoch` has begun."""
-        kept, _ = self._unwritten.get((KeptSandbox, sandbox), (None, ""))
+        kept = self._wanted.get((KeptSandbox, sandbox))
         if isinstance(kept, KeptSandbox) and kept.epoch <= epoch:
-            del self._unwritten[KeptSandbox, sandbox]
+            del self._wanted[KeptSandbox, sandbox]
+            self._unwritten.pop((KeptSandbox, sandbox), None)
         self._directory.forget(sandbox, epoch)
 
     def forget_group(self, group: str) -> None:
         """Delete the file of a group."""
+        self._wanted.pop((KeptGroup, group), None)
         self._unwritten.pop((KeptGroup, group), None)
         self._directory.forget_group(group)

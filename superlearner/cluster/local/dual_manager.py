@@ -17,8 +17,8 @@ from superlearner.cluster.control.install import install
 from superlearner.cluster.local.dual_transport import DualTransport
 from superlearner.cluster.local.plane import LocalPlane
 from superlearner.cluster.local.transport import LocalTransport
+from superlearner.cluster.storage.state_dir import StateDirectory
 from superlearner.cluster.wire.connection_file import ConnectionInfo, SchedulerAddress, find_connection
-from superlearner.cluster.wire.state_dir import StateDirectory
 from superlearner.core.snapshots import Migration
 from superlearner.errors import ClusterNotFound, InvalidSpec
 

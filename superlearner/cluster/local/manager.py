@@ -9,7 +9,7 @@ from superlearner.cluster.client.manager import Manager
 from superlearner.cluster.client.session import Session
 from superlearner.cluster.local.plane import LocalPlane
 from superlearner.cluster.local.transport import LocalTransport
-from superlearner.cluster.wire.state_dir import StateDirectory
+from superlearner.cluster.storage.state_dir import StateDirectory
 
 register_with_dask()
 

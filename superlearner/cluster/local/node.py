@@ -5,20 +5,23 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Sequence
+from pathlib import Path
 from typing import Any
 
 from dask.system import CPU_COUNT
 from distributed.system import MEMORY_LIMIT
 
 from superlearner import setting
+from superlearner.cluster.node.checkpoint_writer import CheckpointWriter
 from superlearner.cluster.node.commands import Commands
 from superlearner.cluster.node.locators import LocalLocator, Lookup
 from superlearner.cluster.node.message_router import MessageRouter
 from superlearner.cluster.node.node import Node
 from superlearner.cluster.node.sandbox_actor import SandboxActor
+from superlearner.cluster.storage.checkpoint_files import CheckpointFiles
 from superlearner.core.checkpoints import CheckpointStore, CheckpointVersion
 from superlearner.core.durability import Copies
-from superlearner.core.spec import validate_labels
+from superlearner.core.spec import SandboxSpec, validate_labels
 from superlearner.errors import CheckpointFailed
 from superlearner.sandbox.forkserver import ForkServer
 from superlearner.sandbox.services import Peer
@@ -39,8 +42,8 @@ class LocalNode(Node):
     ----------
     reporter
         Receives the node's reports.
-    checkpoints
-        The checkpoint store.
+    state
+        The state directory; None if there is none.
     lookup
         Finds the node of a sandbox.
     """
@@ -51,10 +54,12 @@ class LocalNode(Node):
     #: None: the lease never expires, since the control plane is in the same process.
     lease_until: float | None = None
 
-    def __init__(self, reporter: Reporter, checkpoints: CheckpointStore, lookup: Lookup) -> None:
+    def __init__(self, reporter: Reporter, state: Path | None, lookup: Lookup) -> None:
         self._reporter = reporter
         self._lookup = lookup
-        self.checkpoints = checkpoints
+        self.checkpoints = CheckpointStore()
+        if state is not None:
+            self.writer = CheckpointWriter(self, CheckpointFiles(state), setting.get("telemetry.interval"))
         self.fork_server = ForkServer()
         self._telemetry: asyncio.Task[None] | None = None
 
@@ -72,7 +77,7 @@ class LocalNode(Node):
 
         async def save(instance: SandboxActor) -> None:
             try:
-                await instance.checkpoint(SETTLE)
+                _require_stored(instance.spec.id, await instance.checkpoint(SETTLE))
             except CheckpointFailed as error:
                 logger.warning("superlearner: %s", error)
 
@@ -86,6 +91,8 @@ class LocalNode(Node):
             await asyncio.gather(self._telemetry, return_exceptions=True)
             await self.end_instances()
             await self.message_router.close()
+        if self.writer is not None:
+            await self.writer.close()
         await self.fork_server.close()
 
     # -- NodeServices ----------------------------------------------------------------------------
@@ -106,12 +113,25 @@ class LocalNode(Node):
         answers_wait: bool = False,
         written: bool = True,
     ) -> Copies:
-        """Do nothing: there are no peers, and the local store writes to the state directory itself."""
-        return Copies()
+        """Write a checkpoint to the state directory, if there is one; there are no peers."""
+        return await self._write_to_state_dir(version, self.policy_of(version))
 
     async def fetch(self, sandbox: str, sources: Sequence[Peer]) -> list[CheckpointVersion]:
         """Return the stored checkpoints of a sandbox, newest first."""
-        return self.checkpoints.newest(sandbox)
+        return await self._with_stored(sandbox, self.checkpoints.newest(sandbox))
+
+    def load(self, spec: SandboxSpec) -> None:
+        """Load the intact checkpoints of an earlier run, so that they are listed with the new ones."""
+        assert self.writer is not None
+        for version in sorted(self.writer.files.others(spec.id, ())):
+            if version.good:
+                self.checkpoints.put(version, spec.checkpoint.keep)
+
+
+def _require_stored(sandbox: str, stored: dict[str, Any]) -> None:
+    """Raise unless the state directory took a requested checkpoint: no other node has a copy."""
+    if "trouble" in stored:
+        raise CheckpointFailed(sandbox, stored["trouble"])
 
 
 class LocalNodeClient:
@@ -122,7 +142,10 @@ class LocalNodeClient:
 
     async def ask(self, address: str, command: str, *args: Any) -> Any:
         """Run a command on the node."""
-        return await self._commands.run(command, *args)
+        result = await self._commands.run(command, *args)
+        if command == "instance" and args[2] == "checkpoint":
+            _require_stored(args[0], result)
+        return result
 
     def prepare(self, address: str) -> None:
         """Do nothing: no connection is needed."""

@@ -12,8 +12,8 @@ from superlearner.cluster.control.faults import FaultControl
 from superlearner.cluster.control.requests import REQUESTS, Requests
 from superlearner.cluster.local.node import LOCAL, LocalNode, LocalNodeClient
 from superlearner.cluster.node.sandbox_actor import SandboxActor
-from superlearner.cluster.wire.state_dir import StateDirectory, UnfinishedMove
-from superlearner.core.checkpoints import CheckpointStore, CheckpointVersion
+from superlearner.cluster.storage.state_dir import StateDirectory, UnfinishedMove
+from superlearner.core.checkpoints import CheckpointVersion
 from superlearner.core.control.instructions import StartInstance
 from superlearner.core.control.kept import KeptSandbox
 from superlearner.core.control.records import ControlPolicy
@@ -52,6 +52,7 @@ class LocalPlane(ControlDriver):
 
     requests: LocalRequests
     must_keep = True
+    has_disks = True
     prefix = f"{LOCAL}-"
 
     def __init__(self, directory: StateDirectory | None = None) -> None:
@@ -65,10 +66,11 @@ class LocalPlane(ControlDriver):
 
     async def open(self) -> None:
         """Start the node, then the sandboxes in the state directory; stop everything if that fails."""
-        store = CheckpointStore() if self._directory is None else self._directory.open()
+        if self._directory is not None:
+            self._directory.lock()
         self.begin(ControlPolicy())
         self.requests = LocalRequests(self)
-        self.node = LocalNode(self.on_report, store, self.requests.lookup)
+        self.node = LocalNode(self.on_report, self.state_dir, self.requests.lookup)
         self.nodes = LocalNodeClient(self.node)
         self.faults = FaultControl(self, self.nodes, prefix=f"{LOCAL}-")
         try:
@@ -84,6 +86,7 @@ class LocalPlane(ControlDriver):
         self.unfinished_moves = directory.unfinished_moves()
         certain = []
         for kept in directory.load_sandboxes():
+            self.node.load(kept.spec)
             if self.unfinished_moves.get(kept.spec.id) == "open":
                 self.undecided[kept.spec.id] = kept
                 reason = (
@@ -94,8 +97,6 @@ class LocalPlane(ControlDriver):
                 certain.append(kept)
         self.restore_sandboxes(certain, directory.load_groups())
         self.report_unreadable(directory)
-        for sandbox, _ in directory.unreadable:
-            CheckpointStore.forget(self.node.checkpoints, sandbox)  # not their files
 
     def mark_move(self, sandbox: str, state: UnfinishedMove | None) -> None:
         """Store the state of an unfinished move of a sandbox into a cluster; None: the move is finished."""
@@ -114,6 +115,8 @@ class LocalPlane(ControlDriver):
             self.restore_sandboxes([kept])
         else:
             self.node.checkpoints.forget(sandbox)
+            assert self._directory is not None
+            self._directory.forget(sandbox, None)
 
     async def close(self) -> None:
         """Stop every sandbox; with a state directory, take a last checkpoint of each first."""
@@ -126,6 +129,8 @@ class LocalPlane(ControlDriver):
 
     async def make(self, i: StartInstance) -> None:
         """Create the instance; it starts in the background and reports the outcome."""
+        if self.node.writer is not None and self.node.writer.files.newest(i.spec.id) is None:
+            await self.node.writer.write_newest(i.spec.id, i.spec.checkpoint)  # a state from elsewhere
         SandboxActor(i, self.node)
 
 

@@ -15,7 +15,6 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from superlearner import setting
@@ -28,19 +27,18 @@ from superlearner.cluster.node.message_router import MessageRouter
 from superlearner.cluster.node.node import Node, failure_reason, refusals
 from superlearner.cluster.node.sandbox_actor import SandboxActor
 from superlearner.cluster.node.state_copies import copy_blocks, state_of
+from superlearner.cluster.storage.file_format import damaged
 from superlearner.cluster.wire.channel import CHANNEL_OP, PEER_OP, ServedChannel, ServedChannels
 from superlearner.cluster.wire.dask_streams import send_on
 from superlearner.cluster.wire.nearby import NearbyListener
 from superlearner.cluster.wire.processes import machine_id
-from superlearner.cluster.wire.state_dir import DurableCheckpoints
 from superlearner.cluster.wire.tls import keep_errors_apart_in
 from superlearner.core.checkpoints import CheckpointStore, CheckpointVersion
 from superlearner.core.control.instructions import StartInstance
 from superlearner.core.durability import Copies, SilentPeers, patience
 from superlearner.core.history import Event
 from superlearner.core.placement import spare_hosts
-from superlearner.core.spec import Checkpoint, SandboxSpec, validate_labels
-from superlearner.errors import InvalidSpec, StaleEpoch, SuperlearnerError
+from superlearner.core.spec import SandboxSpec, validate_labels
 from superlearner.sandbox.forkserver import ForkServer
 from superlearner.sandbox.state_files import StateFile, StateFolder
 
@@ -51,8 +49,6 @@ if TYPE_CHECKING:
 #: Timeout in seconds for requests to a peer, other than copying checkpoints:
 #: `superlearner.core.durability.patience` limits that.
 PEER_TIMEOUT = 5.0
-#: Up to this size in bytes a checkpoint is written on the event loop, which is faster than using a thread.
-SYNC_WRITE_LIMIT = 256 * 1024
 #: Seconds that the last checkpoint of a sandbox may take: a nanny kills a worker that takes more than four to close.
 _LAST_SAVE = 3.0
 #: The same for a worker that is retired, which nobody kills.
@@ -81,8 +77,6 @@ class NodeAgent(Node):
 
     #: Whether clients of this machine can reach it by a Unix socket; a simulated node has none.
     has_sockets = True
-    #: Writes checkpoints that the state directory could not take before.
-    _writing_later: asyncio.Task[None] | None = None
 
     def __init__(
         self,
@@ -98,7 +92,7 @@ class NodeAgent(Node):
         self.lease_length = lease
         #: Whether the node stops its sandboxes when its lease expires. If not, a sandbox may have two owners.
         self.fenced = fenced
-        #: The state directory, shared by the nodes of this machine; None if there is none.
+        #: The state directory, shared by the scheduler and all nodes; None if there is none.
         self.state = state
 
     async def setup(self, worker: Worker) -> None:
@@ -111,9 +105,6 @@ class NodeAgent(Node):
         # In the worker's folder, which is deleted with the cluster's even if all processes are killed at once.
         self.fork_server = self.make_fork_server(worker.local_directory)
         self.states = self.make_state_folder(worker.local_directory)
-        self._durable = None if self.state is None else DurableCheckpoints(self.state, self.states)
-        #: The newest checkpoint of each sandbox that could not be written to the state directory.
-        self._unwritten: dict[str, tuple[int, int]] = {}
         self._peers = ChannelNodeClient(worker.connection_args)
         self._leaving: asyncio.Task[list[dict[str, Any]]] | None = None
         self._retired = False
@@ -125,7 +116,7 @@ class NodeAgent(Node):
             self.lease_length, self._ask_for_lease, self._extend_host_leases, self._on_lease_expired
         )
         try:
-            self._check_directory()
+            await self.open_storage()
             #: Labels of this node, matched by the ``node_selector`` of sandboxes.
             self.labels = self.read_labels()
             await self.fork_server.start()
@@ -165,11 +156,8 @@ class NodeAgent(Node):
         """Return the node's labels."""
         return validate_labels(setting.get("labels"), "superlearner.labels")
 
-    def _check_directory(self) -> None:
-        if self.state is not None and not Path(self.state).is_dir():
-            raise InvalidSpec(
-                f"The state directory {self.state} does not exist on the machine of this worker."
-            )
+    async def open_storage(self) -> None:
+        """Prepare the places where checkpoints outlive this process; a simulated node has none."""
 
     def _spares(self) -> int:
         most, held = setting.get("spares"), self.checkpoints.sandboxes()
@@ -217,11 +205,13 @@ class NodeAgent(Node):
         await self.end_instances()
         # Then everybody who still asks this node has its refusal, and asks again elsewhere.
         await asyncio.gather(self._clients.leave(), self.message_router.leave())
+        if self.writer is not None:
+            await self.writer.close()
         return [version for version in left if version is not None]
 
     async def _save_last(self, instance: SandboxActor) -> dict[str, Any] | None:
         # The state directory takes any; it is written below, where it also gets what was saved before.
-        saving = asyncio.create_task(instance.leave(_MOST_LEFT if self._durable is None else sys.maxsize))
+        saving = asyncio.create_task(instance.leave(_MOST_LEFT if self.writer is None else sys.maxsize))
         try:
             await asyncio.wait((saving,), timeout=_LAST_SAVE)
             version = await self._keep_last(instance)
@@ -235,13 +225,13 @@ class NodeAgent(Node):
 
     async def _keep_last(self, instance: SandboxActor) -> dict[str, Any] | None:
         """Write the newest checkpoint of an instance to the state directory, or else report and return it."""
-        id, keep = instance.spec.id, instance.spec.checkpoint.keep
+        id = instance.spec.id
         newest = next(iter(self.checkpoints.newest(id)), None)
         if newest is None or newest.epoch != instance.epoch:
             return None
-        if self._durable is not None and self._durable.newest(id) == newest.version:
+        if self.writer is not None and self.writer.files.newest(id) == newest.version:
             return None
-        written = (await self._write_to_state_dir(newest, newest.kept(keep))).in_directory
+        written = (await self._write_to_state_dir(newest, instance.spec.checkpoint)).in_directory
         if written or newest.size > _MOST_LEFT:
             return None
         version = newest.plain()
@@ -382,8 +372,8 @@ class NodeAgent(Node):
         """
         if not self.lease.holds:
             return Copies(trouble="the lease of its node has run out", stale=True)
-        instance = self.instances.get((version.sandbox, version.epoch))
-        keep = version.kept(instance.spec.checkpoint.keep if instance else Checkpoint().keep)
+        policy = self.policy_of(version)
+        keep, written = version.kept(policy.keep), written or policy.fsync
         # A peer reads a large state from here in blocks.
         command, body = (
             ("copy", pickle.dumps((version.head(), keep, self.worker.address)))
@@ -396,12 +386,12 @@ class NodeAgent(Node):
         limit = patience(version.size, needed=True)
         asked = [
             (node, address, self._peers.start_request(address, command, body, limit=limit))
-            for node, address in self._silent.choose(reachable, needed=self._durable is None or not written)
+            for node, address in self._silent.choose(reachable, needed=self.writer is None or not written)
         ]
         try:
             await asyncio.sleep(0)  # lets the requests be sent, so that peers work while the file is written
-            later = not written and self._durable is not None
-            copies = Copies(in_directory=False) if later else await self._write_to_state_dir(version, keep)
+            later = not written and self.writer is not None
+            copies = Copies(in_directory=False) if later else await self._write_to_state_dir(version, policy)
             if late := [answer for _, _, answer in asked if not answer.done()]:
                 await asyncio.wait(late, timeout=patience(version.size, needed=not answers_wait))
             for node, address, answer in sorted(asked, key=lambda one: not one[2].done()):
@@ -423,8 +413,8 @@ class NodeAgent(Node):
                     continue
                 copies = copies.answered(node, stored=not refused)
             if copies.none and not copies.stale and later:
-                copies = await self._write_to_state_dir(version, keep)
-            elif copies.none and not copies.stale and self._durable is None and version.size <= _MOST_LEFT:
+                copies = await self._write_to_state_dir(version, policy)
+            elif copies.none and not copies.stale and self.writer is None and version.size <= _MOST_LEFT:
                 left = await self._leave_copy(version, limit)
                 copies = replace(
                     copies, left=left, trouble="" if left else "the control plane does not answer"
@@ -458,72 +448,11 @@ class NodeAgent(Node):
         finally:
             self._silent.heard(address)
 
-    async def _write_to_state_dir(self, version: CheckpointVersion, keep: int) -> Copies:
-        """Write a checkpoint to the state directory, if there is one."""
-        if self._durable is None:
-            return Copies()
-        try:
-            if version.size <= SYNC_WRITE_LIMIT:
-                self._durable.put(version, keep)
-            else:
-                await asyncio.to_thread(self._durable.put, version, keep)
-        except StaleEpoch:
-            # The sandbox was destroyed or replaced; the control plane knows.
-            return Copies(in_directory=False, stale=True)
-        except OSError as error:
-            why = f"it could not be written to {self.state}: {error}"
-            if self._writing_later is None or self._writing_later.done():
-                self._writing_later = self._spawn(self._write_later())
-            if self._unwritten.get(version.sandbox) != version.version:
-                self._unwritten[version.sandbox] = version.version
-                self._tell_of(version, "checkpoint_failed", why)
-            return Copies(in_directory=False, trouble=why)
-        if self._unwritten.pop(version.sandbox, None):
-            self._tell_of(version, "checkpoint_written")
-        if not self._durable.has_spec(version.sandbox):
-            why = f"the sandbox itself could not be written to {self.state} yet"
-            return Copies(in_directory=False, trouble=why)
-        return Copies(in_directory=True)
-
-    async def _write_later(self) -> None:
-        """Try again to write checkpoints, until all are written: a sandbox without messages takes no newer one."""
-        while self._unwritten:
-            await asyncio.sleep(self.interval)  # nothing tells that a disk has room again
-            here = {instance.spec.id: instance for instance in self.instances.values()}
-            for sandbox in list(self._unwritten):
-                if sandbox not in here:
-                    del self._unwritten[sandbox]
-                    continue
-                with suppress(SuperlearnerError):  # it is being stopped
-                    await here[sandbox].complete_copies()
-
-    def _tell_of(self, version: CheckpointVersion, kind: str, reason: str | None = None) -> None:
-        """Report what became of a checkpoint in the state directory."""
-        event = Event(
-            kind,
-            at=unix_time(),
-            node=self.node,
-            sandbox=version.sandbox,
-            epoch=version.epoch,
-            reason=reason,
-            detail={"in": "state directory"},
-        )
-        self.report("events", events=[event.as_dict()])
-
-    def own_checkpoints(self, sandbox: str) -> list[CheckpointVersion]:
-        """Return the checkpoints on this node, newest first; none if the state directory has a newer one.
-
-        That is so where this node was cut off from the sandbox's node, before that was lost.
-        """
-        held = self.checkpoints.newest(sandbox)
-        kept = None if self._durable is None else self._durable.newest(sandbox)
-        return held if kept is None or (held and held[0].version >= kept) else []
-
     async def fetch(self, sandbox: str, sources: Iterable[tuple[str, str]]) -> list[CheckpointVersion]:
         """Return the checkpoints of a sandbox on this node and on `sources`, newest first, without duplicates."""
         # Another place may have what is damaged or missing here.
-        found = {version.version: version for version in self.checkpoints.newest(sandbox) if version.good}
-        known = frozenset(found)
+        found = {version.version: version for version in self.checkpoints.newest(sandbox)}
+        known = frozenset(key for key, version in found.items() if version.good)
 
         async def ask(address: str) -> list[dict[str, Any]]:
             try:
@@ -535,19 +464,16 @@ class NodeAgent(Node):
         answers = await asyncio.gather(*map(ask, addresses))
         for address, answer in zip(addresses, answers, strict=True):
             for plain in answer:
-                if (plain["epoch"], plain["seq"]) in found:
+                key = plain["epoch"], plain["seq"]
+                if key in found and found[key].good:
                     continue
-                if not isinstance(plain["payload"], bytes):
-                    try:
+                try:
+                    if not isinstance(plain["payload"], bytes):
                         plain["payload"] = await self.copy_state(plain, address)
-                    except (OSError, TimeoutError):
-                        continue  # another node may have it, or an older one
-                version = CheckpointVersion(**plain)
-                found[version.version] = version
-        if self._durable is not None:
-            for version in await asyncio.to_thread(self._durable.others, sandbox, frozenset(found)):
-                found.setdefault(version.version, version)
-        return [found[key] for key in sorted(found, reverse=True)]
+                    found[key] = CheckpointVersion(**plain)
+                except (OSError, TimeoutError):
+                    found[key] = damaged(sandbox, key)  # an older one must not pass for the newest
+        return await self._with_stored(sandbox, found.values())
 
     async def copy_state(self, head: Mapping[str, Any], address: str) -> StateFile:
         """Copy a large state from another node; `head` is from `CheckpointVersion.head`.

@@ -13,7 +13,8 @@ from superlearner.cluster.node.message_router import MessageRouter
 from superlearner.cluster.wire.link_faults import LOCAL_ENDPOINT, Endpoint
 from superlearner.core.checkpoints import CheckpointStore, CheckpointVersion, LargeState
 from superlearner.core.control.instructions import StartInstance
-from superlearner.core.spec import SandboxSpec
+from superlearner.core.durability import Copies
+from superlearner.core.spec import Checkpoint, SandboxSpec
 from superlearner.errors import StaleEpoch, StartFailed
 from superlearner.sandbox import payload
 from superlearner.sandbox.forkserver import ForkServer
@@ -22,6 +23,7 @@ from superlearner.sandbox.instance import Instance
 from superlearner.sandbox.services import NodeServices, OutgoingMessages, ResponseCallback
 
 if TYPE_CHECKING:
+    from superlearner.cluster.node.checkpoint_writer import CheckpointWriter
     from superlearner.cluster.node.sandbox_actor import SandboxActor
 
 #: Requests that the instance answers itself, not its host process.
@@ -49,6 +51,8 @@ class Node(NodeServices):
     #: Its end of the links that faults may break.
     endpoint: Endpoint = LOCAL_ENDPOINT
     checkpoints: CheckpointStore
+    #: Writes checkpoints to the state directory; None if there is none.
+    writer: CheckpointWriter | None = None
     fork_server: ForkServer
     #: Routes messages between sandboxes.
     message_router: MessageRouter
@@ -88,6 +92,7 @@ class Node(NodeServices):
             began=self._began,
             machine=machine,
             nanny=nanny,
+            replicas={id: self.checkpoints.epoch(id) for id in self.checkpoints.sandboxes()},
         )
 
     def on_lease(self, verb: str, number: int) -> None:
@@ -128,6 +133,38 @@ class Node(NodeServices):
         """
         await self.end_instances()
         return []
+
+    # -- The state directory --------------------------------------------------------------------------
+
+    def policy_of(self, version: CheckpointVersion) -> Checkpoint:
+        """Return the policy of the instance that took a checkpoint; the default if it has ended."""
+        instance = self.instances.get((version.sandbox, version.epoch))
+        return Checkpoint() if instance is None else instance.spec.checkpoint
+
+    async def _write_to_state_dir(self, version: CheckpointVersion, policy: Checkpoint) -> Copies:
+        return Copies() if self.writer is None else await self.writer.write(version, policy)
+
+    def own_checkpoints(self, sandbox: str) -> list[CheckpointVersion]:
+        """Return the checkpoints on this node, newest first; none if the state directory has a newer one.
+
+        That is so where this node was cut off from the sandbox's node, before that was lost.
+        """
+        held = self.checkpoints.newest(sandbox)
+        kept = None if self.writer is None else self.writer.files.newest(sandbox)
+        return held if kept is None or (held and held[0].version >= kept) else []
+
+    async def _with_stored(
+        self, sandbox: str, versions: Iterable[CheckpointVersion]
+    ) -> list[CheckpointVersion]:
+        """Return these versions and those in the state directory, newest first; a good copy replaces a damaged one."""
+        found = {version.version: version for version in versions}
+        if self.writer is not None:
+            good = {key for key, version in found.items() if version.good}
+            stored = await asyncio.to_thread(self.writer.files.others, sandbox, good)
+            found |= {
+                version.version: version for version in stored if version.version not in found or version.good
+            }
+        return sorted(found.values(), reverse=True)
 
     # -- Messages between sandboxes -------------------------------------------------------------------
 

@@ -2,28 +2,69 @@
 
 from __future__ import annotations
 
+import asyncio
+import logging
+import uuid
+from pathlib import Path
+
 from dask.system import CPU_COUNT
 from distributed import Worker, get_worker
 from distributed.diagnostics.plugin import WorkerPlugin
 from distributed.system import MEMORY_LIMIT
 
 from superlearner.cluster.node.agent import NodeAgent
+from superlearner.cluster.node.checkpoint_writer import CheckpointWriter
 from superlearner.cluster.node.sandbox_actor import SandboxActor
+from superlearner.cluster.storage import probe
+from superlearner.cluster.storage.checkpoint_files import CheckpointFiles
+from superlearner.cluster.storage.local_replicas import LocalReplicas
+from superlearner.cluster.storage.nanny_folder import replica_folder
+from superlearner.cluster.wire.dask_run import run_on
+from superlearner.errors import Unsupported
 
+logger = logging.getLogger(__name__)
 PLUGIN_NAME = "superlearner-node"
 
 
 class NodePlugin(NodeAgent, WorkerPlugin):
-    """The node agent of a Dask worker."""
+    """The node agent of a Dask worker; it is created in the scheduler, and sent to each worker."""
 
     name = PLUGIN_NAME
     idempotent = True
     cpus = CPU_COUNT
 
+    def __init__(self, interval: float, lease: float | None, *, fenced: bool, state: str | None) -> None:
+        super().__init__(interval, lease, fenced=fenced, state=state)
+        #: Tells this run of the control plane from all others, whose sandboxes may have the same ids.
+        self._run = uuid.uuid4().hex
+        self._fingerprint = None if state is None else probe.fingerprint(state)
+        self._started = False
+
     async def setup(self, worker: Worker) -> None:
         """Start the agent, with the memory that the worker may use."""
         self.memory_limit = min(MEMORY_LIMIT, worker.memory_manager.memory_limit or MEMORY_LIMIT)
         await super().setup(worker)
+        self._started = True
+
+    async def teardown(self, worker: Worker) -> None:
+        """Stop the agent, unless it failed to start."""
+        if self._started:
+            await super().teardown(worker)
+
+    async def open_storage(self) -> None:
+        """Prove that the state directory is the scheduler's; without one, keep replicas in a folder of the nanny."""
+        worker = self.worker
+        if self.state is not None:
+            if why := await probe.why_not_shared(self.state, self._fingerprint, worker):
+                raise Unsupported(f"The state directory {self.state} {why} on this worker. {probe.ADVICE}")
+            self.writer = CheckpointWriter(self, CheckpointFiles(self.state, self.states), self.interval)
+        elif worker.nanny is not None and self.states is not None:
+            scratch = str(Path(worker.local_directory).parent)
+            try:
+                folder = await run_on(worker.rpc(worker.nanny).run, replica_folder, scratch, self._run)
+                self.checkpoints = await asyncio.to_thread(LocalReplicas, folder, self.states)
+            except OSError as error:
+                logger.warning("superlearner: replicas will not outlive this worker: %s", error)
 
 
 async def find_instance(sandbox: str, epoch: int) -> SandboxActor | None:

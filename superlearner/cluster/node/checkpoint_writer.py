@@ -1,0 +1,175 @@
+"""Writes a node's checkpoints to the state directory, and syncs them without blocking the event loop."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from functools import partial
+from typing import TYPE_CHECKING
+
+from superlearner.clocks import unix_time
+from superlearner.cluster.storage.checkpoint_files import CheckpointFiles
+from superlearner.core.checkpoints import CheckpointVersion
+from superlearner.core.durability import Copies
+from superlearner.core.history import Event
+from superlearner.core.retention import SYNC_INTERVAL, Version
+from superlearner.core.spec import Checkpoint
+from superlearner.errors import StaleEpoch, SuperlearnerError
+
+if TYPE_CHECKING:
+    from superlearner.cluster.node.node import Node
+
+#: Up to this size in bytes a checkpoint is written on the event loop, which is faster than using a thread.
+INLINE_WRITE_LIMIT = 256 * 1024
+#: Seconds after which a sync that has not finished raises an alert.
+SYNC_OVERDUE = 10.0
+#: Concurrent syncs; a file system commits them together.
+_THREADS = 8
+_IN_DIRECTORY = {"in": "state directory"}
+
+
+class CheckpointWriter:
+    """Writes checkpoints, retries those that failed, and reports both.
+
+    A sandbox's newest checkpoint is synced in the background: at once, then every `SYNC_INTERVAL` while there are new
+    ones. With ``fsync=True`` each write waits for its sync; `superlearner.core.durability.GroupCommit` makes
+    the replies that gather meanwhile share the next one.
+
+    Parameters
+    ----------
+    node
+        Whose checkpoints they are.
+    files
+        Where they go.
+    retry
+        Seconds between attempts to write one that failed.
+    """
+
+    def __init__(self, node: Node, files: CheckpointFiles, retry: float) -> None:
+        self.files = files
+        self._node = node
+        self._retry = retry
+        self._threads = ThreadPoolExecutor(_THREADS, "superlearner-sync")
+        #: The newest checkpoint of each sandbox that could not be written.
+        self._unwritten: dict[str, Version] = {}
+        #: Sandboxes whose background sync failed; their writes wait for a sync until one succeeds.
+        self._unsynced: set[str] = set()
+        #: What was last written of each sandbox since its last sync began.
+        self._due: dict[str, Version] = {}
+        self._syncing: dict[str, asyncio.Task[None]] = {}
+        self._retrying: asyncio.Task[None] | None = None
+        self._closing: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+
+    async def write(self, version: CheckpointVersion, policy: Checkpoint) -> Copies:
+        """Write a checkpoint; return whether the directory has it, or why not."""
+        sandbox, keep = version.sandbox, version.kept(policy.keep)
+        sync = policy.fsync or sandbox in self._unsynced
+        try:
+            if sync or version.size > INLINE_WRITE_LIMIT:
+                await self._in_thread(partial(self.files.put, version, keep, sync=sync))
+            else:
+                self.files.put(version, keep)
+        except StaleEpoch:
+            # The sandbox was destroyed or replaced; the control plane knows.
+            return Copies(in_directory=False, stale=True)
+        except OSError as error:
+            return Copies(in_directory=False, trouble=self._failed(sandbox, version.version, error))
+        finally:  # also if cancelled, as the thread goes on
+            self._due[sandbox] = version.version
+            if sandbox not in self._syncing and not self._closing.done():
+                self._syncing[sandbox] = asyncio.create_task(self._keep_synced(sandbox, keep))
+        if sync:
+            self._unsynced.discard(sandbox)
+        if sandbox not in self._unsynced and self._unwritten.pop(sandbox, None) is not None:
+            self._report("checkpoint_written", sandbox, version.version, _IN_DIRECTORY)
+        if not self.files.has_spec(sandbox):
+            why = f"the sandbox itself could not be written to {self.files.path} yet"
+            return Copies(in_directory=False, trouble=why)
+        return Copies(in_directory=True)
+
+    async def close(self) -> None:
+        """Sync everything that was written."""
+        if not self._closing.done():
+            self._closing.set_result(None)
+        await asyncio.gather(*self._syncing.values())
+        if self._retrying is not None:
+            self._retrying.cancel()
+            await asyncio.wait((self._retrying,))
+        self._threads.shutdown(wait=False)
+
+    async def _in_thread(self, work: Callable[[], None]) -> None:
+        try:
+            running = asyncio.wrap_future(self._threads.submit(work))
+        except RuntimeError:  # the interpreter is exiting, and the last checkpoints must still be written
+            work()
+        else:
+            await running
+
+    async def _keep_synced(self, sandbox: str, keep: int) -> None:
+        try:
+            while sandbox in self._due:
+                await self._sync(sandbox, self._due.pop(sandbox))
+                await asyncio.wait((self._closing,), timeout=SYNC_INTERVAL)
+                if sandbox not in self._due:
+                    await self._in_thread(partial(self.files.trim, sandbox, keep))
+        finally:
+            del self._syncing[sandbox]
+
+    async def _sync(self, sandbox: str, version: Version) -> None:
+        syncing = asyncio.create_task(self._in_thread(partial(self.files.sync, sandbox)))
+        _, overdue = await asyncio.wait((syncing,), timeout=SYNC_OVERDUE)
+        if overdue:
+            why = f"its checkpoint has not reached the disk of {self.files.path} within {SYNC_OVERDUE:g} s"
+            self._report("state_at_risk", sandbox, version, {"risk": "fsync", "until_restart": True}, why)
+        try:
+            await syncing
+        except OSError as error:
+            self._unsynced.add(sandbox)
+            self._failed(sandbox, version, error)
+        if overdue:
+            self._report("state_safe", sandbox, version, {"risk": "fsync"})
+
+    def _failed(self, sandbox: str, version: Version, error: OSError) -> str:
+        why = f"it could not be written to {self.files.path}: {error}"
+        if self._retrying is None or self._retrying.done():
+            self._retrying = asyncio.create_task(self._retry_all())
+        if self._unwritten.get(sandbox) != version:
+            self._unwritten[sandbox] = version
+            self._report("checkpoint_failed", sandbox, version, _IN_DIRECTORY, why)
+        return why
+
+    async def _retry_all(self) -> None:
+        """Retry until all are written: a sandbox without messages takes no newer checkpoint."""
+        while self._unwritten:
+            await asyncio.sleep(self._retry)  # nothing tells that a disk has room again
+            here = {instance.spec.id: instance for instance in self._node.instances.values()}
+            for sandbox in list(self._unwritten):
+                if sandbox not in here:
+                    self._unwritten.pop(sandbox, None)
+                    self._unsynced.discard(sandbox)
+                elif sandbox in self._unsynced:  # its instance believes that it is stored
+                    await self.write_newest(sandbox, here[sandbox].spec.checkpoint)
+                else:
+                    with suppress(SuperlearnerError):  # it is being stopped
+                        await here[sandbox].complete_copies()
+
+    async def write_newest(self, sandbox: str, policy: Checkpoint) -> None:
+        """Write the newest checkpoint that the node has of a sandbox, if it has any."""
+        for version in self._node.checkpoints.newest(sandbox)[:1]:
+            await self.write(version, policy)
+
+    def _report(
+        self,
+        kind: str,
+        sandbox: str,
+        version: Version,
+        detail: Mapping[str, object],
+        reason: str | None = None,
+    ) -> None:
+        node, (epoch, _) = self._node.node, version
+        event = Event(
+            kind, at=unix_time(), node=node, sandbox=sandbox, epoch=epoch, reason=reason, detail=detail
+        )
+        self._node.report("events", events=[event.as_dict()])

@@ -1,0 +1,1 @@
+"""What outlives a process: the state directory, and the replicas on a worker's own disk."""

@@ -1,0 +1,235 @@
+"""The files of a state directory: a magic line, a CRC-32, and the body, which for a checkpoint is msgpack.
+
+Each is written under a temporary name and renamed, so it is complete even if the process dies at any moment. After a
+power cut that holds only for files that were synced; the checksum exposes the others.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import os
+import struct
+import threading
+import zlib
+from collections.abc import Iterator
+from pathlib import Path
+
+import msgpack
+
+from superlearner.core.checkpoints import CheckpointVersion, TornCheckpoint
+from superlearner.core.retention import Version
+from superlearner.errors import SuperlearnerError
+from superlearner.sandbox.state_files import BLOCK, FILED, StateFolder
+
+#: The prefix of files that are being written.
+TEMPORARY = ".new-"
+_MAGIC = b"superlearner 1\n"
+#: Bytes of the magic and the checksum at the start of each file.
+_SEALED = len(_MAGIC) + 4
+#: Maximum bytes of the fields of a version before its payload, and after it.
+_MAX_HEAD = 4096
+#: The header of binary data in msgpack, with four bytes for its size.
+_BINARY, _BIN32 = struct.Struct(">BI"), 0xC6
+_VERSION = struct.Struct(">QQ")
+_SUFFIX = ".checkpoint"
+
+
+def write_file(path: Path, body: bytes) -> None:
+    """Write a file atomically."""
+    with _replacing(str(path)) as handle:
+        _write_sealed(handle, body)
+
+
+def read_file(path: Path) -> bytes:
+    """Return the body of a file; raise `SuperlearnerError` if its checksum is wrong."""
+    data = path.read_bytes()
+    seal, body = data[:_SEALED], data[_SEALED:]
+    _check(path, seal, zlib.crc32(body))
+    return body
+
+
+def sync_file(path: str | Path) -> None:
+    """Wait until the content of a file is on the disk; its name needs `sync_folder`."""
+    handle = os.open(path, os.O_RDONLY)
+    try:
+        os.fsync(handle)
+    finally:
+        os.close(handle)
+
+
+def sync_folder(path: str | Path) -> None:
+    """Wait until the names in a folder are on the disk."""
+    try:
+        sync_file(path)
+    except OSError as error:
+        if error.errno not in {errno.EINVAL, errno.ENOTSUP}:  # some network file systems cannot sync folders
+            raise
+
+
+def checkpoint_name(version: Version) -> str:
+    """Return the name of a checkpoint's file."""
+    return f"{version[0]}-{version[1]}{_SUFFIX}"
+
+
+def stored_versions(folder: str | Path) -> list[Version]:
+    """Return the (epoch, seq) of each checkpoint file, newest first."""
+    try:
+        names = os.listdir(folder)  # noqa: PTH208 - a path for each costs more than the listing
+    except FileNotFoundError:
+        return []
+    parts = (name.removesuffix(_SUFFIX).partition("-") for name in names if name.endswith(_SUFFIX))
+    found = [(int(epoch), int(seq)) for epoch, _, seq in parts if epoch.isdecimal() and seq.isdecimal()]
+    return sorted(found, reverse=True)
+
+
+def write_checkpoint(path: str, version: CheckpointVersion, reused: str | None, *, sync: bool) -> None:
+    """Write a version atomically, into the file `reused` if given. With `sync` it gets its name only once synced."""
+    with _replacing(path, reused) as handle:
+        if version.large:
+            _write_large(handle, version)
+        else:
+            _write_sealed(handle, msgpack.packb(version.plain()))
+        if sync:
+            os.fsync(handle)
+    if sync:
+        sync_folder(Path(path).parent)
+
+
+def read_checkpoint(path: Path, states: StateFolder | None) -> CheckpointVersion | None:
+    """Return the version in a file, with a large state in a file of `states`; None if its content is damaged."""
+    found = None
+    try:
+        if states is not None and path.stat().st_size >= FILED + _MAX_HEAD:
+            with contextlib.suppress(OSError):  # no room for its file: it is taken into memory
+                found = _read_large(path, states)
+        found = found or CheckpointVersion(**msgpack.unpackb(read_file(path)))
+    except (OSError, MemoryError):
+        raise  # which says nothing about the content
+    except Exception:
+        return None
+    # After a power cut a reused file may have its new name and its old content.
+    return found if checkpoint_name(found.version) == path.name else None
+
+
+def damaged(sandbox: str, version: Version, *, torn: bool = False) -> CheckpointVersion:
+    """Return a placeholder for a version that exists but cannot be read; its checksum is wrong."""
+    kind = TornCheckpoint if torn else CheckpointVersion
+    return kind(sandbox, *version, at=0.0, size=0, checksum=1, payload=b"")
+
+
+def write_version(path: str, version: Version) -> None:
+    """Overwrite an existing file with an (epoch, seq), in place."""
+    handle = os.open(path, os.O_WRONLY)
+    try:
+        _write_sealed(handle, _VERSION.pack(*version))
+    finally:
+        os.close(handle)
+
+
+def read_version(path: str) -> Version:
+    """Return what `write_version` wrote; (0, 0) if that is missing or damaged."""
+    try:
+        return _VERSION.unpack(read_file(Path(path)))
+    except (FileNotFoundError, SuperlearnerError):
+        return 0, 0
+
+
+def open_private(path: str, flags: int) -> int:
+    """Open a file; a new one is accessible to its owner only."""
+    return os.open(path, flags, 0o600)
+
+
+def write_all(handle: int, data: bytes) -> None:
+    """Write all of `data`."""
+    left = memoryview(data)
+    while left:
+        left = left[os.write(handle, left) :]
+
+
+@contextlib.contextmanager
+def _replacing(path: str, reused: str | None = None) -> Iterator[int]:
+    """Open a file for writing that replaces `path` at the end of the block."""
+    # Each durable reply comes through here, so the name has no random part, and paths are strings.
+    folder, _, name = path.rpartition("/")
+    temporary = f"{folder}/{TEMPORARY}{threading.get_native_id()}-{name}"
+    if reused is not None:
+        with contextlib.suppress(FileNotFoundError):  # removed in the meantime
+            os.replace(reused, temporary)  # noqa: PTH105
+    handle = open_private(temporary, os.O_WRONLY | os.O_CREAT)
+    try:
+        try:
+            yield handle
+        finally:
+            os.close(handle)
+        os.replace(temporary, path)  # noqa: PTH105
+    except BaseException:
+        Path(temporary).unlink(missing_ok=True)
+        raise
+
+
+def _write_sealed(handle: int, body: bytes) -> None:
+    whole = _seal(zlib.crc32(body)) + body
+    # Never truncate to 0 first: ext4 (auto_da_alloc) would then wait for the disk when the file is closed.
+    os.ftruncate(handle, len(whole))
+    write_all(handle, whole)
+
+
+def _write_large(handle: int, version: CheckpointVersion) -> None:
+    """Write a version as `_write_sealed` would write its msgpack, in blocks."""
+    checksum, size = 0, _SEALED
+    os.lseek(handle, size, os.SEEK_SET)
+    for piece in _packed(version):
+        checksum, size = zlib.crc32(piece, checksum), size + len(piece)
+        write_all(handle, piece)
+    os.ftruncate(handle, size)
+    os.lseek(handle, 0, os.SEEK_SET)
+    write_all(handle, _seal(checksum))
+
+
+def _packed(version: CheckpointVersion) -> Iterator[bytes]:
+    """Yield the fields of a version as msgpack, its large state in blocks."""
+    pack, fields = msgpack.Packer().pack, version.head()
+    yield msgpack.Packer().pack_map_header(len(fields))
+    for name, value in fields.items():
+        yield pack(name)
+        if name != "payload":
+            yield pack(value)
+        elif isinstance(version.payload, bytes) or version.size >= 2**32:
+            raise OSError(f"a state of {version.size:,} bytes cannot be written in this format")
+        else:
+            yield _BINARY.pack(_BIN32, version.size)
+            yield from version.payload.blocks()
+
+
+def _read_large(path: Path, states: StateFolder) -> CheckpointVersion:
+    """Return the version in a file, with its state in a file of `states`; raise if a checksum is wrong."""
+    with path.open("rb") as file:
+        seal, head = file.read(_SEALED), file.read(_MAX_HEAD)
+        unpacker = msgpack.Unpacker()
+        unpacker.feed(head)
+        fields, count = {}, unpacker.read_map_header()
+        while (name := unpacker.unpack()) != "payload":
+            fields[name] = unpacker.unpack()
+        start = unpacker.tell() + _BINARY.size
+        _, size = _BINARY.unpack_from(head, unpacker.tell())
+        file.seek(_SEALED + start)
+        checksum = zlib.crc32(head[:start])
+        with states.new() as writer:
+            while writer.size < size and (block := file.read(min(BLOCK, size - writer.size))):
+                checksum = zlib.crc32(block, checksum)
+                writer.write(block)
+            unpacker = msgpack.Unpacker()
+            unpacker.feed(rest := file.read(_MAX_HEAD))
+            _check(path, seal, zlib.crc32(rest, checksum))
+            fields |= {unpacker.unpack(): unpacker.unpack() for _ in range(count - len(fields) - 1)}
+            return CheckpointVersion(payload=writer.finish(size, fields["checksum"]), **fields)
+
+
+def _check(path: Path, seal: bytes, checksum: int) -> None:
+    if seal != _seal(checksum):
+        raise SuperlearnerError(f"The file {path} is damaged: its checksum is wrong.")
+
+
+def _seal(checksum: int) -> bytes:
+    return _MAGIC + checksum.to_bytes(4, "big")

@@ -1,0 +1,125 @@
+"""A node's checkpoints on its own disk, for the worker that its nanny starts next; used without a state directory.
+
+The files outlive a process, not a machine, so they are never synced. Each sandbox has two slots, ``<id>.0`` and
+``<id>.1``, which are overwritten in turn: if the worker dies during a write, the other one has the last version that it
+confirmed. A large state is a hard link beside its slot.
+"""
+
+from __future__ import annotations
+
+import logging
+import os
+import struct
+import zlib
+from contextlib import suppress
+from pathlib import Path
+
+import msgpack
+
+from superlearner.cluster.storage.file_format import open_private, write_all
+from superlearner.core.checkpoints import CheckpointStore, CheckpointVersion
+from superlearner.sandbox.state_files import StateFolder, delete
+
+logger = logging.getLogger(__name__)
+#: The size and CRC-32 of what follows. Size 0 marks a slot that is being written.
+_HEADER = struct.Struct(">QI")
+_STATE = ".state"
+
+
+class LocalReplicas(CheckpointStore):
+    """A `CheckpointStore` that also keeps the two newest versions of each sandbox in files.
+
+    Restores rely on a node never offering an older version in place of one that it has confirmed. So if a write fails
+    or a file is damaged, the sandbox's other file is deleted too.
+
+    Parameters
+    ----------
+    folder
+        Holds the files; those of an earlier worker are loaded.
+    states
+        The node's large states, on the same file system.
+    """
+
+    def __init__(self, folder: str, states: StateFolder) -> None:
+        super().__init__()
+        self._folder = folder
+        #: The slot with the newest version of each sandbox.
+        self._slots: dict[str, int] = {}
+        #: The slots that have a large state.
+        self._linked: set[str] = set()
+        self._warned = False
+        for sandbox in {path.name.partition(".")[0] for path in Path(folder).iterdir()}:
+            try:
+                found = [(one, slot) for slot in (0, 1) if (one := self._read(sandbox, slot, states))]
+                for version, slot in sorted(found):
+                    super().put(version)
+                    self._slots[sandbox] = slot
+            except Exception as error:  # damaged in any way
+                logger.warning("superlearner: the local replica of %s is unusable: %s", sandbox, error)
+                super().forget(sandbox)
+            if not self.newest(sandbox):
+                self._delete(sandbox)
+
+    def put(self, version: CheckpointVersion, keep: int = 3) -> None:
+        """Store a version as `CheckpointStore.put` does, and write it if it is the newest."""
+        super().put(version, keep)
+        if self.newest(version.sandbox)[0] is not version:
+            return
+        try:
+            self._write(version)
+        except OSError as error:
+            self._delete(version.sandbox)
+            if not self._warned and Path(self._folder).exists():  # a nanny that closes removes it first
+                self._warned = True
+                logger.warning("superlearner: replicas will not outlive this worker: %s", error)
+
+    def drop(self, sandbox: str, epoch: int | None = None) -> int:
+        """Remove versions as `CheckpointStore.drop` does, and the files with the last one."""
+        dropped = super().drop(sandbox, epoch)
+        if dropped and not self.newest(sandbox):
+            self._delete(sandbox)
+        return dropped
+
+    def _write(self, version: CheckpointVersion) -> None:
+        slot = 1 - self._slots.get(version.sandbox, 1)
+        path, body = f"{self._folder}/{version.sandbox}.{slot}", msgpack.packb(version.head())
+        handle = open_private(path, os.O_WRONLY | os.O_CREAT)
+        try:
+            write_all(handle, bytes(_HEADER.size) + body)
+            if path in self._linked:
+                self._linked.remove(path)
+                delete(path + _STATE)
+            if not isinstance(version.payload, bytes):
+                self._linked.add(path)
+                os.link(version.payload.path, path + _STATE)
+            os.pwrite(handle, _HEADER.pack(len(body), zlib.crc32(body)), 0)
+        finally:
+            os.close(handle)
+        self._slots[version.sandbox] = slot
+
+    def _read(self, sandbox: str, slot: int, states: StateFolder) -> CheckpointVersion | None:
+        """Return the version in a slot; None if it has none, or an unfinished one, which was never confirmed."""
+        path, data = f"{self._folder}/{sandbox}.{slot}", b""
+        self._linked.add(path)  # perhaps
+        with suppress(FileNotFoundError):
+            data = Path(path).read_bytes()
+        if not any(data[: _HEADER.size]):
+            return None
+        size, checksum = _HEADER.unpack_from(data)
+        body = data[_HEADER.size : _HEADER.size + size]
+        if zlib.crc32(body) != checksum:
+            raise OSError(f"the checksum of {path} is wrong")
+        fields = msgpack.unpackb(body)
+        if not isinstance(fields["payload"], bytes):
+            fields["payload"] = states.link(path + _STATE, fields["size"], fields["checksum"])
+            if fields["payload"] is None:
+                raise OSError(f"{path}{_STATE} is missing or incomplete")
+        return CheckpointVersion(**fields)
+
+    def _delete(self, sandbox: str) -> None:
+        newest = self._slots.pop(sandbox, 0)
+        for slot in (1 - newest, newest):  # the older one must never be left alone
+            path = f"{self._folder}/{sandbox}.{slot}"
+            self._linked.discard(path)
+            delete(path)
+            delete(path + _STATE)

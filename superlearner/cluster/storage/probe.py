@@ -1,0 +1,55 @@
+"""Proves that a worker and the scheduler share the state directory: the same path may be a scratch disk on each."""
+
+from __future__ import annotations
+
+import errno
+import os
+import uuid
+from contextlib import suppress
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from superlearner.cluster.storage.file_format import TEMPORARY
+from superlearner.cluster.wire.dask_run import run_on
+from superlearner.cluster.wire.processes import machine_id
+
+if TYPE_CHECKING:
+    from distributed import Worker
+
+ADVICE = (
+    "Mount the same file system at that path on the scheduler and all workers, or name another state_dir."
+)
+
+
+def fingerprint(path: str) -> str | None:
+    """Return what two processes have in common only if `path` is the same directory of one machine; None: unknown."""
+    with suppress(OSError):
+        if (machine := machine_id()) is not None:
+            status = Path(path).stat()
+            return f"{machine} {status.st_dev} {status.st_ino}"
+    return None
+
+
+async def why_not_shared(path: str, expected: str | None, dask_worker: Worker) -> str | None:
+    """Return why this worker cannot use the state directory, to follow the directory's name; None if it can.
+
+    Unless the directory has the scheduler's `fingerprint`, the scheduler has to find a file that the worker creates.
+    """
+    if expected is not None and fingerprint(path) == expected and os.access(path, os.W_OK):
+        return None
+    probe = Path(path, f"{TEMPORARY}probe-{uuid.uuid4().hex}")
+    if (why := _create(probe)) is not None:
+        return why
+    try:
+        seen = await run_on(dask_worker.scheduler.run_function, os.path.exists, str(probe))
+    finally:
+        probe.unlink(missing_ok=True)  # noqa: ASYNC240 - once, before the node serves anything
+    return None if seen else "is not shared: the scheduler does not see a file that was created in it"
+
+
+def _create(probe: Path) -> str | None:
+    try:
+        probe.touch(mode=0o600)
+    except OSError as error:
+        return "does not exist" if error.errno == errno.ENOENT else f"cannot be written ({error.strerror})"
+    return None

@@ -1,0 +1,275 @@
+"""The state directory: sandboxes, groups and checkpoints as files that outlive a manager or cluster.
+
+- ``lock`` is locked by the manager that uses the directory.
+- ``running`` names that manager's machine and boot; it is removed at an orderly stop.
+- ``sandboxes/<id>/spec``: the sandbox's spec, its last epoch, and whether it is down.
+- ``sandboxes/<id>/spec.old``: the spec before, if the one with the newest application could not be written.
+- ``sandboxes/<id>/<epoch>-<seq>.checkpoint``: its newest checkpoints.
+- ``sandboxes/<id>/stored``: exists since its first checkpoint, to tell a lost state from one that never was.
+  It names the last synced checkpoint, to tell a power cut from other damage.
+- ``sandboxes/<id>/moving``: exists while a move into a cluster is unfinished.
+- ``set-aside/<id>-<number>``: files of a sandbox that could not be restored, after a new one got its id.
+- ``groups/<id>``: the group's spec, its members in order, and whether it has given up.
+
+`file_format` describes each file. Specs and groups reach the disk through `staged_files`, checkpoints through
+`checkpoint_files`; both keep the last synced file until a newer one is synced.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import os
+import pickle
+import shutil
+from pathlib import Path
+from typing import IO, Literal
+
+from superlearner.cluster.storage.file_format import checkpoint_name, open_private, stored_versions
+from superlearner.cluster.storage.staged_files import StagedFiles, read_newest, recover
+from superlearner.cluster.wire.processes import machine_id
+from superlearner.core.control.kept import KeptGroup, KeptSandbox
+from superlearner.core.spec import validate_id
+from superlearner.errors import InvalidSpec, SuperlearnerError
+from superlearner.folders import local_path
+
+SANDBOXES, SPEC, STORED = "sandboxes", "spec", "stored"
+_OLD_SPEC, _MOVING, _RUNNING = "spec.old", "moving", "running"
+
+#: An unfinished move into a cluster. ``open``: the sandbox is either here or in the cluster; only the cluster
+#: knows. ``here``: the local sandbox has served requests since, so any copy in the cluster must be destroyed.
+UnfinishedMove = Literal["open", "here"]
+
+
+class StateDirectory:
+    """A directory with sandboxes, groups and checkpoints, readable by its owner only.
+
+    Parameters
+    ----------
+    path
+        The directory; created if missing.
+    """
+
+    def __init__(self, path: str | os.PathLike[str]) -> None:
+        self.path = local_path(path, "state_dir").absolute()
+        self._sandboxes = self.path / SANDBOXES
+        self._groups = self.path / "groups"
+        self._set_aside = self.path / "set-aside"
+        self._lock: IO[bytes] | None = None
+        self._epochs: dict[str, int] = {}
+        self._files = StagedFiles()
+        #: Whether this machine went down during the last run, so that unsynced writes may be missing.
+        self.rebooted = False
+        #: Sandboxes that cannot be restored, as (id, reason); their files are kept.
+        self.unreadable: list[tuple[str, str]] = []
+        #: Applications of sandboxes whose newer application could not be written, by id.
+        self.outdated: dict[str, bytes] = {}
+        #: Sandboxes whose checkpoints have all disappeared.
+        self.without_state: list[str] = []
+        #: Groups that cannot be restored, as (id, reason); their files are kept.
+        self.unreadable_groups: list[tuple[str, str]] = []
+
+    def lock(self) -> None:
+        """Lock the directory for the manager or cluster that runs its sandboxes.
+
+        Raises
+        ------
+        InvalidSpec
+            The directory cannot be used, or another manager uses it.
+        """
+        try:
+            created = [folder for folder in (self.path, *self.path.parents) if not folder.exists()]
+            self._sandboxes.mkdir(mode=0o700, parents=True, exist_ok=True)
+            self._groups.mkdir(mode=0o700, exist_ok=True)
+            self.path.chmod(0o700)
+            lock = open(self.path / "lock", "wb", opener=open_private)  # noqa: SIM115 - held until close
+        except OSError as error:
+            raise InvalidSpec(f"state_dir={str(self.path)!r} cannot be used: {error}.") from error
+        import fcntl  # not everywhere are there locks, nor state directories
+
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            lock.close()
+            raise InvalidSpec(
+                f"state_dir={str(self.path)!r} is in use by another manager: two of them would run each sandbox "
+                "twice. Close that one, or name another directory."
+            ) from None
+        except OSError as error:
+            lock.close()
+            raise InvalidSpec(
+                f"state_dir={str(self.path)!r} cannot be locked ({error.strerror}), so another manager could use it at "
+                "the same time. Name a directory on a file system with locks."
+            ) from None
+        self._lock = lock
+        for folder in (self.path, self._groups, *self.folders()):
+            with contextlib.suppress(OSError):  # readers find staged files, too
+                recover(folder)
+        for folder in (self._sandboxes, self.path, *created):
+            self._files.sync_names(folder.parent)
+        self._mark_running()
+
+    def _mark_running(self) -> None:
+        host, boot = os.uname().nodename, (machine_id() or "").partition(" ")[0]
+        with contextlib.suppress(OSError, SuperlearnerError):  # the last run was stopped
+            last_host, _, last_boot = read_newest(self.path / _RUNNING).decode().rpartition(" ")
+            self.rebooted = last_host == host and last_boot != boot
+        with contextlib.suppress(OSError):  # a full disk must not prevent a start
+            self._files.write(self.path / _RUNNING, f"{host} {boot}".encode())
+
+    def close(self) -> None:
+        """Wait until all specs and groups are synced, and unlock the directory."""
+        if self._lock is not None:
+            with contextlib.suppress(OSError):
+                self._files.remove(self.path / _RUNNING)
+        self._files.flush()
+        if self._lock is not None:
+            self._lock.close()
+            self._lock = None
+
+    # -- Sandboxes -----------------------------------------------------------------------------------
+
+    def save_sandbox(self, kept: KeptSandbox) -> None:
+        """Store a sandbox's spec, epoch and status."""
+        folder = self.folder(kept.spec.id)
+        self._epochs[kept.spec.id] = kept.epoch
+        if not folder.is_dir():
+            folder.mkdir(mode=0o700)
+            self._files.sync_names(self._sandboxes)
+        try:
+            self._files.write(folder / SPEC, pickle.dumps(tuple(kept)), supersedes=folder / _OLD_SPEC)
+        except OSError:
+            with contextlib.suppress(Exception):  # there is none, or a damaged one
+                if _read_spec(folder / SPEC).spec.application != kept.spec.application:
+                    # `CheckpointFiles.has_spec` tells the nodes.
+                    self._files.remove(folder / SPEC, keep_as=folder / _OLD_SPEC)
+            raise
+
+    def unsynced(self) -> dict[tuple[type[KeptSandbox | KeptGroup], str], OSError]:
+        """Return why the last sync of a sandbox or group failed, by type and id; it has to be saved again."""
+        return {
+            (KeptGroup, path.name) if path.parent == self._groups else (KeptSandbox, path.parent.name): error
+            for path, error in self._files.failures.copy().items()
+            if path.parent == self._groups or path.name == SPEC
+        }
+
+    def load_sandboxes(self) -> list[KeptSandbox]:
+        """Return the stored sandboxes, by id; list damaged ones in `unreadable`."""
+        found: list[KeptSandbox] = []
+        for folder in self.folders():
+            try:
+                kept = self._load_spec(folder)
+            except Exception as error:  # damaged, or of another version: the other sandboxes must still load
+                self.unreadable.append((folder.name, _why_unreadable(folder / SPEC, error)))
+                continue
+            versions = stored_versions(folder)
+            if not versions and (folder / STORED).exists():
+                self.without_state.append(kept.spec.id)
+            # The disk may have been full when its last epoch began, but not when that stored a checkpoint.
+            epoch = max([kept.epoch, *(stored for stored, _ in versions)])
+            self._epochs[kept.spec.id] = epoch
+            found.append(kept._replace(epoch=epoch))
+        return found
+
+    def _load_spec(self, folder: Path) -> KeptSandbox:
+        try:
+            return _read_spec(folder / SPEC)
+        except (FileNotFoundError, SuperlearnerError):
+            if not (folder / _OLD_SPEC).exists():
+                raise
+        kept = _read_spec(folder / _OLD_SPEC)
+        self.outdated[kept.spec.id] = kept.spec.application
+        return kept
+
+    def set_aside(self, sandbox: str) -> Path | None:
+        """Move the files of an unreadable sandbox away, as a new one gets its id; return their new place.
+
+        None: there are none.
+        """
+        if all(id != sandbox for id, _ in self.unreadable):
+            return None
+        self._set_aside.mkdir(mode=0o700, exist_ok=True)
+        places = (self._set_aside / f"{sandbox}-{number}" for number in itertools.count(1))
+        place = next(place for place in places if not place.exists())
+        with contextlib.suppress(FileNotFoundError):  # somebody has removed them
+            self.folder(sandbox).replace(place)
+        self.unreadable = [one for one in self.unreadable if one[0] != sandbox]
+        return place if place.exists() else None
+
+    def stored_at(self, sandbox: str) -> float | None:
+        """Return when the newest checkpoint of a sandbox was written; None if there is none."""
+        folder = self.folder(sandbox)
+        return next(
+            ((folder / checkpoint_name(newest)).stat().st_mtime for newest in stored_versions(folder)), None
+        )
+
+    def save_group(self, kept: KeptGroup) -> None:
+        """Store a group's spec, members and status."""
+        self._files.write(self._groups / validate_id(kept.spec.id), pickle.dumps(tuple(kept)))
+
+    def load_groups(self) -> list[KeptGroup]:
+        """Return the stored groups, by id; list damaged ones in `unreadable_groups`."""
+        found: list[KeptGroup] = []
+        for path in sorted(self._groups.glob("[!.]*")):
+            try:
+                found.append(KeptGroup(*pickle.loads(read_newest(path))))
+            except Exception as error:  # damaged, or of another version
+                self.unreadable_groups.append((path.name, _why_unreadable(path, error)))
+        return found
+
+    def forget_group(self, group: str) -> None:
+        """Remove the file of a group."""
+        self._files.remove(self._groups / validate_id(group))
+
+    def clear(self) -> None:
+        """Delete all sandboxes and groups."""
+        for folder in (self._sandboxes, self._groups, self._set_aside):
+            shutil.rmtree(folder, ignore_errors=True)
+
+    def mark_move(self, sandbox: str, state: UnfinishedMove | None) -> None:
+        """Store the state of an unfinished move of a sandbox into a cluster; None: the move is finished."""
+        path = self.folder(sandbox) / _MOVING
+        if state is None:
+            self._files.remove(path)
+        else:
+            self._files.write(path, state.encode())
+
+    def unfinished_moves(self) -> dict[str, UnfinishedMove]:
+        """Return the unfinished moves, by sandbox; an unreadable file counts as ``open``."""
+        found: dict[str, UnfinishedMove] = {}
+        for folder in self.folders():
+            try:
+                found[folder.name] = "here" if read_newest(folder / _MOVING) == b"here" else "open"
+            except FileNotFoundError:
+                continue
+            except SuperlearnerError:
+                found[folder.name] = "open"
+        return found
+
+    def forget(self, sandbox: str, epoch: int | None) -> None:
+        """Delete all files of a sandbox, unless an epoch later than `epoch` has begun."""
+        if epoch is None or self._epochs.get(sandbox, 0) <= epoch:
+            self._epochs.pop(sandbox, None)
+            for name in (SPEC, _MOVING):  # first, as the thread that syncs them may be renaming them
+                with contextlib.suppress(OSError):
+                    self._files.remove(self.folder(sandbox) / name)
+            shutil.rmtree(self.folder(sandbox), ignore_errors=True)
+            self._files.sync_names(self._sandboxes)
+
+    def folder(self, sandbox: str) -> Path:
+        """Return the folder of a sandbox."""
+        return self._sandboxes / validate_id(sandbox)
+
+    def folders(self) -> list[Path]:
+        """Return the folders of all sandboxes, by id."""
+        return sorted(folder for folder in self._sandboxes.iterdir() if folder.is_dir())
+
+
+def _read_spec(path: Path) -> KeptSandbox:
+    return KeptSandbox(*pickle.loads(read_newest(path)))
+
+
+def _why_unreadable(path: Path, error: Exception) -> str:
+    if isinstance(error, FileNotFoundError):
+        return f"the file {path} is missing"
+    return error.what().rstrip(".") if isinstance(error, SuperlearnerError) else f"{path}: {error}"
