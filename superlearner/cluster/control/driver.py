@@ -66,6 +66,7 @@ from superlearner.core.control.instructions import (
 from superlearner.core.control.records import ControlPolicy, SandboxRecord
 from superlearner.core.health import Thresholds
 from superlearner.core.history import Event, EventLog
+from superlearner.core.message_reports import split_reports
 from superlearner.core.picture.rows import MEASURED, EventWithRows, Rows
 from superlearner.core.picture.trees import TreeRows
 from superlearner.core.plain import from_plain
@@ -296,6 +297,7 @@ class ControlDriver(Effects):
         self, plain: list[dict[str, Any]], sandbox: str | None, tree: dict[str, Any] | None
     ) -> None:
         """Record the events of a sandbox or a node, with what they changed in the sandbox's process tree."""
+        plain, messages = split_reports(plain)
         events = [Event.from_dict(fields) for fields in plain]
         for event in events:
             self._note_health(event)
@@ -303,10 +305,13 @@ class ControlDriver(Effects):
             rows = from_plain(TreeRows, tree)
             self._unused.note_tree(sandbox, rows)
             if not events:
-                self._push_rows(self.picture.change_tree(sandbox, rows))
+                self._push_rows(self.picture.change_tree(sandbox, rows), messages)
                 return
             self.picture.note_tree(sandbox, rows)
-        self.record(*events)
+        if messages:
+            self._push_rows(Rows(self.now()), messages)
+        if events:
+            self.record(*events)
 
     def _note_health(self, event: Event) -> None:
         """Update the newest sample from an event that is newer."""
@@ -447,9 +452,10 @@ class ControlDriver(Effects):
         self.publish("sandboxes" if event.sandbox else "cluster_health", event.as_dict())
         self.requests.push_event(event)
 
-    def _push_rows(self, rows: Rows) -> None:
-        """Push rows that no event brings."""
-        self.requests.push_event(EventWithRows(MEASURED, at=rows.at, rows=rows))
+    def _push_rows(self, rows: Rows, messages: list[dict[str, Any]] | None = None) -> None:
+        """Push what is not logged: rows that no event brings, and the message reports of a traced sandbox."""
+        detail = {"messages": messages} if messages else {}
+        self.requests.push_event(EventWithRows(MEASURED, at=rows.at, rows=rows, detail=detail))
 
     def handle(self, event: ControlEvent) -> None:
         """Pass an event to the machine and carry out its instructions, in order."""
