@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from superlearner import setting
+from superlearner.cluster.control.actor_collector import ActorCollector
 from superlearner.cluster.control.alert_monitor import FULL_NETWORK, AlertMonitor
 from superlearner.cluster.control.application_versions import ApplicationVersions
 from superlearner.cluster.control.effects import Effects
@@ -38,7 +39,6 @@ from superlearner.core.control.events import (
     ApplicationReplaced,
     ControlEvent,
     CreateRequested,
-    DestroyRequested,
     NodeForgotten,
     NodeJoined,
     NodeLost,
@@ -72,7 +72,7 @@ from superlearner.core.picture.trees import TreeRows
 from superlearner.core.plain import from_plain
 from superlearner.core.supervision.restart import LEFT
 from superlearner.core.unused_sandboxes import UnusedSandboxes
-from superlearner.errors import StartFailed, SuperlearnerError, UnknownNode, Unsupported, no_such_node
+from superlearner.errors import StartFailed, UnknownNode, Unsupported, no_such_node
 
 
 class NodeLauncher(Protocol):
@@ -128,7 +128,8 @@ class ControlDriver(Effects):
         #: The earlier versions of applications.
         self.versions = ApplicationVersions()
         self.requests = Requests(self)
-        self._unnamed_actors = UnnamedActors(self._destroy_if_there)
+        self.actor_collector = ActorCollector(self, self._spawn)
+        self._unnamed_actors = UnnamedActors(self.actor_collector.expire)
         self.thresholds = Thresholds(
             **{name.replace("-", "_"): value for name, value in setting.get("health").items()}
         )
@@ -383,10 +384,6 @@ class ControlDriver(Effects):
         """End the unnamed actors of a client, unless it comes back while it would try to."""
         self._unnamed_actors.disconnected(client, 2 * setting.get("connect-timeout"))
 
-    async def _destroy_if_there(self, sandbox: str) -> None:
-        with suppress(SuperlearnerError):
-            await self.ask(DestroyRequested(sandbox, cause=self.new_cause("unnamed"), at=self.now()))
-
     async def wait_change(self) -> None:
         """Wait until the next event has been handled."""
         await self._changed.wait()
@@ -447,6 +444,7 @@ class ControlDriver(Effects):
         if not self._stopping:
             for event in events:
                 self.alert_monitor.note(event)
+                self.actor_collector.note(event)
 
     def _publish(self, event: Event) -> None:
         self.publish("sandboxes" if event.sandbox else "cluster_health", event.as_dict())
