@@ -80,14 +80,14 @@ class Sim(Driver):
                 unwanted = one.spec.anti_affinity.items()
                 assert not (unwanted and unwanted <= other.spec.labels.items()), (name, one, other)
 
-    def crash(self):
+    def crash(self, checkpointed=frozenset()):
         """Let the control plane end; the next one knows all groups, and leaves down what was down."""
         groups = {id: group for id, group in self.state._groups.by_id.items() if not group.dying}
         for id in set(self.epochs) - set(self.kept):
             del self.epochs[id]
         self.started = {key for key in self.started if key[0] in self.kept}
         before, kept = self.state, dict(self.kept)
-        super().crash()
+        super().crash(checkpointed)
         for id, group in groups.items():
             # One that was being destroyed comes back like the others: nobody was told that it is gone.
             named = [member for member, was in kept.items() if was.spec.group == id]

@@ -30,6 +30,7 @@ from superlearner.core.control.events import (
     NodeSampled,
     Quiesced,
     QuiesceFailed,
+    ResetRequested,
     RestartRequested,
     RunRemembered,
     TimerFired,
@@ -60,6 +61,7 @@ from superlearner.core.spec import GroupSpec, SandboxSpec
 REQUESTS = (
     CreateRequested,
     DestroyRequested,
+    ResetRequested,
     RestartRequested,
     MoveRequested,
     DrainRequested,
@@ -180,6 +182,11 @@ class Driver:
     def restart(self, sandbox):
         self.tell(RestartRequested(sandbox, cause=self.cause(), at=self.at()))
 
+    def reset(self, sandbox, checkpoint=None):
+        cause = self.cause()
+        self.tell(ResetRequested(sandbox, checkpoint, cause=cause, at=self.at()))
+        return cause
+
     def move(self, sandbox, node="auto"):
         self.tell(MoveRequested(sandbox, node, cause=self.cause(), at=self.at()))
 
@@ -211,7 +218,7 @@ class Driver:
         del self.nodes[name]
         self.tell(NodeLost(name, address, cause=self.cause(), at=self.at()))
 
-    def crash(self):
+    def crash(self, checkpointed=frozenset()):
         """The control plane ends, with its nodes and all that they run; the next one has what was kept."""
         self.instances, self.orders, self.reports, self.timers = {}, [], [], []
         self.asked = [cause for cause in self.asked if self.answers[cause]]  # the others know nothing
@@ -219,7 +226,7 @@ class Driver:
         for name in list(self.nodes):
             self.join(name)
         remembered = tuple(self.kept.values()), tuple(self.kept_groups.values())
-        self.tell(RunRemembered(*remembered, cause=self.cause(), at=self.at()))
+        self.tell(RunRemembered(*remembered, checkpointed, cause=self.cause(), at=self.at()))
 
     def sample(self, name, **measured):
         self.tell(NodeSampled(name, **measured, cause=self.cause(), at=self.at()))

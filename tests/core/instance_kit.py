@@ -32,7 +32,17 @@ class Node:
     """
 
     def __init__(
-        self, *, epoch: int = 2, peers=PEERS, on_trial=False, above=0, expects=None, sources=(), **spec: Any
+        self,
+        *,
+        epoch: int = 2,
+        peers=PEERS,
+        on_trial=False,
+        above=0,
+        expects=None,
+        floor=None,
+        exact=None,
+        sources=(),
+        **spec: Any,
     ) -> None:
         order = StartInstance(
             SandboxSpec("shop", **spec),
@@ -44,6 +54,8 @@ class Node:
             on_trial=on_trial,
             above=above,
             expects=expects,
+            floor=floor,
+            exact=exact,
         )
         self.state = InstanceState(order)
         self.store = CheckpointStore()

@@ -18,7 +18,7 @@ from superlearner.cluster.node.commands import InstanceGone
 from superlearner.core.control.records import SandboxRecord
 from superlearner.core.history import Event
 from superlearner.core.snapshots import Migration, SandboxInfo
-from superlearner.errors import CheckpointFailed, MoveFailed, NoSandbox, SuperlearnerError
+from superlearner.errors import CheckpointFailed, MoveFailed, NoSandbox, SuperlearnerError, in_words
 
 logger = logging.getLogger(__name__)
 #: Timeout in seconds for undoing a failed creation in the cluster.
@@ -112,11 +112,21 @@ class Promotion:
         spec = replace(record.spec, node=self._node, group=None)
         async with asyncio.timeout(setting.get("move-timeout") + spec.start_timeout):
             made: SandboxInfo = await self._remote.ask("create", spec=spec, checkpoint=newest)
+            await self._store_there()
         now = plane.state.sandboxes.get(self._sandbox)
         if now is None or now.epoch != record.epoch:
             # The local sandbox ended while quiesced and was restarted; the new one may have served requests.
             raise MoveFailed(self._sandbox, "it was started again here meanwhile")
         return made
+
+    async def _store_there(self) -> None:
+        """Have the cluster store the state, so far only in its nodes' memory: the local files are deleted next."""
+        try:
+            stored = await self._remote.ask("checkpoint", sandbox=self._sandbox)
+        except SuperlearnerError as error:
+            raise MoveFailed(self._sandbox, in_words(error)) from error
+        if "trouble" in stored:
+            raise MoveFailed(self._sandbox, f"its checkpoint was not stored: {stored['trouble']}")
 
     async def _undo(self, record: SandboxRecord, error: BaseException) -> bool:
         """Destroy the copy in the cluster, then resume the local sandbox; return whether no copy can be left."""

@@ -1,0 +1,218 @@
+"""Which checkpoint a sandbox starts from, and what happens when its state is lost."""
+
+from __future__ import annotations
+
+import pytest
+from core_sim import Sim
+from hypothesis import given
+from hypothesis import strategies as st
+from instance_kit import DURABLE, SAVED, Node, damaged, running, version
+
+from superlearner import errors
+from superlearner.core.checkpoints import ANY_VERSION, TornCheckpoint
+from superlearner.core.control.events import CheckpointStored, InstanceStartFailed
+from superlearner.core.control.instructions import StartInstance
+from superlearner.core.instance import decisions
+from superlearner.errors import StartFailed
+
+LOST = f"{errors.STATE_LOST}: no replica of its checkpoints is left"
+
+
+def torn(epoch, seq):
+    return TornCheckpoint(**damaged(epoch, seq).plain())
+
+
+def holding(*versions, **order):
+    node = Node(**order)
+    node.everywhere = list(versions)
+    return node
+
+
+def start(node):
+    return node.run(node.state.start())["restored"]
+
+
+# -- The instance
+
+
+def test_migration_does_not_fall_back():
+    node = holding(version(1, 2), version(1, 1), on_trial=True, exact=(1, 2))
+    node.outcomes[decisions.StartHost] = [StartFailed("locked")]
+    with pytest.raises(StartFailed, match="checkpoint 2 of epoch 1 could not be restored: locked"):
+        start(node)
+    assert [attempt.strict for attempt in node.of(decisions.StartHost)] == [True]
+
+
+def test_migration_uses_a_later_checkpoint_only_if_the_final_one_was_evicted():
+    node = Node(on_trial=True, expects=(1, 2), exact=(1, 2))
+    node.store.put(version(1, 2))
+    node.store.put(version(1, 3))
+    assert start(node) == [1, 2]
+    assert start(holding(version(1, 3), version(1, 1), on_trial=True, exact=(1, 2))) == [1, 3]
+
+
+def test_chosen_checkpoint_has_no_substitute():
+    with pytest.raises(StartFailed, match="no intact checkpoint 2 of epoch 1"):
+        start(holding(version(1, 3), damaged(1, 2), version(1, 1), exact=(1, 2)))
+
+
+def test_chosen_checkpoint_applies_until_the_instance_stores_its_own():
+    node = holding(version(1, 2), version(1, 1), exact=(1, 1), floor=(1, 2), checkpoint=DURABLE)
+    assert start(node) == [1, 1]
+    assert node.run(node.state.restart("restart"))["restored"] == [2, 1]
+    assert node.events() == []
+
+
+def test_outdated_local_replica_does_not_hide_a_newer_remote_one():
+    node = holding(version(1, 2), expects=(1, 1), floor=(1, 2), checkpoint=DURABLE)
+    node.store.put(version(1, 1))
+    assert start(node) == [1, 2]
+
+
+@pytest.mark.parametrize(
+    ("left", "floor", "why"),
+    [
+        ([], ANY_VERSION, "no replica"),
+        ([version(1, 1)], (1, 2), "checkpoint 1 of epoch 1, may lack"),
+        ([damaged(1, 2), version(1, 1)], ANY_VERSION, "checkpoint 1 of epoch 1, may lack"),
+        ([torn(1, 2)], ANY_VERSION, "all its checkpoints are damaged"),
+    ],
+)
+def test_durable_sandbox_does_not_start_without_its_acknowledged_state(left, floor, why):
+    with pytest.raises(StartFailed, match=why) as caught:
+        start(holding(*left, floor=floor, checkpoint=DURABLE))
+    assert errors.is_state_lost(caught.value.reason)
+
+
+def test_durable_sandbox_resumes_from_the_synced_checkpoint_after_a_power_cut():
+    node = holding(torn(1, 9), version(1, 4), floor=ANY_VERSION, checkpoint=DURABLE)
+    assert start(node) == [1, 4]
+    event = node.of(decisions.RecordEvent)[-1]
+    assert (event.kind, event.detail["restored"]) == ("state_lost", [1, 4])
+    assert "not synced" in event.reason
+
+
+@given(
+    st.lists(st.sampled_from(["good", "damaged", "unloadable", "gone"]), min_size=1, max_size=4),
+    st.booleans(),
+)
+def test_state_is_never_lost_silently(fates, durable):
+    left = [(damaged if f == "damaged" else version)(1, n) for n, f in enumerate(fates, 1) if f != "gone"]
+    node = holding(*left, floor=(1, len(fates)), **({"checkpoint": DURABLE} if durable else {}))
+
+    def load(attempt):
+        if attempt.version and fates[attempt.version.seq - 1] == "unloadable":
+            raise StartFailed("it cannot be unpickled")
+
+    node.outcomes[decisions.StartHost] = load
+    if durable and fates[-1] != "good":
+        with pytest.raises(StartFailed):
+            start(node)
+    else:
+        assert start(node) == max(([1, n] for n, fate in enumerate(fates, 1) if fate == "good"), default=None)
+        assert ("state_lost" in node.events()) == (fates[-1] != "good")
+
+
+def test_incomplete_checkpoint_does_not_replace_durable_state():
+    node = running(checkpoint=DURABLE)
+    node.run(node.state.keep(SAVED, at=1.0))
+    for mark in (2, 3):
+        node.run(node.state.saved(decisions.Saved(b"", skipped=(("shop", "a lock"),), mark=mark), at=2.0))
+    assert [kept.payload for kept in node.store.newest("shop")] == [SAVED.payload]
+    assert [settled.mark for settled in node.of(decisions.SettleAnswers) if settled.trouble] == [2, 3]
+    assert len(node.of(decisions.AllowCheckpoint)) == 2
+    assert node.events() == ["checkpoint_incomplete"]
+
+
+# -- The control plane
+
+
+def checkpointed(group=None):
+    sim = Sim()
+    sim.join("alpha")
+    if group:
+        sim.group(group)
+    sim.create("shop", checkpoint=DURABLE, group=group)
+    sim.rest()
+    sim.checkpoint(("shop", 1))
+    sim.rest()
+    return sim
+
+
+def fail_starts(sim):
+    while sim.orders or sim.timers:
+        if sim.orders:
+            order = sim.orders.pop()
+            sim.tell(
+                InstanceStartFailed("shop", order.node, order.epoch, LOST, cause=order.cause, at=sim.at())
+            )
+        else:
+            sim.fire(0)
+    assert (sim.state.sandboxes["shop"].status, sim.state.sandboxes["shop"].reason) == ("failed", LOST)
+
+
+def without_state(group=None):
+    sim = checkpointed(group)
+    sim.join("alpha")
+    fail_starts(sim)
+    return sim
+
+
+def test_floor_outlives_its_holders_and_ignores_unreplicated_checkpoints():
+    sim = checkpointed()
+    sim.tell(CheckpointStored("shop", 1, 2, 10, ("alpha",), safe=False, cause="report", at=sim.at()))
+    sim.join("alpha")
+    assert sim.orders == [StartInstance.match(expects=None, floor=(1, 1))]
+
+
+def test_joining_node_is_searched_for_a_replica():
+    sim = without_state()
+    sim.join("beta")
+    assert set(dict(sim.orders[0].sources)) == {"alpha", "beta"}
+
+
+def test_new_control_plane_requires_a_checkpoint_if_one_was_stored():
+    sim = checkpointed()
+    sim.crash(frozenset({"shop"}))
+    assert sim.orders == [StartInstance.match(floor=ANY_VERSION)]
+
+
+def test_lost_state_stays_lost_under_a_new_control_plane():
+    sim = without_state()
+    sim.crash(frozenset({"shop"}))
+    sim.restart("shop")
+    assert sim.orders[0].floor >= (1, 1)
+    fail_starts(sim)
+    assert isinstance(sim.values[sim.asked[-1]], errors.StateLost)
+
+
+@pytest.mark.parametrize("group", [None, "mall"])
+def test_reset_ignores_all_earlier_checkpoints(group):
+    sim = without_state(group)
+    last = sim.state.sandboxes["shop"].epoch
+    cause = sim.reset("shop")
+    assert sim.orders == [StartInstance.match(above=last, floor=None, expects=None)]
+    sim.rest()
+    assert sim.values[cause].status == "running"
+
+
+def test_failed_restore_keeps_the_floor():
+    sim = without_state()
+    cause = sim.reset("shop", (1, 7))
+    assert sim.orders == [StartInstance.match(exact=(1, 7))]
+    sim.perform(0, well=False)
+    sim.deliver(0)
+    assert isinstance(sim.values[cause], errors.CheckpointFailed)
+    assert sim.orders == [StartInstance.match(exact=None, floor=(1, 1))]
+
+
+def test_refused_reset_discards_nothing():
+    sim = checkpointed()
+    assert isinstance(sim.values[sim.reset("other")], errors.NoSandbox)
+    assert isinstance(sim.values[sim.reset("shop")], errors.InvalidSpec)
+    sim.join("alpha")
+    fail_starts(sim)
+    sim.lose("alpha")
+    assert isinstance(sim.values[sim.reset("shop")], errors.NoPlacement)
+    sim.join("beta")
+    assert sim.orders == [StartInstance.match(above=0, floor=(1, 1))]
