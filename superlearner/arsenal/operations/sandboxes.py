@@ -225,6 +225,9 @@ class CheckpointParams(Params):
     copies: int = Field(2, ge=0, le=100, description="Number of other nodes with a copy.")
     keep: int = Field(3, ge=1, le=100, description="Number of checkpoints kept on each node.")
     durability: Literal["interval", "reply"] = "interval"
+    fsync: bool = Field(
+        default=False, description='Sync to disk before each reply; needs durability "reply".'
+    )
 
 
 _WORD = "[A-Za-z_][A-Za-z0-9_]*"

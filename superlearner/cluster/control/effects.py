@@ -17,7 +17,7 @@ from superlearner.cluster.control.reports import restored
 from superlearner.cluster.node.agent import PEER_TIMEOUT
 from superlearner.cluster.node.commands import InstanceGone, NodeClient
 from superlearner.cluster.node.node import failure_reason
-from superlearner.cluster.wire.state_dir import StateDirectory
+from superlearner.cluster.storage.state_dir import StateDirectory
 from superlearner.core.alert_rules import of_outdated, of_registry, of_unreadable
 from superlearner.core.alerts import Condition
 from superlearner.core.checkpoints import CheckpointVersion
