@@ -417,13 +417,11 @@ class Instance:
         return {"processes": host.processes, "mailbox": host.mailbox}
 
     def traffic(self) -> dict[str, float | None]:
-        """Return the calls answered: all, those with an error, per second since the last reading, and the slowest."""
+        """Return the calls answered: all, those with an error, per second since the last reading, and their latency."""
         (since, before), requests = self._last_traffic, self._requests
         self._last_traffic = now, answered = monotonic(), requests.answered
-        slowest = requests.take_slowest()
         rate = (answered - before) / (now - since) if now > since else None
-        latency = slowest if answered > before else None
-        return {"answered": answered, "errors": requests.errors, "calls": rate, "latency": latency}
+        return {"answered": answered, "errors": requests.errors, "calls": rate, **requests.latency.take()}
 
     @property
     def responsive(self) -> bool | None:

@@ -6,11 +6,12 @@ import asyncio
 import contextlib
 import itertools
 import logging
+import time
 from collections import deque
 from collections.abc import Callable, Collection
-from time import monotonic
 from typing import Any
 
+from superlearner.core.latency import LatencyHistogram
 from superlearner.sandbox.frames import FrameError, response_frame
 from superlearner.sandbox.host_connection import HostConnection
 from superlearner.sandbox.responses import BYSTANDER
@@ -39,6 +40,9 @@ class RequestQueue:
     def __init__(self, sandbox: str, epoch: int) -> None:
         self._sandbox = sandbox
         self._epoch = epoch
+        # Virtual time on a simulated cluster; looked up once, because every call reads it twice.
+        loop = asyncio._get_running_loop()  # noqa: SLF001 - raises no error where there is none
+        self._clock: Callable[[], float] = getattr(loop, "unix_time", time.monotonic)
         self._host: HostConnection | None = None
         self._closed: str | None = None
         self._numbers = itertools.count(1)
@@ -54,8 +58,8 @@ class RequestQueue:
         self.turned_away = 0
         #: Number of answered calls, and of those whose answer was an error.
         self.answered = self.errors = 0
-        #: Seconds that the slowest call since `take_slowest` took.
-        self._slowest = 0.0
+        #: How long calls took, including their wait for the host.
+        self.latency = LatencyHistogram()
 
     @property
     def in_flight(self) -> int:
@@ -66,11 +70,6 @@ class RequestQueue:
     def waiting(self) -> int:
         """Number of requests waiting for the host to start."""
         return len(self._waiting)
-
-    def take_slowest(self) -> float:
-        """Return the seconds that the slowest call since the last time took, its wait for the host included."""
-        slowest, self._slowest = self._slowest, 0.0
-        return slowest
 
     # -- State
 
@@ -139,11 +138,11 @@ class RequestQueue:
             self.turned_away += frame[2] == self._epoch
             self._refuse(frame, respond, self._stale_refusal(frame, self._closed or "another epoch"))
         elif self._host is not None:
-            self._send(self._host, frame, respond, monotonic())
+            self._send(self._host, frame, respond, self._clock())
         elif len(self._waiting) >= MAX_REQUESTS:
             self._refuse(frame, respond, _OVERLOADED)
         else:
-            self._waiting.append(_QueuedRequest(frame, respond, self._expire))
+            self._waiting.append(_QueuedRequest(frame, respond, self._clock(), self._expire))
 
     def _request_batch(self, frame: list[Any], respond: ResponseCallback) -> None:
         """Send a batch of calls as one frame if possible, else one by one."""
@@ -162,7 +161,7 @@ class RequestQueue:
             host.write(["calls", numbers[0], target, payloads, timeout])
         except FrameError:
             return False
-        came = monotonic()
+        came = self._clock()
         self._inflight.update(zip(numbers, ((id, respond, target, came) for id in ids), strict=True))
         return True
 
@@ -199,7 +198,7 @@ class RequestQueue:
         if found[3]:
             self.answered += 1
             self.errors += status == 1
-            self._slowest = max(self._slowest, monotonic() - found[3])
+            self.latency.add(self._clock() - found[3])
         if self._idle is not None and not self._inflight:
             self._idle.set()
         _deliver(found[1], [found[0], status, payload])
@@ -212,7 +211,7 @@ class RequestQueue:
         ids: list[Any] = []
         bodies: list[bytes] = []
         way: ResponseCallback | None = None
-        now = monotonic()
+        now = self._clock()
         for number, payload in zip(numbers, payloads, strict=True):
             found = self._inflight.pop(number, None)
             if found is None:
@@ -222,7 +221,7 @@ class RequestQueue:
                     _deliver(way, response_frame(ids, bodies))
                 ids, bodies, way = [], [], found[1]
             self.answered += 1
-            self._slowest = max(self._slowest, now - found[3])
+            self.latency.add(now - found[3])
             ids.append(found[0])
             bodies.append(payload)
         if way is not None:
@@ -272,11 +271,15 @@ class _QueuedRequest:
     __slots__ = ("_deadline", "_timer", "came", "frame", "respond")
 
     def __init__(
-        self, frame: list[Any], respond: ResponseCallback, expire: Callable[[_QueuedRequest], None]
+        self,
+        frame: list[Any],
+        respond: ResponseCallback,
+        came: float,
+        expire: Callable[[_QueuedRequest], None],
     ) -> None:
         self.frame = frame
         self.respond = respond
-        self.came = monotonic()
+        self.came = came
         self._deadline: float | None = None
         self._timer: asyncio.TimerHandle | None = None
         if frame[5] is not None:
