@@ -50,7 +50,7 @@ def in_words(reason: Any) -> str:
     "its child 'counter' did not start: no money"
     """
     match reason:
-        case ("shutdown", ("failed_to_start_child", child, why)):
+        case (str("shutdown"), (str("failed_to_start_child"), child, why)):
             return f"its child {child!r} did not start: {in_words(why)}"
         case StartFailed() | CheckpointFailed():
             return str(reason.what()).removesuffix(".")
