@@ -151,7 +151,7 @@ class Requests:
             answer = 0, value if isinstance(value, _Serialised) else payload.dumps(value, "the answer")
         except SuperlearnerError as error:
             if isinstance(error, NoSandbox):
-                error = NoSandbox(error.target, self._plane.state.sandboxes)
+                error = self._plane.actor_collector.not_found(error.target)
             answer = 1, payload.dumps(error, "the error")  # expected errors are sent without a traceback
         except Exception as error:
             answer = 1, payload.dumps_error(error)
@@ -171,8 +171,12 @@ class Requests:
     # -- Requests ----------------------------------------------------------------------------------
 
     async def hello(self) -> dict[str, Any]:
-        """Return the version and address of the control plane."""
-        return {"version": _VERSION, "address": self._plane.address}
+        """Return the version and address of the control plane, and whether it has a state directory."""
+        return {
+            "version": _VERSION,
+            "address": self._plane.address,
+            "state_dir": self._plane.state_dir is not None,
+        }
 
     async def lookup(
         self, sandbox: str, stale: tuple[str, int] | None = None, patience: float | None = None
@@ -196,7 +200,7 @@ class Requests:
         while True:
             record = self._plane.state.sandboxes.get(sandbox)
             if record is None:
-                raise NoSandbox(sandbox)
+                raise self._plane.actor_collector.not_found(sandbox)
             if record.status == "failed":
                 raise sandbox_failure(sandbox, record.reason)
             if record.status == "stopped":
@@ -324,6 +328,10 @@ class Requests:
     async def keep(self, sandboxes: list[str], client: object = None) -> None:
         """Keep unnamed actors for another five minutes; their client asks again in time."""
         self._plane.keep_unnamed(sandboxes, client)
+
+    async def release(self, sandbox: str, reason: str) -> None:
+        """Destroy an unnamed actor after the calls it has received, even if the client disconnects meanwhile."""
+        await asyncio.shield(self._plane.actor_collector.release(sandbox, reason))
 
     async def create_group(self, spec: GroupSpec) -> GroupInfo:
         """Create a group of sandboxes."""
