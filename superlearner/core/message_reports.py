@@ -16,8 +16,11 @@ MESSAGE = "message"
 #: Maximum characters of a message's text.
 MAX_TEXT = 160
 
-#: The caller observes the first four, the callee the next three. ``skipped``: the rate limit has dropped reports.
-Phase = Literal["sent", "resent", "returned", "failed", "delivered", "duplicate", "replied", "skipped"]
+#: The caller observes the first four, the callee the next three. A sandbox reports ``started`` once, and
+#: ``skipped`` when its rate limit drops reports.
+Phase = Literal[
+    "sent", "resent", "returned", "failed", "delivered", "duplicate", "replied", "started", "skipped"
+]
 
 
 class MessageReport(NamedTuple):
@@ -34,11 +37,13 @@ class MessageReport(NamedTuple):
     source: str = ""
     #: ``sandbox/name`` or a pid.
     target: str = ""
-    #: ``call``, ``cast`` or ``send``.
+    #: ``call``, ``cast``, ``send``, or ``signal`` for the notice that `source` has exited.
     verb: str = "call"
     request_id: str | None = None
     #: The sender as ``sandbox/name``, if the observer knows that.
     source_name: str = ""
+    #: How many logged events precede it, in its batch or in its recording; this breaks ties between timestamps.
+    after: int = 0
 
 
 _repr = reprlib.Repr()
@@ -56,7 +61,11 @@ def message_text(value: Any) -> str:
 
 def split_reports(events: Sequence[dict[str, Any]]) -> tuple[list[dict[str, Any]], list[dict[str, Any]]]:
     """Split a sandbox's serialised events into those to be logged, and its message reports."""
-    return (
-        [event for event in events if event["kind"] != MESSAGE],
-        [event["detail"] for event in events if event["kind"] == MESSAGE],
-    )
+    logged: list[dict[str, Any]] = []
+    reports = []
+    for event in events:
+        if event["kind"] == MESSAGE:
+            reports.append(event["detail"] | {"after": len(logged)})
+        else:
+            logged.append(event)
+    return logged, reports

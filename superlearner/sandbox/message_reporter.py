@@ -38,6 +38,7 @@ class MessageReporter(Tracer):
         self._sending_since: float | None = None
         #: The report ids of the newest calls that have no reply yet.
         self._unanswered: dict[Sender, str] = {}
+        self._report(MessageReport("started", unix_time(), "", target=f"{kernel.sandbox}/"))
 
     def sent(self, target: Process, entry: Entry) -> Entry:
         """Report a message that enters a worker's mailbox."""
@@ -112,7 +113,7 @@ class MessageReporter(Tracer):
         name = "" if process is None else self._address(process)
         text = message_text(message)
         if isinstance(message, Down | ExitSignal):
-            text = f"{type(message).__name__}({message_text(message.reason)})"
+            verb, text = "signal", f"{type(message).__name__}({message_text(message.reason)})"
         report = MessageReport(phase, at, id, text, pid, target, verb, request_id, name)
         if verb == "call":
             self._report(report)

@@ -33,7 +33,6 @@ from superlearner.teaching.check import (
     Verdict,
     compare,
     judge,
-    known_at,
     read,
 )
 from superlearner.teaching.choices import SURE, arranged, choice_buttons, stacked, with_actions
@@ -46,8 +45,8 @@ from superlearner.teaching.notebook import NOTEBOOK, Choice, interruptible, own_
 from superlearner.teaching.own_faults import acknowledge_own
 from superlearner.teaching.program import run_source, standalone
 from superlearner.teaching.progress import Entry, Progress, completion, is_done
-from superlearner.teaching.record import MAIN, read_events
-from superlearner.teaching.replay import Replay
+from superlearner.teaching.record import MAIN, read_events, traced
+from superlearner.teaching.replay import Replay, replace_widget, replay_widget
 from superlearner.teaching.schedules import in_words, try_work
 from superlearner.teaching.show import (
     Shown,
@@ -60,12 +59,11 @@ from superlearner.teaching.show import (
 )
 from superlearner.teaching.values import comparable, short
 from superlearner.views.predicted import MARKS
+from superlearner.views.replay.storyboard import transcript
 from superlearner.views.story import story as tell
 
 _HINT = "q.hint() gives a hint."
 _REPLAY = "q.replay() shows it."
-#: What comes of a fault that ends something.
-_ENDS = ("host_exited", "node_lost")
 
 
 class NoQuestion(SuperlearnerError, LookupError):
@@ -174,7 +172,7 @@ class Questions:
             cluster.destroy_sandbox(id)
         if self._experiment is not None:
             self._experiment.begin_again(id)
-        return cluster.create_sandbox(id, app, **own_labels(options, self.sandbox))
+        return cluster.create_sandbox(id, app, **traced(own_labels(options, self.sandbox)))
 
     def clean_up(self, cluster: Any = None) -> None:
         """Destroy this notebook's own sandboxes, if there are any: at the end, or from an earlier run."""
@@ -390,9 +388,9 @@ class Questions:
         certain = chosen and self._memory.sure.get(prediction.id) == "certain"
         self._memory.verdicts[prediction.id] = verdict
         self._mark(prediction, {"passed": "true", "wrong": "false"}.get(verdict.outcome))
+        self._keep_run(seen, verdict)
         notes = [
             seen.other_nodes if verdict.changed or not verdict.evidence else None,
-            self._keep_run(prediction.question, seen, verdict),
             self._remember(prediction.id, verdict),
         ]
         if certain and verdict.outcome == "wrong":
@@ -449,13 +447,13 @@ class Questions:
         seen = Observation(tuple(events), {name: comparable(value) for name, value in values.items()})
         with interruptible():
             if isinstance(question, Prediction):
-                verdict, title = self._compare(question, cluster, sandbox, seen), question.question
+                verdict = self._compare(question, cluster, sandbox, seen)
             elif question.script:
                 seen = self._try(question, given, cluster, explained=True)
-                verdict, title = self._judge(question, given, seen), question.title
+                verdict = self._judge(question, given, seen)
             else:
                 seen = _recorded(cluster, sandbox, seen, lambda seen: read(question.passed, seen) is not None)
-                verdict, title = self._judge(question, given, seen), question.title
+                verdict = self._judge(question, given, seen)
         failed = isinstance(question, Exercise) and verdict.outcome in ("wrong", "crashed")
         if failed:
             verdict = replace(verdict, evidence=story(seen, verdict.evidence))
@@ -463,7 +461,7 @@ class Questions:
             seen.other_nodes if failed else None,
             _about_schedule(question, verdict, seen),
             self._way_on(question, verdict),
-            self._keep_run(title, seen, verdict),
+            self._keep_run(seen, verdict),
             self._remember(about, verdict),
         ]
         return self._shown(verdict, question, notes, real=seen.run.real if seen.run else self._real)
@@ -476,16 +474,24 @@ class Questions:
         typed = {_HINT: ("Hint", self.hint), _REPLAY: ("Replay", self.replay)}
         actions = {name: partial(act, question.id) for note, (name, act) in typed.items() if note in remarks}
         others = [note for note in remarks if note not in typed]
-        explained = isinstance(question, Exercise) and verdict.outcome != "passed" and _REPLAY in remarks
-        picture = still_picture(self._memory.replays[question.id].traits()) if explained else ""
-        clicked = show_verdict(verdict, question, notes=others, real=real, picture=picture)
+        picture, stage = "", None
+        if isinstance(question, Exercise) and verdict.outcome != "passed" and _REPLAY in remarks:
+            del actions["Replay"]
+            view = self._memory.replays[question.id].view()
+            picture, stage = still_picture(view), replay_widget(view)
+        clicked = show_verdict(verdict, question, notes=others, real=real)
         shown = show_verdict(verdict, question, notes=remarks, real=real, picture=picture)
-        return replace(shown, widget=with_actions(clicked.html, actions))
+        widget = with_actions(clicked.html, actions)
+        if stage is not None:
+            from ipywidgets import HTML
+
+            widget = stacked([widget or HTML(clicked.html), stage])
+        return replace(shown, widget=replace_widget(f"verdict {question.id}", widget))
 
     def replay(self, about: str | None = None) -> Any:
         """Show the run of the last check or experiment, at the moment that has decided about its verdict.
 
-        It can be played and, after a click on it, stepped through with the arrow keys.
+        Step through it with its buttons or the arrow keys.
 
         Parameters
         ----------
@@ -496,37 +502,23 @@ class Questions:
         last = replays.get(about) if about else next(reversed(replays.values()), None)
         if last is None:
             return show_note("Replay", "There is nothing to show yet: run a check or an experiment first.")
-        traits = last.traits()
-        try:
-            from superlearner.views.widgets.stage import StageWidget
-        except ImportError:
-            from superlearner.views.stage import text
+        view = last.view()
+        return replace_widget(f"replay {about}", replay_widget(view)) or show_note("Replay", transcript(view))
 
-            return show_note(last.title, text(traits["view"]["state"]))
-        return StageWidget({**traits, "marks": last.marks, "part": "events"})
-
-    def _keep_run(self, title: str, seen: Observation, verdict: Verdict) -> str | None:
+    def _keep_run(self, seen: Observation, verdict: Verdict) -> str | None:
         """Keep a run that shows the evidence for `replay`, and say so."""
-        events = [item for item in verdict.evidence if isinstance(item, Event)]
         self._memory.replays.pop(verdict.about, None)
-        tried = isinstance(self._question(verdict.about), Exercise)
-        # The damage may show in an answer only.
-        answered = verdict.evidence and isinstance(verdict.evidence[-1], Operation)
-        if seen.run is not None and answered and (tried or not events):
-            events = [event for event in seen.run.events if event.at <= known_at(verdict.evidence)]
-        if seen.run is None or not events:
+        if seen.run is None or not verdict.evidence:
             return None
-        if events[-1].kind == "fault_injected":  # that is recorded before it acts
-            until = known_at(verdict.evidence)
-            events += [e for e in seen.run.events if e.kind in _ENDS and events[-1].at <= e.at <= until]
-        common = self._check_id(verdict.about) if tried else self.sandbox
+        tried = isinstance(self._question(verdict.about), Exercise)
         own = None if tried else MARKS.get(self.sandbox)
         said = verdict.message.removeprefix(BROKE) or BROKE
-        damage = said.partition(". ")[0] if tried and verdict.outcome != "passed" else ""
-        last = max(map(known_at, ([call] for call in seen.calls)), default=0.0)
-        at_end = bool(answered) and known_at(verdict.evidence) >= last
         self._memory.replays[verdict.about] = Replay(
-            title, seen.run, events[-1].seq, {MAIN: own} if own else {}, common, damage, at_end
+            seen.run,
+            verdict.evidence[-1],
+            caller="the check" if tried else "your cell",
+            predicted={MAIN: own} if own else {},
+            violation=said.partition(". ")[0].strip() if tried and verdict.outcome != "passed" else "",
         )
         return _REPLAY
 

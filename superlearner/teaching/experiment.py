@@ -7,6 +7,7 @@ be run again, or out of its order, and the verdict stays true.
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import ExitStack
 from types import TracebackType
 from typing import Any, Self
 
@@ -16,12 +17,13 @@ from superlearner.teaching.check import RAISED_HINTS, Observation, Prediction, r
 from superlearner.teaching.lesson_nodes import restore_nodes
 from superlearner.teaching.notebook import interruptible
 from superlearner.teaching.record import MAIN, Record
+from superlearner.teaching.replay import LiveStage
 from superlearner.teaching.show import Shown
 from superlearner.views.sentences import told
 
 
 class Experiment:
-    """Records the block of a ``with`` statement, and shows below it what came of the prediction."""
+    """Records the block of a ``with`` statement, shows it on a live stage, and then judges the prediction."""
 
     def __init__(
         self, prediction: Prediction, cluster: Any, sandbox: str, compare: Callable[[Observation], Shown]
@@ -34,7 +36,10 @@ class Experiment:
     def __enter__(self) -> Self:
         self._other_nodes = restore_nodes(self._cluster)
         self._record.left_over = {info.id for info in self._cluster.sandboxes()}
-        self._record.__enter__()
+        with ExitStack() as cleanup:
+            cleanup.enter_context(self._record)
+            cleanup.callback(LiveStage(self._prediction.id, self._record.run).finish)
+            self._cleanup = cleanup.pop_all()
         return self
 
     def __exit__(
@@ -51,9 +56,8 @@ class Experiment:
                     self._record.wait_until(
                         lambda: isinstance(read(self._prediction.happened, self._seen()), tuple)
                     )
-                    self._record.read_values()
         finally:
-            self._record.__exit__()
+            self._cleanup.close()
         if self._record.hanging:
             print("It hangs. Does a loop or a wait in your code never end?")  # noqa: T201 - as what is printed below
         if isinstance(error, SuperlearnerError):

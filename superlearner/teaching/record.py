@@ -4,53 +4,48 @@ from __future__ import annotations
 
 import asyncio
 import threading
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import suppress
-from dataclasses import field, replace
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+from math import inf
 from typing import Any, Self, TypeVar
 
 from superlearner.clocks import unix_time
 from superlearner.core.history import Event
+from superlearner.core.message_reports import TRACED
 from superlearner.core.operations import Operation
 from superlearner.core.picture.rows import without_rows
-from superlearner.core.picture.snapshot import ClusterSnapshot
-from superlearner.errors import CallTimeout, MissedEvents, SuperlearnerError
+from superlearner.errors import CallTimeout, SuperlearnerError
 from superlearner.immutable import immutable
+from superlearner.views.recording import Recording
+from superlearner.views.replay.storyboard import MAIN as MAIN  # noqa: PLC0414 - exported
 
 T = TypeVar("T")
 #: Seconds that are waited for events which a sandbox has sent and the cluster has not yet recorded.
 EVENTS_TIMEOUT = 3.0
 #: Seconds in which a sandbox has to answer that has left a call unanswered; else it hangs.
 HANGING = 2.0
-#: What the first sandbox of a record is called: nobody has chosen its id.
-MAIN = "sandbox"
 
 
 @immutable
 class Run:
-    """What a cluster went through while something was recorded."""
+    """What a replay needs of an experiment or a check."""
 
-    #: The cluster before it.
-    first: ClusterSnapshot
-    #: All events since, also those of other sandboxes.
-    events: tuple[Event, ...]
-    #: Whether the cluster consisted of real processes.
-    real: bool = True
-    #: What the processes showed of their states at the end, by pid, and when that was; None: it was not read.
-    values: Mapping[str, str] = field(default_factory=dict)
-    read_at: float | None = None
+    recording: Recording
+    #: The id of the first sandbox, and the prefix of the others.
+    id: str
+    #: Unix time at which the clean-up began.
+    until: float = inf
 
-    def pictures(self) -> Iterator[tuple[Event, ClusterSnapshot]]:
-        """Yield each event with the cluster after it, up to a gap in the record."""
-        picture = self.first
-        for event in self.events:
-            try:
-                later = picture.after(event)
-            except MissedEvents:
-                return
-            if later is not picture:
-                yield event, later
-            picture = later
+    @property
+    def real(self) -> bool:
+        """Whether the cluster consisted of real processes."""
+        return self.recording.real
+
+
+def traced(options: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the options of a sandbox, with the label that makes it report its messages."""
+    labels = options.get("labels", {})
+    return {**options, "labels": {TRACED: "yes", **labels} if isinstance(labels, Mapping) else labels}
 
 
 class Record:
@@ -69,9 +64,8 @@ class Record:
         self._manager, self._id = manager, id
         self._events: list[Event] = []
         self._calls: list[Operation] = []
-        self._came: list[Event] = []
-        self._values: dict[str, str] = {}
-        self._read_at: float | None = None
+        #: The same for a replay.
+        self.run = Run(Recording(manager), id)
         self._lock = threading.Lock()
         #: Sandboxes of an earlier step, which are left out until they are started again or called.
         self.left_over: set[str] = set()
@@ -83,10 +77,9 @@ class Record:
     def __enter__(self) -> Self:
         from superlearner.cluster.client.sandbox import call_observers
 
+        self.run.recording.__enter__()
         self._unsubscribe = self._manager.subscribe(self._add)
         call_observers.append(self._called)
-        # From now on the events say what they have changed.
-        self._first = self._manager.snapshot()
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -94,6 +87,7 @@ class Record:
 
         call_observers.remove(self._called)
         self._unsubscribe()
+        self.run.recording.__exit__()
 
     @property
     def events(self) -> tuple[Event, ...]:
@@ -106,13 +100,6 @@ class Record:
         """All calls so far, in the order in which they have ended."""
         with self._lock:
             return tuple(self._calls)
-
-    @property
-    def run(self) -> Run:
-        """The cluster so far, for a replay."""
-        with self._lock:
-            real = getattr(self._manager, "real", True)
-            return Run(self._first, tuple(self._came), real, dict(self._values), self._read_at)
 
     def wait(self, wanted: Callable[[Event], bool], *, since: int = 0, timeout: float) -> Event | None:
         """Return the first event that is `wanted`, counted from number `since` on; None if none came in time."""
@@ -159,25 +146,18 @@ class Record:
                 return False
         return True
 
-    def read_values(self) -> None:
-        """Read what each process shows of its state: its last reports come late, and where one hangs, never."""
-        for info in self._manager.sandboxes():
-            if self._name(info.id) is None or info.status != "running":
-                continue
-            with suppress(TimeoutError, SuperlearnerError):
-                self._manager.run(self._read_values(info.id))
+    def end_replay(self) -> None:
+        """Leave everything from now on out of the replay."""
 
-    async def _read_values(self, id: str) -> None:
-        tree = await asyncio.wait_for(self._manager.awaited().sandbox(id).tree(), HANGING)
-        self._values |= {process.pid: process.value for process in tree.walk() if process.pid}
-        self._read_at = unix_time()  # here: on the loop of a simulated cluster it has that cluster's time
+        async def now() -> float:
+            return unix_time()  # on the loop of a simulated cluster, this is simulated time
+
+        self.run = replace(self.run, until=self._manager.run(now()))
 
     async def _checkpoint(self, id: str, limit: float | None) -> None:
         await asyncio.wait_for(self._manager.awaited().sandbox(id).checkpoint(), limit)
 
     def _add(self, event: Event) -> None:
-        with self._lock:
-            self._came.append(event)
         name = self._name(event.sandbox)
         if name is None and event.sandbox is not None:
             return

@@ -1,72 +1,109 @@
-"""A recorded run at the moment that has decided about a verdict."""
+"""The replays of a lesson: of a running experiment, and of a finished run at the step that decided its verdict."""
 
 from __future__ import annotations
 
-import json
-from functools import reduce
-from itertools import count
+import sys
 from typing import Any
 
+from superlearner.core.history import Event
+from superlearner.core.operations import Operation
 from superlearner.immutable import immutable
-from superlearner.teaching.record import MAIN, Run
+from superlearner.teaching.record import Run
+from superlearner.views.live import live
+from superlearner.views.replay.storyboard import Storyboard
+
+#: The widget in each cell's output, by cell and purpose. Running the cell again closes it.
+_widgets: dict[tuple[str | None, str], Any] = {}
 
 
 @immutable
 class Replay:
-    """A recorded run, and the moment in it that has decided about a verdict.
+    """A recorded run, and what decided its verdict."""
 
-    A sandbox reports the values of its processes only now and then. So a value is shown where that of the end confirms
-    it, and the last moment has those of the end.
-    """
-
-    title: str
     run: Run
-    #: The number of the event that has decided.
-    seq: int
-    #: What had become of the prediction, as in `superlearner.views.predicted`.
-    marks: dict[str, dict[str, str]]
-    #: The id that the sandboxes of the run have in common. Their own names are enough in its picture.
-    common: str
-    #: What was wrong from that moment on; the cluster itself may be well.
-    damage: str = ""
-    #: Whether the last answer has decided, which came after all events.
-    at_end: bool = False
+    #: The event or call that decided.
+    focus: Event | Operation
+    #: Who made the calls: "your cell" or "the check".
+    caller: str
+    #: The outcome of the prediction, as in `superlearner.views.predicted`.
+    predicted: dict[str, dict[str, str]]
+    #: What the check found wrong; the cluster itself may be healthy.
+    violation: str = ""
 
-    def traits(self) -> dict[str, Any]:
-        """Return what the stage shows of the run, at that moment."""
-        from superlearner.views.page import recorded
-        from superlearner.views.record import merged, record_from
+    def view(self) -> dict[str, Any]:
+        """Return the view of a `ReplayWidget`."""
+        view = storyboard(self.run, self.caller).view(self.focus)
+        return view | {"predicted": self.predicted, "violation": self.violation}
 
-        record = record_from(self.run.pictures())
-        before = [event for event in self.run.events if event.seq <= self.seq]
-        at = max(event.at for event in before)  # clocks of nodes differ a little
-        if self.run.read_at is not None:
-            at = max(at, self.run.read_at) if self.at_end else at
-            changes = record["changes"]
-            place = sum(change["at"] <= self.run.read_at for change in changes)
-            state = reduce(merged, changes[:place], record["start"])
-            changes.insert(
-                place, {"at": self.run.read_at, "rows": {"processes": self._values(state, end=True)}}
-            )
-            for change, number in zip(changes, count(record["first"] + 1), strict=False):
-                change["n"] = number
-        past = [change for change in record["changes"] if change["at"] <= at]
-        rows = past[-1].setdefault("rows", {}) if past else record["start"]
-        shown = self._values(reduce(merged, past, record["start"]))
-        rows["processes"] = rows.get("processes", {}) | shown
-        if self.damage:
-            rows["glance"] = {"tone": "wrong", "text": self.damage}
-        traits = recorded(record, real=self.run.real, note=self.title, at=at)
-        traits["selected"] = before[-1].sandbox or traits["selected"]
-        named = json.dumps(traits).replace(f"{self.common}-", "").replace(self.common, MAIN)
-        return dict(json.loads(named))
 
-    def _values(self, state: dict[str, Any], *, end: bool = False) -> dict[str, Any]:
-        """Return the processes of a moment whose value is another than at the end: with that one, or without any."""
-        rows = {}
-        for key, row in state["processes"].items():
-            value = self.run.values.get(row.get("pid", ""), "")
-            if row.get("value", "") != value:
-                rows[key] = {name: old for name, old in row.items() if name != "value"}
-                rows[key] |= {"value": value} if end and value else {}
-        return rows
+def storyboard(run: Run, caller: str) -> Storyboard:
+    """Return the storyboard of a run's own sandboxes."""
+    return Storyboard(run.recording, prefix=run.id, caller=caller, until=run.until)
+
+
+def replay_widget(view: dict[str, Any]) -> Any | None:
+    """Return the widget for a view; None if the widget libraries are not installed."""
+    try:
+        from superlearner.views.widgets.replay import ReplayWidget
+    except ImportError:
+        return None
+    return ReplayWidget(view=view)
+
+
+def replace_widget(purpose: str, widget: Any | None) -> Any | None:
+    """Close the widget that the running cell last showed for this purpose; remember and return the new one."""
+    request = getattr(_shell(), "parent_header", None) or {}
+    key = (request.get("metadata", {}).get("cellId"), purpose)
+    _close(_widgets.get(key))
+    _widgets[key] = widget
+    return widget
+
+
+def _close(widget: Any | None) -> None:
+    if widget is not None:
+        for part in (
+            *getattr(widget, "children", ()),
+            getattr(widget, "layout", None),
+            getattr(widget, "style", None),
+        ):
+            _close(part)
+        widget.close()
+
+
+def _shell() -> Any:
+    ipython = sys.modules.get("IPython")
+    return None if ipython is None else ipython.get_ipython()
+
+
+class LiveStage:
+    """Displays a run in the current cell while it is being recorded. Does nothing outside a notebook."""
+
+    def __init__(self, about: str, run: Run) -> None:
+        self._widget = None
+        if getattr(_shell(), "kernel", None) is None:
+            return
+        from IPython.display import display
+
+        self._storyboard = storyboard(run, "your cell")
+        self._widget = replace_widget(f"experiment {about}", replay_widget(self._view(running=True)))
+        if self._widget is None:
+            return
+        self._output = display(self._widget, display_id=True)
+        # If drawing fails, `finish` fails in the same way, on the cell's own thread.
+        self._updater = live(self._draw, lambda _error: None)
+        run.recording.on_change = self._updater.draw
+        self._updater.start()
+
+    def _view(self, *, running: bool) -> dict[str, Any]:
+        return self._storyboard.view() | {"live": running, "follow": True}
+
+    def _draw(self, *, running: bool = True) -> None:
+        assert self._widget is not None
+        self._widget.view = self._view(running=running)
+
+    def finish(self) -> None:
+        """Stop the updates, and leave a replay with its text version in the output."""
+        if self._widget is not None:
+            self._updater.close()
+            self._draw(running=False)
+            self._output.update(self._widget)

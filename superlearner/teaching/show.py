@@ -30,6 +30,7 @@ from superlearner.teaching.values import short
 from superlearner.views.format import after
 from superlearner.views.marks import origin
 from superlearner.views.predicted import WORDS
+from superlearner.views.replay.storyboard import opened_state
 from superlearner.views.sentences import joined, told
 from superlearner.views.stage import text
 from superlearner.views.still import still
@@ -113,12 +114,12 @@ def show_verdict(
     return Shown("\n".join(lines), _box(colour, f"{badge} <b>{escape(title)}</b>", body), verdict)
 
 
-def still_picture(traits: Mapping[str, Any]) -> str:
-    """Return a moment of a recorded run, as `Replay.traits` has it, as a picture for a page."""
-    view = traits["view"]
-    drawn = b64encode(still(view["state"], real=view["real"]).encode()).decode()
+def still_picture(view: Mapping[str, Any]) -> str:
+    """Return the step at which a replay opens as an image, for pages without widgets."""
+    state = opened_state(view)
+    drawn = b64encode(still(state, real=view["real"]).encode()).decode()
     return (
-        f'<img alt="{escape(text(view["state"]))}" src="data:image/svg+xml;base64,{drawn}" '
+        f'<img alt="{escape(text(state))}" src="data:image/svg+xml;base64,{drawn}" '
         'style="display:block;max-width:100%;margin:.5em 0"/>'
     )
 

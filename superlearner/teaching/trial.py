@@ -22,7 +22,7 @@ from superlearner.errors import CallTimeout, NoProcess, NoSandbox, StartFailed
 from superlearner.teaching.check import Exercise, Observation, Raised, Step
 from superlearner.teaching.notebook import own_labels
 from superlearner.teaching.own_line import blank_line, line_of_error, line_of_event
-from superlearner.teaching.record import EVENTS_TIMEOUT, MAIN, Record
+from superlearner.teaching.record import EVENTS_TIMEOUT, MAIN, Record, traced
 from superlearner.teaching.values import comparable, short
 
 #: Seconds that one step may take before it counts as unanswered.
@@ -85,7 +85,9 @@ class Trial:
         self._own = own_processes(app, self.given)
         self._before = len(self._record.events)
         return self.cluster.create_sandbox(
-            id, app, **{"start_timeout": STEP_TIMEOUT, "shutdown": SHUTDOWN} | own_labels(options, self._id)
+            id,
+            app,
+            **{"start_timeout": STEP_TIMEOUT, "shutdown": SHUTDOWN} | traced(own_labels(options, self._id)),
         )
 
     def sandbox(self, name: str = "") -> Any:
@@ -364,7 +366,6 @@ def observe(
         trial = Trial(given, manager, id, record)
         try:
             script(trial)
-            record.read_values()
         except BrokenOff as error:
             broken_off = str(error)
         except NeverEnds as error:
@@ -378,6 +379,7 @@ def observe(
             crash, line = Raised.of(error), line_of_error(error, given)
         finally:
             tried = len(record.events)
+            record.end_replay()
             output = trial.close()
         # What the end of a sandbox does to those that wait for it tells nothing.
         events = before_the_end(of_this_trial(record.events[:tried] if broken_off else record.events))

@@ -22,4 +22,4 @@ def test_an_unprintable_message_is_named_by_its_type():
 
 def test_reports_are_kept_out_of_the_log():
     exited, report = {"kind": "process_exited"}, {"kind": MESSAGE, "detail": {"text": "'secret'"}}
-    assert split_reports([report, exited]) == ([exited], [{"text": "'secret'"}])
+    assert split_reports([exited, report]) == ([exited], [{"text": "'secret'", "after": 1}])

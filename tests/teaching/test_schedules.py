@@ -18,6 +18,7 @@ from superlearner.teaching.notebook import NOTEBOOK
 from superlearner.teaching.program import run_source, standalone
 from superlearner.teaching.schedules import Fault, in_words, is_fair, play, try_work
 from superlearner.testing import VirtualCluster
+from superlearner.views.replay.storyboard import opened_state
 from superlearner.views.stage import text
 
 LESSONS = Path(__file__).parents[2] / "lessons"
@@ -75,7 +76,7 @@ def test_a_shop_that_breaks_a_promise_gets_the_seed_and_the_story_of_the_shortes
     assert fault in schedule
     steps = shown.verdict.evidence
     assert 2 <= len(steps) <= STEPS
-    recorded = {event.seq for event in q._memory.replays["shop"].run.events}
+    recorded = {event.seq for event in q._memory.replays["shop"].run.recording.events}
     assert {step.seq for step in steps if isinstance(step, Event)} <= recorded
     assert '<img alt="' in shown.html
 
@@ -104,7 +105,7 @@ def test_the_picture_of_a_failure_is_as_new_as_its_headline(q):
     assert "more payments than orders" in told
     steps, shown = (
         q._memory.verdicts["shop"].evidence,
-        text(q._memory.replays["shop"].traits()["view"]["state"]),
+        text(opened_state(q._memory.replays["shop"].view())),
     )
     paid = int(steps[-1].value.removeprefix("receipt "))
     assert f"Payments: {paid}," in shown

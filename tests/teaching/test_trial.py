@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import linecache
-from functools import reduce
 
 import pytest
 
@@ -15,12 +14,8 @@ from superlearner.teaching.check import Exercise, judge
 from superlearner.teaching.lesson import Lesson, find_lesson
 from superlearner.teaching.notebook import Interrupted
 from superlearner.teaching.program import run_source, standalone
-from superlearner.teaching.record import Record
-from superlearner.teaching.replay import Replay
 from superlearner.teaching.shop import Customers, Hall
 from superlearner.teaching.trial import observe
-from superlearner.views.record import merged
-from superlearner.views.stage import text
 from superlearner.views.widgets.stage import sandbox_panel
 
 
@@ -185,9 +180,9 @@ def test_a_check_is_replayed_at_the_moment_that_has_decided(manager, tmp_path):
     assert shown.outcome == "passed"
     assert "q.replay() shows it." in repr(shown)
     replay = q.replay()
-    assert "Hall: died" in replay.text()
-    last = replay.view["record"]["changes"][-1]
-    assert last["at"] > replay.view["at"], "it can be played on to its end"
+    decisive, *later = replay.view["steps"][replay.view["opened"] :]
+    assert decisive["text"].startswith("Hall is killed")
+    assert "'still there?'" in later[-1]["text"], "it can be played to its end, without the clean-up"
 
 
 def test_the_picture_of_a_check_that_broke_does_not_say_that_all_is_well(manager, tmp_path):
@@ -196,7 +191,9 @@ def test_the_picture_of_a_check_that_broke_does_not_say_that_all_is_well(manager
     shown = q.check("hall", run_source(broken, "<a broken hall>")["Hall"])
     assert shown.outcome == "crashed"
     assert "All is well" not in shown.html
-    assert q.replay().text().startswith("(real) Hall died: ZeroDivisionError")
+    view = shown.widget.children[-1].view
+    assert view["violation"].startswith("Hall died: ZeroDivisionError")
+    assert view["steps"][view["opened"]]["marks"][-1]["bad"]
 
 
 KILLED = """\
@@ -230,25 +227,6 @@ def test_what_became_of_a_prediction_stands_beside_its_process(manager):
         assert f"Your prediction of counter in {q.sandbox}: not as you said." in panel.text()
     assert "not as you said" in q.replay().text()
     q.clean_up()
-
-
-def test_a_replay_ends_with_the_values_of_the_end_and_shows_no_older_ones_before(manager):
-    with Record(manager, "shop") as record:
-        shop = supervisor([child(Hall, name="till"), child(GenServer, name="bob")])
-        box = manager.create_sandbox("shop", shop)
-        for _ in range(2):  # its state is reported after the first sale, and then not for two seconds
-            box.call("till", "buy")
-            box.kill("bob")
-        record.complete()
-        record.read_values()
-    manager.destroy_sandbox("shop")
-    died = [event.seq for event in record.run.events if event.kind == "process_exited"]
-    for at_end, said in ((False, "till: runs,"), (True, "till: 2,")):
-        view = Replay("Sales", record.run, died[0], {}, "shop", at_end=at_end).traits()["view"]
-        assert said in text(view["state"])
-        changes = view["record"]["changes"]
-        assert "till: 2," in text(reduce(merged, changes, view["record"]["start"]))
-        assert [change["n"] for change in changes] == list(range(1, len(changes) + 1))
 
 
 def test_an_experiment_waits_for_an_event_and_puts_it_into_words(manager):

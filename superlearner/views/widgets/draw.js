@@ -57,7 +57,7 @@ class Scene {
       return this.stop();
     }
     this.drawn = drawn;
-    const where = places(state, width, view.chosen, view.room, view.whole), { sheet } = this;
+    const where = places(state, width, view.chosen, view.room, view.whole, view.compact), { sheet } = this;
     this.where = where;
     sheet.begin();
     sheet.put("defs", "defs", {}).innerHTML ||= `<pattern id="${this.id}-frost" width="6" height="6" patternUnits="userSpaceOnUse"
@@ -119,7 +119,7 @@ class Scene {
     const left = down || node.status === "fenced" ? 0 : node.lease ? Math.max(0, Math.min(1, (ends - now) / (ends - heard))) : 1;
     const lease = !node.lease ? "" : left ? `lease ends in ${Math.max(0, ends - now).toFixed(1)} s` : "lease over";
     const state = node.frozen ? "frozen" : WORDS[node.status] ?? node.status;
-    const apart = node.apart ? `✕ cut off from ${node.apart}` : "";
+    const apart = node.apart && !(this.view.compact && this.where.wide) ? `✕ cut off from ${node.apart}` : "";
     const words = [state, lease, apart].filter(Boolean).join(" · ");
     const load = this.view.samples.figure("node", name, 0, now), cpu = load === null ? "" : `cpu ${Math.round(load)} %`;
     const told = thing(`@${name}`, this.view.chosen, `node ${name}, ${words || "up"}`, [node.status, node.frozen && "frozen"]);

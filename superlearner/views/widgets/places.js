@@ -71,11 +71,11 @@ function treeRows(processes, width) {
 }
 
 /** Places of nodes and of what stands on them, by key, and the whole height; below what is chosen there is `room`. Of the node
-    `whole` all sandboxes are shown, of others only so many. */
-function places(state, width, chosen, room = 0, whole = "") {
-  const names = Object.keys(state.nodes).sort(inOrder), narrow = names.length > 6 ? 200 : 270, wide = width >= 576;
+    `whole` all sandboxes are shown, of others only so many. `compact` saves height, for a replay. */
+function places(state, width, chosen, room = 0, whole = "", compact = false) {
+  const names = Object.keys(state.nodes).sort(inOrder), narrow = compact ? 150 : names.length > 6 ? 200 : 270, wide = width >= 576;
   const columns = wide ? Math.max(1, Math.min(names.length, Math.floor((width + GAP) / (narrow + GAP)))) : 1;
-  const most = Math.max(4, Math.floor(LINES / Math.ceil(names.length / columns)));
+  const most = compact ? 5 : Math.max(4, Math.floor(LINES / Math.ceil(names.length / columns)));
   const w = Math.min(560, (width - GAP * (columns - 1)) / columns);
   const here = new Map(names.map(name => [name, []])), away = [];
   const open = chosen.split("/")[0], grown = trees(state.processes);
@@ -91,7 +91,7 @@ function places(state, width, chosen, room = 0, whole = "") {
   const bottoms = Array(columns).fill(TOP);
   const lay = (items, x, y, last, name) => {
     items.sort((a, b) => inOrder(a.id, b.id) || a.key.length - b.key.length);
-    const fold = !wide || items.reduce((sum, { h }) => sum + h + 8, 0) > TALL;
+    const fold = !(wide || compact) || items.reduce((sum, { h }) => sum + h + 8, 0) > (compact && items.filter(({ one }) => one).length > 1 ? TALL / 2 : TALL);
     let lines = 0, hidden = 0;
     for (const item of items) {
       item.folded = (fold || item.one?.status === "lost") && !item.ghost && item.id !== open;

@@ -1,0 +1,1 @@
+"""Turns a `Recording` into the steps of a replay, as plain data."""

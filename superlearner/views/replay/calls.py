@@ -1,0 +1,229 @@
+"""Joins what callers and callees have reported into calls, and describes each as steps."""
+
+from __future__ import annotations
+
+from collections import defaultdict, deque
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import NamedTuple
+
+from superlearner.core.message_reports import MessageReport
+from superlearner.views import format as fmt
+from superlearner.views.replay.steps import CLIENT, OUTSIDE, Mark, Order, Step
+
+#: Seconds of waiting from which a sentence mentions it.
+LONG_WAIT = 0.5
+#: A delivery is matched against this many of its sender's newest messages.
+_CANDIDATES = 64
+
+
+class Seen(NamedTuple):
+    """A report and its position."""
+
+    order: Order
+    report: MessageReport
+
+
+@dataclass
+class Attempt:
+    """One transmission of a request."""
+
+    sent: Order
+    delivery: Seen | None = None
+    reply: Seen | None = None
+
+
+@dataclass
+class Call:
+    """A call with its retries and its outcome, or a message that expects no reply."""
+
+    request: MessageReport
+    source: str
+    target: str
+    attempts: list[Attempt] = field(default_factory=list)
+    #: What the caller got; None while it waits, or if it is not traced.
+    outcome: Seen | None = None
+
+
+def sandbox_of(address: str) -> str:
+    """Return the sandbox of a lane, an address or a pid.
+
+    >>> sandbox_of("shop/till"), sandbox_of("<alpha.shop.2>")
+    ('shop', 'shop')
+    """
+    is_pid = address.startswith("<") and address.count(".") >= 2
+    return address.split(".")[-2] if is_pid else address.partition("/")[0]
+
+
+def join(reports: Sequence[MessageReport], names: Mapping[str, str]) -> list[Call]:
+    """Return the calls that `reports` describe, oldest first; `names` has the lane of each known pid."""
+
+    def lane(address: str) -> str:
+        pid = address.rpartition("/")[2]
+        return names.get(pid, f"{sandbox_of(pid)}/{pid}") if pid.startswith("<") else address
+
+    seen = [Seen(Order(report.at, report.after, n), report) for n, report in enumerate(reports)]
+    seen.sort(key=lambda one: (one.order.at, one.report.phase not in {"sent", "resent"}))
+    endings = {one.report.id: one for one in seen if one.report.phase in {"returned", "failed", "replied"}}
+    calls: dict[str, Call] = {}
+    recent: defaultdict[tuple[str, ...], deque[Call]] = defaultdict(lambda: deque(maxlen=_CANDIDATES))
+    for one in seen:
+        order, report = one
+        # A callee only knows the sender of a call, not of other messages from outside.
+        route = (report.verb, report.source if report.verb == "call" else "", sandbox_of(report.target))
+        source, ending = report.source_name or lane(report.source), endings.get(report.id)
+        if report.phase == "sent":
+            calls[report.id] = Call(report, source or CLIENT, lane(report.target), [Attempt(order)], ending)
+            recent[route].append(calls[report.id])
+        elif report.phase == "resent" and report.id in calls:
+            calls[report.id].attempts.append(Attempt(order))
+        elif report.phase in {"delivered", "duplicate"}:
+            local = report.verb != "call" and report.source
+            call = None if local else _origin(recent[route], one, ending)
+            if call is None:
+                call = calls[report.id] = Call(report, source or OUTSIDE, lane(report.target))
+            if not call.attempts or call.attempts[-1].delivery is not None:
+                call.attempts.append(Attempt(order))
+            call.attempts[-1].delivery, call.attempts[-1].reply = one, ending
+            if report.phase == "delivered":
+                call.target = report.target
+    return list(calls.values())
+
+
+def _origin(candidates: Iterable[Call], delivery: Seen, reply: Seen | None) -> Call | None:
+    """Return the call that a delivery belongs to. Messages carry no trace id, but they arrive in order."""
+
+    def is_open(call: Call) -> bool:
+        return call.request.verb == "call" and (
+            call.outcome is None or call.outcome.order.at >= delivery.order.at
+        )
+
+    def undelivered(call: Call) -> bool:
+        return call.attempts[-1].delivery is None
+
+    def fit(call: Call) -> tuple[bool, ...]:
+        got = call.outcome.report if call.outcome else None
+        consistent = not (got and reply and got.phase == "returned" and got.text != reply.report.text)
+        report = delivery.report
+        return (
+            call.request.text == report.text,
+            call.target == report.target,
+            consistent,
+            is_open(call),
+            undelivered(call),
+        )
+
+    def possible(call: Call) -> bool:
+        same = call.request.text == delivery.report.text
+        return (undelivered(call) and (same or is_open(call))) or (same and is_open(call))
+
+    return max(filter(possible, candidates), key=fit, default=None)
+
+
+def call_steps(calls: Iterable[Call], name: Callable[[str], str], traced: Container[str]) -> Iterator[Step]:
+    """Yield the steps of all calls; `traced` has the sandboxes that report every delivery."""
+    earlier: dict[tuple[object, ...], Call] = {}
+    for call in calls:
+        key = (call.source, call.target, call.request.text, call.request.request_id)
+        before, earlier[key] = earlier.get(key), call
+        again = before is not None and (call.request.request_id is not None or _failed(before))
+        for attempt in call.attempts:
+            retried = attempt is not call.attempts[-1]
+            unanswered = retried or _failed(call)
+            lost = unanswered and attempt.delivery is None and sandbox_of(call.target) in traced
+            yield _request(call, attempt, name, again=again, lost=lost)
+            answer = attempt.delivery if _is_duplicate(attempt) else attempt.reply
+            if unanswered and answer is not None:
+                yield _lost_reply(call, answer, name)
+        # Where the caller is not traced, the reply is the last that is known.
+        outcome = call.outcome if call.request.phase == "sent" else call.attempts[-1].reply
+        if outcome is not None:
+            yield _outcome(call, outcome, name)
+
+
+def _failed(call: Call) -> bool:
+    return call.outcome is not None and call.outcome.report.phase == "failed"
+
+
+def _is_duplicate(attempt: Attempt) -> bool:
+    return attempt.delivery is not None and attempt.delivery.report.phase == "duplicate"
+
+
+def _request(call: Call, attempt: Attempt, name: Callable[[str], str], *, again: bool, lost: bool) -> Step:
+    request, source, target = call.request, name(call.source), name(call.target)
+    label, resent = fmt.shorten(request.text, 60), attempt is not call.attempts[0]
+    id = f" (request id {request.request_id!r})" if request.request_id else ""
+    if request.verb == "signal":
+        summary, text = f"{target} is notified", f"{target} receives {label} about {source}"
+    elif request.verb != "call":
+        summary, text = f"{source} sends to {target}", f"{source} {request.verb}s {label} to {target}"
+    elif resent:
+        summary, text = (
+            f"a call to {target} is retried",
+            f"The call {label} to {target} is retried automatically{id}",
+        )
+    else:
+        summary = f"{source} calls {target} with {label}"
+        text = f"{source} calls {target} {'again ' if again else ''}with {label}{id}"
+    text += ", but no delivery is recorded." if lost else "."
+    mark = Mark(
+        "call" if request.verb == "call" else "cast",
+        call.source,
+        label,
+        call.target,
+        bad=lost,
+        repeated=again or resent,
+        call=request.id,
+        summary=summary,
+    )
+    return Step(attempt.sent, attempt.sent, text, (mark,))
+
+
+def _lost_reply(call: Call, reply: Seen, name: Callable[[str], str]) -> Step:
+    source, target = name(call.source), name(call.target)
+    stored = reply.report.phase == "duplicate"
+    label = "stored reply" if stored else fmt.shorten(reply.report.text, 60)
+    late = call.outcome is not None and call.outcome.order < reply.order
+    did = "repeats its stored reply" if stored else f"handles the call and replies {label}"
+    fate = f"{source} is no longer waiting" if late else f"the reply never reaches {source}"
+    mark = Mark("reply", call.target, label, call.source, bad=True, summary=f"a reply from {target} is lost")
+    return Step(reply.order, reply.order, f"{target} {did}, but {fate}.", (mark,))
+
+
+def _outcome(call: Call, outcome: Seen, name: Callable[[str], str]) -> Step:
+    source, target, label = name(call.source), name(call.target), fmt.shorten(outcome.report.text, 60)
+    waited = outcome.order.at - call.attempts[0].sent.at
+    after = f" after {fmt.seconds(waited)}" if waited >= LONG_WAIT else ""
+    if _failed(call):
+        summary = f"{source} gets {label}"
+        text = f"{summary}{after} instead of a reply from {target}."
+        if label == "CancelledError":
+            label, summary = "stops waiting", f"{source} stops waiting for {target}"
+            text = f"{summary}{after}."
+        mark = Mark("event", call.source, label, symbol="!", bad=True, call=call.request.id, summary=summary)
+    else:
+        stored = _is_duplicate(call.attempts[-1])
+        text = f"{target} replies {label} to {source}{after}."
+        if stored:
+            text = f"The request id is known, so {source} gets the stored reply {label}{after}."
+        mark = Mark("reply", call.target, label, call.source, repeated=stored, call=call.request.id)
+    return Step(outcome.order, outcome.order, text, (mark,))
+
+
+def join_round_trips(steps: Iterable[Step]) -> list[Step]:
+    """Merge each request with its reply, if that is prompt and nothing happens between them."""
+    joined: list[Step] = []
+    for step in steps:
+        reply, before = step.marks[0], joined[-1] if joined else None
+        if (
+            before is not None
+            and reply.kind == "reply"
+            and not (reply.bad or reply.repeated)
+            and before.marks[-1].call == reply.call
+            and step.end.at - before.start.at < LONG_WAIT
+        ):
+            text = f"{before.text.removesuffix('.')} and gets {reply.label}."
+            joined[-1] = replace(before, end=step.end, text=text, marks=(*before.marks, reply))
+        else:
+            joined.append(step)
+    return joined

@@ -1,0 +1,102 @@
+"""Chooses the events that are steps of a replay, and labels them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+
+from superlearner.core.history import Event
+from superlearner.views import sentences
+from superlearner.views.replay.narration import narrate
+from superlearner.views.replay.steps import CLUSTER, Mark, Order, Step
+
+#: Events that a neighbouring step already covers, or that do not concern the experiment.
+_SKIPPED = frozenset(
+    {
+        *("sandbox_created", "sandbox_restarting", "sandbox_exited", "restart_scheduled", "move_completed"),
+        *("alert_resolved", "alert_acknowledged", "operation_called"),
+    }
+)
+#: Labels, where the kind without its first word is not clear enough.
+_LABELS = {
+    "start_failed": "fails to start",
+    "host_exited": "exits",
+    "process_started": "starts",
+    "process_restarted": "restarts",
+    "sandbox_started": "starts",
+    "sandbox_restarted": "restarts",
+    "supervisor_gave_up": "gives up",
+    "checkpoint_stored": "checkpoint",
+    "node_suspected": "silent",
+    "fault_reverted": "fault ends",
+    "alert_firing": "alert",
+}
+_FAULTS = {"pause_node": "frozen", "pause_sandbox": "frozen", "drop": "message loss", "": "killed"}
+
+
+def lane_of(event: Event) -> str:
+    """Return the lane on which an event is drawn."""
+    if event.sandbox is None:
+        return CLUSTER
+    return f"{event.sandbox}/{'' if event.kind.startswith('alert') else event.name or ''}"
+
+
+def notable(events: Sequence[Event]) -> Iterator[tuple[Event, Event | None]]:
+    """Yield the events that are steps, each with the restart that it led to."""
+    restored = {
+        (event.sandbox, *version)
+        for event in events
+        if event.kind == "sandbox_restarted" and (version := event.detail.get("restored"))
+    }
+    starting: set[str | None] = set()
+    for event, restart in sentences.joined(events):
+        if event.kind in {"sandbox_created", "sandbox_restarting", "sandbox_moving", "host_exited"}:
+            starting.add(event.sandbox)
+        elif event.kind in {"sandbox_started", "sandbox_restarted", "sandbox_moved", "move_rolled_back"}:
+            starting.discard(event.sandbox)
+        match event.kind:
+            case "checkpoint_stored":  # only one that is used later
+                version = (event.sandbox, event.epoch, event.detail.get("seq"))
+                wanted = version in restored
+                restored.discard(version)
+            case "process_started" if event.sandbox in starting:
+                wanted = False
+            case "process_exited":  # that of the root is the exit of its sandbox
+                wanted = bool(event.detail.get("path", True)) and not str(event.reason).startswith(
+                    "moved to "
+                )
+            case "alert_firing":
+                wanted = event.sandbox is not None
+            case kind:
+                wanted = kind not in _SKIPPED and sentences.worth_telling(event)
+        if wanted:
+            yield event, restart
+
+
+def event_step(event: Event, restart: Event | None, order: Order, name: Callable[[str], str]) -> Step:
+    """Return the step of one event."""
+    lane = lane_of(event)
+    of_process = lane != CLUSTER and not lane.endswith("/")
+    said = sentences.told(
+        replace(event, sandbox=None, name=name(lane), pid=None) if of_process else event, restart
+    )
+    label = _label(event)
+    if event.node and lane == CLUSTER:
+        label = f"{event.node} {label}"
+    elif event.kind in {"sandbox_started", "sandbox_restarted"}:
+        label = f"{label} on {event.node}"
+    summary = f"{name(lane)} {label}"
+    mark = Mark("event", lane, label, symbol=said.symbol, bad=said.tone == "bad", summary=summary)
+    text = narrate(event, restart, name(lane)) or said.text
+    return Step(order, order, text.replace("superlearner.errors.", ""), (mark,), event.seq)
+
+
+def _label(event: Event) -> str:
+    if event.kind == "process_exited":
+        return "stops" if sentences.was_wanted(event) else "dies"
+    if event.kind == "fault_injected":
+        fault = str(event.detail.get("fault", ""))
+        return _FAULTS.get(fault, fault)
+    subject, _, rest = event.kind.partition("_")
+    words = rest if subject in {"process", "sandbox", "node", "supervisor"} else event.kind
+    return _LABELS.get(event.kind, words.replace("_", " "))

@@ -1,0 +1,146 @@
+"""The stage at each step of a replay.
+
+Events arrive in the order of the log, but steps are in the order of time: a caller sees a reply before the log has the
+events that preceded it. So each event's changes are computed in the order of the log, and applied in the order of time.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from typing import Any, NamedTuple
+
+from superlearner.core.history import Event
+from superlearner.core.picture.rows import MEASURED
+from superlearner.core.picture.snapshot import ClusterSnapshot
+from superlearner.errors import MissedEvents
+from superlearner.views.record import difference
+from superlearner.views.replay.steps import Order, Step
+from superlearner.views.stage import TABLES, Known, Recent, State, place_of, stage
+
+#: An event that arrives more than this many seconds late changes the stage at its arrival.
+_LATE = 1.0
+
+
+class _Update(NamedTuple):
+    order: Order
+    rows: dict[str, Any]
+    #: A process tree that follows the step which changed it.
+    trailing: bool = False
+    #: An exit or a fencing to show at its own time, although a partition may have delayed the event.
+    stop: Event | None = None
+
+
+class States:
+    """Folds the events of a recording as they arrive; `wanted` selects sandboxes by id."""
+
+    def __init__(self, first: ClusterSnapshot, wanted: Callable[[str], bool]) -> None:
+        self._snapshot, self._wanted, self._recent = first, wanted, Recent()
+        self._known: Known = {}
+        self._updates: list[_Update] = []
+        self._count = 0
+        #: The newest pid at each place of a tree.
+        self._pids: dict[str, str] = {}
+        #: The lane of each pid.
+        self.names: dict[str, str] = {}
+        self._traced: set[str] = set()
+        self.first = self._state = self._stage()
+
+    def follow(self, events: Sequence[Event | ClusterSnapshot], traced: set[str]) -> None:
+        """Process those of all `events` that are new; `traced` has the sandboxes that report their messages."""
+        self._traced = traced
+        for number, event in enumerate(events[self._count :], self._count):
+            if isinstance(event, ClusterSnapshot):
+                self._snapshot = event
+                self._update(Order(event.at, number))
+            else:
+                self._add(event, number)
+        self._count = len(events)
+
+    def _add(self, event: Event, number: int) -> None:
+        self._recent = self._recent.after(event, self._snapshot)
+        with suppress(MissedEvents):  # a snapshot follows
+            self._snapshot = self._snapshot.after(event)
+        if event.kind == "process_started" and event.pid:
+            self.names[event.pid] = f"{event.sandbox}/{event.name}"
+            if "path" in event.detail:
+                self._pids[f"{event.sandbox}/{place_of(event.detail['path'])}"] = event.pid
+        reports = event.detail.get("messages", ()) if event.kind == MEASURED else ()
+        at = max((report["at"] for report in reports), default=event.at)
+        if event.kind in {"node_fenced", "host_exited"}:
+            self._updates.append(_Update(Order(at, number), {}, stop=event))
+        if event.kind == "node_fenced" or self._snapshot.at - at > _LATE:
+            at = self._snapshot.at
+        self._update(Order(at, number), trailing=event.kind == MEASURED)
+
+    def _update(self, order: Order, *, trailing: bool = False) -> None:
+        before, self._state = self._state, self._stage()
+        if rows := difference(before, self._state):
+            self._updates.append(_Update(order, rows, trailing))
+
+    def _stage(self) -> State:
+        snapshot = self._snapshot
+        others = dict.fromkeys(id for id in snapshot.sandbox_rows if not self._wanted(id))
+        snapshot = replace(snapshot, sandbox_rows=snapshot.sandbox_rows.after(others))
+        state = stage(snapshot, self._recent, known=self._known)
+        return {name: state[name] for name in (*TABLES, "faults")} | {
+            "processes": {key: self._process(key, row) for key, row in state["processes"].items()},
+            "reach": [snapshot.cluster.reachable, snapshot.cluster.known],
+        }
+
+    def _process(self, key: str, row: dict[str, Any]) -> dict[str, Any]:
+        """Drop a value that may be stale: a predecessor's, or the periodic sample of an untraced sandbox."""
+        sandbox, pid = key.partition("/")[0], row.get("pid")
+        if pid:
+            self.names.setdefault(pid, f"{sandbox}/{row['name']}")
+        current = sandbox in self._traced and self._pids.get(key, pid) == pid
+        return row if current else {name: value for name, value in row.items() if name != "value"}
+
+    def at(self, steps: Sequence[Step], until: float) -> Iterator[State]:
+        """Yield the stage after each step, ignoring what happened after the time `until`."""
+        waiting = deque(
+            sorted((one for one in self._updates if one.order.at <= until), key=lambda one: one.order)
+        )
+        state = self.first
+        versions: dict[tuple[str, str], int] = {}
+        for step, following in zip(steps, [*steps[1:], None], strict=False):
+            state = state | {name: dict(state[name]) for name in TABLES}
+            while waiting and (
+                following is None
+                or waiting[0].order <= step.end
+                or (waiting[0].trailing and waiting[0].order.at < following.start.at)
+            ):
+                _apply(waiting.popleft(), state, versions)
+            yield state
+
+
+def _apply(update: _Update, state: State, versions: dict[tuple[str, str], int]) -> None:
+    """Change `state` in place, except for rows that an event later in the log has set."""
+    for name, value in update.rows.items():
+        table, rows = (state[name], value) if name in TABLES else (state, {name: value})
+        for key, row in rows.items():
+            if versions.get((name, key), -1) <= update.order.events:
+                versions[name, key] = update.order.events
+                if row is None:
+                    table.pop(key, None)
+                else:
+                    table[key] = row
+    if update.stop is not None:
+        _show_stop(update.stop, state)
+
+
+def _show_stop(event: Event, state: State) -> None:
+    nodes, sandboxes, processes = state["nodes"], state["sandboxes"], state["processes"]
+    if event.kind == "node_fenced" and event.node in nodes:
+        nodes[event.node] = {key: value for key, value in nodes[event.node].items() if key != "lease"} | {
+            "status": "fenced"
+        }
+    elif (row := sandboxes.get(event.sandbox)) and (row["epoch"], row["status"]) == (event.epoch, "running"):
+        sandboxes[event.sandbox] = row | {"status": "ended"}
+        processes |= {
+            key: row | {"status": "gone"}
+            for key, row in processes.items()
+            if key.startswith(f"{event.sandbox}/")
+        }

@@ -1,0 +1,107 @@
+"""The steps of a replay, and how repetitive ones are folded into one."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from typing import Literal, NamedTuple
+
+from superlearner.views import format as fmt
+
+#: The lanes that are not a process: this client, other callers, and what happens to nodes and links.
+CLIENT, OUTSIDE, CLUSTER = "@client", "@outside", "@cluster"
+#: Steps that bring nothing new are folded if one of them occurs this often.
+MIN_FOLDED = 3
+#: A folded step draws and names at most this many kinds of marks.
+MAX_KINDS = 4
+
+
+class Order(NamedTuple):
+    """A position in a recording; in simulated time, many things happen at the same instant."""
+
+    at: float
+    #: How many events had arrived before.
+    events: int
+    #: How many message reports had arrived before; an event follows the reports that precede it.
+    messages: float = float("inf")
+
+
+@dataclass(frozen=True)
+class Mark:
+    """An arrow between two lanes of the sequence diagram, or a symbol on one."""
+
+    kind: Literal["call", "cast", "reply", "event"]
+    #: ``sandbox/process``, ``sandbox/`` for a whole sandbox, or one of the special lanes.
+    lane: str
+    label: str
+    #: The lane that an arrow points to.
+    to: str = ""
+    symbol: str = ""
+    #: An arrow that did not arrive, or a failure.
+    bad: bool = False
+    repeated: bool = False
+    #: Shared by the marks of one call, between which its caller waits.
+    call: str = ""
+    count: int = 1
+    #: What a folded step counts, such as "cards calls Bank".
+    summary: str = ""
+
+    @property
+    def pattern(self) -> tuple[object, ...]:
+        """What repetitions of this mark have in common: everything but numbers."""
+        texts = (re.sub(r"\d+", "", text) for text in (self.lane, self.to, self.label))
+        return self.kind, self.bad, self.repeated, *texts
+
+
+@dataclass(frozen=True)
+class Step:
+    """One sentence, and what is drawn for it."""
+
+    start: Order
+    end: Order
+    text: str
+    marks: tuple[Mark, ...]
+    #: The sequence number of its event; 0 for a message.
+    seq: int = 0
+
+
+def fold(steps: Sequence[Step], keep: Step | None = None) -> Iterator[Step]:
+    """Replace each long run of steps that only repeat earlier ones by a summary; `keep` is never folded."""
+    seen: set[tuple[object, ...]] = set()
+    run: list[Step] = []
+    for step in steps:
+        patterns = {mark.pattern for mark in step.marks}
+        if patterns <= seen and step is not keep and step.marks[0].lane != CLUSTER:
+            run.append(step)
+            continue
+        yield from _folded(run)
+        yield step
+        run = []
+        seen |= patterns
+    yield from _folded(run)
+
+
+def _folded(run: list[Step]) -> list[Step]:
+    marks = [mark for step in run for mark in step.marks]
+    counts = Counter(mark.pattern for mark in marks)
+    repeats = max(Counter(step.marks[0].pattern for step in run).values(), default=0)
+    if repeats < MIN_FOLDED:
+        return run
+    last = {mark.pattern: mark for mark in marks}
+    common = dict(counts.most_common(MAX_KINDS))
+    drawn, parts = [], []
+    for pattern in (pattern for pattern in counts if pattern in common):
+        mark, count = last[pattern], counts[pattern]
+        drawn.append(replace(mark, count=count, call=""))
+        if mark.summary:
+            alike = any(other.summary != mark.summary for other in marks if other.pattern == pattern)
+            parts.append(f"{mark.summary}{' (or similar)' if alike else ''} {fmt.count(count, 'more time')}")
+    if len(counts) > MAX_KINDS:
+        parts.append("and other steps repeat")
+    replies = [mark.label for mark in marks if mark.kind == "reply" and not mark.bad]
+    ending = f"; the last reply is {replies[-1]}" if replies else ""
+    duration = fmt.seconds(max(0.001, run[-1].end.at - run[0].start.at))
+    text = f"Within {duration}, {', '.join(parts) or f'{len(replies)} more replies arrive'}{ending}."
+    return [Step(run[0].start, run[-1].end, text, tuple(drawn))]

@@ -1,0 +1,255 @@
+"""Assembles a replay: the steps of a recording, the stage after each, and the lanes of its sequence diagram."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections import Counter
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import reduce
+from math import inf
+from typing import Any
+
+from superlearner.core.history import Event
+from superlearner.core.operations import Operation
+from superlearner.core.picture.rows import MEASURED
+from superlearner.views.marks import origin
+from superlearner.views.record import difference, merged
+from superlearner.views.recording import Recording
+from superlearner.views.replay.calls import Call, call_steps, join, join_round_trips, sandbox_of
+from superlearner.views.replay.events import event_step, lane_of, notable
+from superlearner.views.replay.states import States
+from superlearner.views.replay.steps import CLIENT, CLUSTER, OUTSIDE, Mark, Order, Step, fold
+from superlearner.views.stage import State
+
+#: Maximum steps of a replay, and maximum lanes for processes.
+MAX_STEPS, MAX_LANES = 200, 4
+#: What the sandbox is called whose id is the prefix itself.
+MAIN = "sandbox"
+
+
+class Storyboard:
+    """Builds the view of a recording, which may still be growing.
+
+    Parameters
+    ----------
+    recording
+        What was recorded.
+    title
+        A caption.
+    prefix
+        Show only the sandbox with this id and those named ``<prefix>-...``, under their short names. Those that existed
+        before the recording are shown only if they take part. Empty: show all.
+    caller
+        What to call this client.
+    until
+        Unix time after which everything is ignored.
+    """
+
+    def __init__(
+        self,
+        recording: Recording,
+        *,
+        title: str = "",
+        prefix: str = "",
+        caller: str = "the client",
+        until: float = inf,
+    ) -> None:
+        self._recording, self._title, self._prefix, self._until = recording, title, prefix, until
+        self._special = {CLIENT: caller, OUTSIDE: "another client", CLUSTER: "cluster"}
+        self._states = States(recording.first, self._wanted)
+        #: When each idle sandbox from before the recording is replaced.
+        self._hidden_until: dict[str, float] = {}
+
+    def view(self, focus: Event | Operation | None = None) -> dict[str, Any]:
+        """Return the replay as plain data, opened at the step of `focus`, or else at the first one."""
+        steps, notes = self._steps()
+        focused = _step_of(focus, steps)
+        steps = list(fold(steps, focused))
+        opened = steps.index(focused) if focused else 0
+        if len(steps) > MAX_STEPS:
+            skipped = max(0, opened + 1 - MAX_STEPS)
+            notes.append(f"Only steps {skipped + 1} to {skipped + MAX_STEPS} of {len(steps)} are shown.")
+            until = steps[skipped + MAX_STEPS - 1].end.at
+            steps, opened = steps[skipped : skipped + MAX_STEPS], opened - skipped
+        else:
+            until = self._until
+        states = [self._visible(self._states.first, -inf)]
+        states += map(self._visible, self._states.at(steps, until), (step.end.at for step in steps))
+        lanes, places = self._lanes([mark for step in steps for mark in step.marks])
+        view = {
+            "title": self._title,
+            "real": self._recording.real,
+            "note": " ".join(notes),
+            "start": states[0],
+            "lanes": lanes,
+            "scheduler": any(_lease_matters(node) for state in states for node in state["nodes"].values()),
+            "opened": opened,
+            "steps": [
+                {
+                    "at": step.end.at,
+                    "text": self._sentence(step.text),
+                    "marks": [_plain(mark, places) for mark in step.marks],
+                    "rows": difference(before, after),
+                }
+                for step, before, after in zip(steps, states, states[1:], strict=False)
+            ],
+        }
+        return dict(json.loads(self._shorten(json.dumps(view))))
+
+    def _steps(self) -> tuple[list[Step], list[str]]:
+        """Return all steps in the order of time, and notes about what is missing."""
+        recorded = list(self._recording.events)
+        orders = {id(event): Order(event.at, number) for number, event in enumerate(recorded)}
+        events = [event for event in recorded if isinstance(event, Event) and event.kind != MEASURED]
+        reports = [
+            report._replace(text=self._shorten(report.text)) for report in list(self._recording.messages)
+        ]
+        traced = {sandbox_of(one.target) for one in reports if one.phase in {"started", "delivered"}}
+        self._states.follow(recorded, traced)
+        calls = [call for call in join(reports, self._states.names) if self._wanted(sandbox_of(call.target))]
+        self._hide_idle(events, calls)
+        calls = [
+            call
+            for call in calls
+            if self._shown(call.source, call.request.at) and self._shown(call.target, call.request.at)
+        ]
+        chosen = list(notable([event for event in events if self._shown(lane_of(event), event.at)]))
+        name = self._namer(
+            [
+                *(lane_of(event) for event, _ in chosen),
+                *(lane for call in calls for lane in (call.source, call.target)),
+            ]
+        )
+        busy = {
+            sandbox_of(one.target)
+            for one in reports
+            if one.phase == "skipped" and self._shown(one.target, one.at)
+        }
+        complete = set() if self._recording.truncated else traced - busy
+        steps = [event_step(event, restart, orders[id(event)], name) for event, restart in chosen]
+        steps += call_steps(calls, name, complete)
+        notes = [f"Too many messages in {', '.join(sorted(busy))}: some are not shown."] if busy else []
+        if self._recording.truncated:
+            notes.append("The recording reached its size limit, so its end is incomplete.")
+        steps = sorted((step for step in steps if step.end.at <= self._until), key=lambda step: step.start)
+        return join_round_trips(steps), notes
+
+    # -- Which sandboxes are shown
+
+    def _wanted(self, id: str) -> bool:
+        return not self._prefix or id == self._prefix or id.startswith(f"{self._prefix}-")
+
+    def _shown(self, lane: str, at: float) -> bool:
+        id = sandbox_of(lane)
+        return lane in self._special or (self._wanted(id) and at >= self._hidden_until.get(id, -inf))
+
+    def _hide_idle(self, events: Sequence[Event], calls: Iterable[Call]) -> None:
+        if not self._prefix:
+            return
+        created = {event.sandbox: event.at for event in reversed(events) if event.kind == "sandbox_created"}
+        self._hidden_until = {id: created.get(id, inf) for id in self._states.first["sandboxes"]}
+
+        def takes_part(id: str, at: float) -> None:
+            if not self._shown(id, at):
+                self._hidden_until.pop(id, None)
+
+        for event in events:
+            killed = (
+                event.kind == "process_exited" and event.reason == "killed" and event.sandbox not in created
+            )
+            if event.sandbox and (killed or event.kind in {"fault_injected", "sandbox_moving"}):
+                takes_part(event.sandbox, event.at)
+        for call in calls:
+            if call.source != OUTSIDE and self._shown(call.source, call.request.at):
+                takes_part(sandbox_of(call.target), call.request.at)
+
+    def _visible(self, state: State, at: float) -> State:
+        return state | {
+            table: {key: row for key, row in state[table].items() if self._shown(key, at)}
+            for table in ("sandboxes", "processes", "left")
+        }
+
+    # -- Names
+
+    def _shorten(self, text: str) -> str:
+        return text.replace(f"{self._prefix}-", "").replace(self._prefix, MAIN) if self._prefix else text
+
+    def _sentence(self, text: str) -> str:
+        """Capitalise a sentence, unless it starts with an identifier."""
+        if self._prefix:
+            text = re.sub(rf"(?:[Ss]andbox )?{re.escape(self._prefix)}(?![-/\w]|\.\d)", f"the {MAIN}", text)
+        return text[0].upper() + text[1:] if text.startswith(("the ", "your ", "another ")) else text
+
+    def _namer(self, lanes: Iterable[str]) -> Callable[[str], str]:
+        """Return a function that names a lane: a process by its own name, if that is unique."""
+        uses = Counter(lane.partition("/")[2] for lane in set(lanes))
+
+        def name(lane: str) -> str:
+            sandbox, _, process = lane.partition("/")
+            return self._special.get(lane) or (
+                sandbox if not process else process if uses[process] == 1 else lane
+            )
+
+        return name
+
+    def _lanes(self, marks: Sequence[Mark]) -> tuple[list[str], dict[str, int]]:
+        """Return the names of the diagram's rows, and the row of each lane; lanes share a row if there are many."""
+        used = list(dict.fromkeys(lane for mark in marks for lane in (mark.lane, mark.to) if lane))
+        inside = [lane for lane in used if lane not in self._special]
+        rows = {lane: lane for lane in used}
+        for sandbox in dict.fromkeys(map(sandbox_of, inside)):
+            whole = [f"{sandbox}/", f"{sandbox}/root"]
+            own = [lane for lane in inside if sandbox_of(lane) == sandbox and lane not in whole]
+            # A sandbox shares the row of its only process.
+            rows |= {lane: own[0] if len(own) == 1 else whole[0] for lane in whole if lane in rows}
+        traffic = Counter(rows[lane] for mark in marks for lane in (mark.lane, mark.to) if lane in inside)
+        if len(traffic) > MAX_LANES + 1:
+            busiest = dict(traffic.most_common(MAX_LANES))
+            rows |= {lane: "others/" for lane in inside if rows[lane] not in busiest}
+        # Callers go above their callees.
+        talking = [rows[lane] for mark in marks if mark.to for lane in (mark.lane, mark.to)]
+        order = sorted(
+            dict.fromkeys([*talking, *rows.values()]), key=lambda row: {CLIENT: -1, CLUSTER: 1}.get(row, 0)
+        )
+        return list(map(self._namer(order), order)), {lane: order.index(row) for lane, row in rows.items()}
+
+
+def _step_of(focus: Event | Operation | None, steps: Sequence[Step]) -> Step | None:
+    """Return the step of an event or of a call's outcome, or else the last one before it."""
+    if focus is None or not steps:
+        return None
+    at = focus.at if isinstance(focus, Event) else focus.completed or focus.invoked
+    before = [step for step in steps if step.end.at <= at] or steps[:1]
+    if isinstance(focus, Event):
+        exact = [step for step in before if step.seq == focus.seq]
+    else:
+        exact = [step for step in before if (step.marks[-1].to or step.marks[-1].lane) == CLIENT]
+    return (exact or before)[-1]
+
+
+def _lease_matters(node: Mapping[str, Any]) -> bool:
+    return bool(node.keys() & {"lease", "cut", "frozen"}) or node["status"] == "fenced"
+
+
+def _plain(mark: Mark, rows: Mapping[str, int]) -> dict[str, Any]:
+    fields = {name: value for name, value in vars(mark).items() if name != "summary"}
+    return fields | {"lane": rows[mark.lane], "to": rows[mark.to or mark.lane]}
+
+
+def opened_state(view: Mapping[str, Any]) -> State:
+    """Return the stage at the step at which a replay opens, with its sentence as the headline."""
+    steps = view["steps"][: view["opened"] + 1]
+    headline = view.get("violation") or (steps[-1]["text"] if steps else "")
+    start: State = view["start"] | {"at": 0.0, "glance": {"tone": "wrong", "text": headline}}
+    return reduce(merged, steps, start)
+
+
+def transcript(view: Mapping[str, Any]) -> str:
+    """Return a replay as text, one line per step."""
+    lines = [f"Replay ({origin(view['real'])}) {view['title']}".rstrip()]
+    for number, step in enumerate(view["steps"]):
+        lines.append(f"{number + 1:3}. +{step['at'] - view['steps'][0]['at']:.3f} s  {step['text']}")
+        if number == view["opened"] and view.get("violation"):
+            lines.append(f"     ✕ {view['violation']}")
+    return "\n".join(filter(None, [*lines, view["note"]]))

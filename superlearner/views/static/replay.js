@@ -1,0 +1,286 @@
+// The replay widget. It follows an experiment while it runs, holding each step long enough to be seen.
+import { html, svg } from "./elements.js";
+import { drawScheduler, SCHEDULER_HEIGHT } from "./scheduler.js";
+import { Sequence } from "./sequence.js";
+
+/**
+ * @typedef {import("./scheduler.js").State} State
+ * @typedef {import("./sequence.js").Step} Step
+ * @typedef {object} View What `Storyboard.view` returns.
+ * @property {string} title
+ * @property {boolean} real
+ * @property {string} note
+ * @property {State} start
+ * @property {string[]} lanes
+ * @property {boolean} scheduler
+ * @property {number} opened
+ * @property {Step[]} steps
+ * @property {boolean} [live] Whether the experiment is still running.
+ * @property {boolean} [follow] Whether to play from the start without being asked.
+ * @property {string} [violation] Why a check failed at the step `opened`.
+ * @property {object} [predicted]
+ * @typedef {object} Model
+ * @property {(name: "view") => View} get
+ * @property {(event: string, listener: () => void) => void} on
+ * @property {(event: string, listener: () => void) => void} off
+ * @typedef {{height: number, nodes: import("./scheduler.js").NodePlaces}} Places
+ * @typedef {object} StageCode The dashboard's drawing code.
+ * @property {new (canvas: SVGElement, id: string) => {draw(state: State, options: object): void, where: Places}} Scene
+ * @property {(state: State, width: number, chosen: string, room: number, whole: string, compact: boolean) => Places} places
+ * @property {(state: State, step: Step) => State} merged
+ * @typedef {{index: number, mode: "follow" | "play" | "pause", since: number}} Cursor
+ */
+
+/** Milliseconds for which following holds an ordinary step, and a failure. */
+const HOLD = 300;
+const HOLD_FAILURE = 900;
+/** With more steps waiting than this, following speeds up. */
+const BACKLOG = 8;
+/** Milliseconds between updates of a lease's countdown. */
+const TICK = 100;
+const NO_SAMPLES = { figure: () => null };
+
+/**
+ * Set an element's text only if it differs, so that screen readers do not repeat it.
+ * @param {Element} element
+ * @param {string} text
+ */
+function setText(element, text) {
+  if (element.textContent !== text) element.textContent = text;
+}
+
+class Replay {
+  /**
+   * @param {StageCode} code
+   * @param {View} view
+   * @param {Cursor} cursor
+   */
+  constructor(code, view, cursor) {
+    this.code = code;
+    this.view = view;
+    this.cursor = cursor;
+    /** @type {State[]} */
+    this.states = [];
+    this.width = 0;
+    this.timer = 0;
+    this.grewAt = performance.now();
+
+    const button = (/** @type {string} */ label, /** @type {() => void} */ action) => {
+      const element = html("button", { type: "button" }, label);
+      element.addEventListener("click", action);
+      return element;
+    };
+    this.previous = button("Previous", () => this.go(cursor.index - 1));
+    this.next = button("Next", () => this.go(cursor.index + 1));
+    this.play = button("Play", () => this.togglePlay());
+    this.textButton = button("Text", () => this.toggleText());
+    this.textButton.setAttribute("aria-expanded", "false");
+    this.position = html("span", { class: "position" });
+    this.caption = html("span", { class: "caption soft" });
+    this.origin = html("span", { class: "origin soft" });
+    this.sentence = html("p", { class: "sentence", role: "status" });
+    this.note = html("p", { class: "note" });
+    this.transcript = html("ol", { class: "transcript", hidden: "", tabindex: 0, "aria-label": "All steps" });
+    this.scheduler = svg("svg", { class: "scheduler", height: SCHEDULER_HEIGHT });
+    const canvas = svg("svg");
+    this.scene = new code.Scene(canvas, `sl-replay-${Math.random().toString(36).slice(2)}`);
+    this.nodes = html("div", { class: "nodes", inert: "" }, canvas);
+    this.sequence = new Sequence((index) => this.go(index));
+    const controls = [
+      this.previous,
+      this.next,
+      this.play,
+      this.position,
+      this.caption,
+      this.origin,
+      this.textButton,
+    ];
+    this.root = html(
+      "section",
+      { class: "sl-stage sl-replay", "aria-label": "Replay", tabindex: -1 },
+      html("div", { class: "controls" }, ...controls),
+      this.sentence,
+      this.scheduler,
+      this.nodes,
+      this.sequence.element,
+      this.note,
+      this.transcript,
+    );
+    this.root.addEventListener("keydown", (event) => this.onKey(event));
+  }
+
+  get last() {
+    return Math.max(0, this.view.steps.length - 1);
+  }
+
+  /** @param {View} view */
+  update(view) {
+    if (view.steps.at(-1)?.at !== this.view.steps.at(-1)?.at) this.grewAt = performance.now();
+    this.view = view;
+    this.cursor.index = Math.min(this.cursor.index, this.last);
+    let state = view.start;
+    this.states = view.steps.map((step) => {
+      state = this.code.merged(state, step);
+      return state;
+    });
+    this.scheduler.toggleAttribute("hidden", !view.scheduler);
+    this.sequence.draw(view.lanes, view.steps, view.violation ? view.opened : -1);
+    this.transcript.replaceChildren(...view.steps.map(({ text }) => html("li", {}, text)));
+    this.layOut();
+  }
+
+  /** Reserve the height of the tallest step, so that nothing moves while stepping. */
+  layOut() {
+    this.width = this.nodes.clientWidth;
+    if (!this.width) return;
+    const heights = [this.view.start, ...this.states].map(
+      (state) => this.code.places(state, this.width, "", 0, "", true).height,
+    );
+    this.nodes.style.height = `${Math.max(...heights)}px`;
+    this.tick();
+  }
+
+  /** @param {number} index */
+  go(index) {
+    Object.assign(this.cursor, { index: Math.max(0, Math.min(this.last, index)), mode: "pause" });
+    this.tick();
+  }
+
+  togglePlay() {
+    const { cursor, view } = this;
+    if (cursor.mode !== "pause") cursor.mode = "pause";
+    else if (view.live) cursor.mode = "follow";
+    else Object.assign(cursor, { mode: "play", index: cursor.index === this.last ? 0 : cursor.index + 1 });
+    cursor.since = performance.now();
+    this.tick();
+  }
+
+  toggleText() {
+    this.textButton.setAttribute("aria-expanded", String(!this.transcript.toggleAttribute("hidden")));
+  }
+
+  /** @param {KeyboardEvent} event */
+  onKey(event) {
+    const { index } = this.cursor;
+    const target = { ArrowLeft: index - 1, ArrowRight: index + 1, Home: 0, End: this.last }[event.key];
+    const modified = event.ctrlKey || event.metaKey || event.altKey || event.shiftKey;
+    if (modified || event.key === "Escape") return;
+    event.stopPropagation(); // JupyterLab binds plain keys to cell commands
+    if (target === undefined) return;
+    event.preventDefault();
+    this.go(target);
+  }
+
+  /** Milliseconds for which the current step stays. */
+  hold() {
+    const { index, mode } = this.cursor;
+    const step = this.view.steps[index];
+    if (!step) return 0;
+    if (mode === "play") return 700 + 25 * step.text.length;
+    const hold = step.marks.some(({ bad }) => bad) ? HOLD_FAILURE : HOLD;
+    return hold * Math.min(1, BACKLOG / (this.last - index));
+  }
+
+  tick() {
+    clearTimeout(this.timer);
+    const { cursor } = this;
+    if (
+      cursor.mode !== "pause" &&
+      cursor.index < this.last &&
+      performance.now() - cursor.since >= this.hold()
+    ) {
+      Object.assign(cursor, { index: cursor.index + 1, since: performance.now() });
+    }
+    if (cursor.index === this.last && !this.view.live) cursor.mode = "pause";
+    this.draw();
+    const counting = Object.values(this.states[cursor.index]?.nodes ?? {}).some(({ lease }) => lease);
+    if (cursor.mode !== "pause" && (cursor.index < this.last || counting)) {
+      this.timer = window.setTimeout(() => this.tick(), TICK);
+    }
+  }
+
+  draw() {
+    const { view, width } = this;
+    if (!width) return;
+    const { index, mode } = this.cursor;
+    const step = view.steps[index];
+    const state = this.states[index] ?? view.start;
+    const waiting = view.live && view.real && mode === "follow" && index === this.last;
+    const now = (step?.at ?? 0) + (waiting ? (performance.now() - this.grewAt) / 1000 : 0);
+    const marks = index >= view.opened ? view.predicted : undefined;
+    this.scene.draw(state, {
+      width,
+      now,
+      marks,
+      chosen: "",
+      compact: true,
+      moves: true,
+      samples: NO_SAMPLES,
+    });
+    if (view.scheduler) this.scheduler.replaceChildren(drawScheduler(state, this.scene.where.nodes, width));
+    this.sequence.select(index);
+
+    const elapsed = (step?.at ?? 0) - (view.steps[0]?.at ?? 0);
+    const violated = Boolean(view.violation) && index === view.opened;
+    const faults = state.faults.map(({ text }) => `▲ ${text}`).join(" ");
+    this.root.dataset.mode = view.live ? "live" : mode;
+    this.sentence.setAttribute("aria-live", mode === "follow" ? "off" : "polite");
+    setText(this.sentence, step?.text ?? (view.live ? "Waiting for the first event…" : "Nothing happened."));
+    setText(this.position, step ? `Step ${index + 1} of ${view.steps.length} · ${elapsed.toFixed(2)} s` : "");
+    this.caption.title = violated ? `✕ ${view.violation}` : faults || view.title;
+    this.caption.classList.toggle("violated", violated);
+    setText(this.caption, this.caption.title);
+    setText(this.origin, `${view.live ? "live" : "replay"}, ${view.real ? "real" : "simulated"}`);
+    setText(this.note, view.note);
+    setText(this.play, mode === "pause" ? "Play" : "Pause");
+    this.previous.setAttribute("aria-disabled", String(index === 0));
+    this.next.setAttribute("aria-disabled", String(index === this.last));
+  }
+
+  /** Scroll a running experiment into view, but only if the reader is looking at its cell. */
+  reveal() {
+    const input = this.root.closest(".jp-Cell")?.querySelector(".jp-InputArea")?.getBoundingClientRect();
+    if (this.cursor.mode === "follow" && input && input.bottom > 0 && input.top < window.innerHeight) {
+      this.root.scrollIntoView({ block: "nearest" });
+    }
+  }
+}
+
+/**
+ * Create the widget of one model. Its cursor survives when the notebook renders the output again.
+ * @param {StageCode} code
+ */
+export function replayWidget(code) {
+  /** @type {Cursor | undefined} */
+  let cursor;
+  return {
+    /** @param {{model: Model, el: HTMLElement}} context */
+    render({ model, el }) {
+      const view = model.get("view");
+      const since = performance.now();
+      cursor = {
+        index: view.follow ? 0 : view.opened,
+        mode: view.follow ? "follow" : "pause",
+        since,
+        ...cursor,
+      };
+      const replay = new Replay(code, view, cursor);
+      const update = () => replay.update(model.get("view"));
+      const observer = new ResizeObserver(() =>
+        requestAnimationFrame(() => {
+          replay.layOut();
+          replay.reveal();
+        }),
+      );
+      el.append(replay.root);
+      update();
+      observer.observe(replay.root);
+      model.on("change:view", update);
+      return () => {
+        clearTimeout(replay.timer);
+        observer.disconnect();
+        model.off("change:view", update);
+      };
+    },
+  };
+}
