@@ -9,7 +9,6 @@ import asyncio
 import os
 from functools import partial
 from numbers import Integral
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
@@ -24,6 +23,7 @@ from superlearner.cluster.wire.connection_file import ConnectionInfo, SchedulerA
 from superlearner.cluster.wire.names import NodesWanted, node_labels, node_names
 from superlearner.durations import in_seconds
 from superlearner.errors import ClusterNotFound, InvalidSpec
+from superlearner.folders import local_path
 from superlearner.greek import GREEK
 
 if TYPE_CHECKING:
@@ -251,7 +251,7 @@ def connect(
     else:
         keys = security or Security()
         address = foreign.check_address(target, keys)
-    directory = None if state_dir is None else str(Path(state_dir).absolute())
+    directory = None if state_dir is None else str(local_path(state_dir, "state_dir").absolute())
 
     async def join() -> SchedulerAddress:
         return await foreign.install(address, keys, directory)

@@ -23,6 +23,7 @@ import psutil
 
 from superlearner import setting
 from superlearner.cluster.local.locks import STARTING, locked
+from superlearner.cluster.storage.state_dir import StateDirectory
 from superlearner.cluster.wire.connection_file import (
     ConnectionInfo,
     connection_path,
@@ -33,7 +34,6 @@ from superlearner.cluster.wire.connection_file import (
     read_connection,
     state_path,
 )
-from superlearner.cluster.wire.state_dir import StateDirectory
 from superlearner.errors import SuperlearnerError
 from superlearner.folders import state_dir
 
