@@ -3,11 +3,14 @@
 - `tree`, `nodes`, `sandboxes`, `series`, `faults`, `alerts`, `feed` and `story` take what a cluster, a sandbox or a
   runtime returned and know nothing else; every picture says whether it is real or simulated.
 - `dashboard`, `Dashboard`, `sandbox_panel` and `watch` are live widgets: the stage of a cluster, or of one sandbox.
-  They need the ``lab`` extra and are loaded when they are first used.
+- `series_panel`, `sweep` and `control_panel` are Bokeh charts, the last two with sliders that drive a cluster.
+
+Widgets and charts need the ``lab`` extra and are loaded when they are first used.
 """
 
 from __future__ import annotations
 
+from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 from superlearner.views.alerts import AlertsView, alerts
@@ -21,6 +24,10 @@ from superlearner.views.svg import tree_svg
 from superlearner.views.tree import TreeView, tree
 
 if TYPE_CHECKING:
+    from superlearner.views.panels import series_panel
+    from superlearner.views.panels.control import control_panel
+    from superlearner.views.panels.sweep import sweep
+    from superlearner.views.recording import Recording
     from superlearner.views.widgets import Dashboard, SandboxPanel, dashboard, sandbox_panel, watch
 
 __all__ = [
@@ -29,11 +36,13 @@ __all__ = [
     "FaultsView",
     "FeedView",
     "NodesView",
+    "Recording",
     "SandboxPanel",
     "SandboxesView",
     "SeriesView",
     "TreeView",
     "alerts",
+    "control_panel",
     "dashboard",
     "faults",
     "feed",
@@ -41,24 +50,33 @@ __all__ = [
     "sandbox_panel",
     "sandboxes",
     "series",
+    "series_panel",
     "story",
+    "sweep",
     "tree",
     "tree_svg",
     "watch",
 ]
 
-_LAB = frozenset({"Dashboard", "SandboxPanel", "dashboard", "sandbox_panel", "watch"})
+#: The module of each name that is imported on first use.
+_LAZY = {
+    **dict.fromkeys(("Dashboard", "SandboxPanel", "dashboard", "sandbox_panel", "watch"), "widgets"),
+    "Recording": "recording",
+    "control_panel": "panels.control",
+    "series_panel": "panels",
+    "sweep": "panels.sweep",
+}
 
 
 def __getattr__(name: str) -> Any:
     """Load the widgets when they are first used: a scheduler or worker has no Jupyter."""
-    if name not in _LAB:
+    if name not in _LAZY:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     try:
-        from superlearner.views import widgets
+        module = import_module(f"{__name__}.{_LAZY[name]}")
     except ModuleNotFoundError as error:
         from superlearner.errors import Unsupported
         from superlearner.installed import install_command
 
         raise Unsupported(f"{name} needs {error.name}: run `{install_command('lab')}`.") from error
-    return getattr(widgets, name)
+    return getattr(module, name)

@@ -24,7 +24,7 @@ FLOORS = (
 )  # fmt: skip
 
 #: The rooms of `superlearner.cluster`, one for each OS process: each may import those before it.
-ROOMS = ("wire", "client", "node", "control", "local")
+ROOMS = ("wire", "storage", "client", "node", "control", "local")
 
 #: The ways up that a person's own objects open: module -> what it may import from above itself, and why.
 DOORS = {
@@ -37,6 +37,7 @@ DOORS = {
         "superlearner.views.displayed",  # what a notebook shows of it
     ),
     "superlearner.arsenal.http.dashboard": ("superlearner.views",),  # the page that it serves
+    "superlearner.views.panels.sweep_point": ("superlearner.testing.hosted",),  # the cluster of each point
     "superlearner.otp.tracing": ("superlearner.views.messages",),
     "superlearner.cluster.client.sandbox": ("superlearner.views.displayed",),
     "superlearner.cluster.client.history": ("superlearner.views.displayed",),

@@ -1,0 +1,133 @@
+"""What panels built from ipywidgets controls share: their style, how they are displayed, and how they close."""
+
+from __future__ import annotations
+
+import atexit
+import sys
+from collections.abc import Collection, Iterator
+from html import escape
+from pathlib import Path
+from typing import Any, Self
+
+import ipywidgets
+from IPython import get_ipython
+from IPython.display import display
+
+from superlearner.views.panels.chart import Chart
+
+_STYLE = Path(__file__).parents[1] / "static" / "panel.css"
+#: The panels that have not been closed.
+_open: dict[Panel, None] = {}
+
+
+class Panel:
+    """A title above some rows of widgets, one of which is a chart."""
+
+    chart: Chart
+
+    def __init__(self, title: str, rows: list[Any]) -> None:
+        self.title = title
+        header = ipywidgets.HTML(
+            f"<style>{_STYLE.read_text('utf-8')}</style><strong>{escape(title)}</strong>"
+        )
+        #: The whole panel, for use in other layouts.
+        self.widget = ipywidgets.VBox([header, *rows]).add_class("sl-panel")
+        self._cell, self._execution = _current_cell()
+        self._shown = False
+        _open[self] = None
+        atexit.register(self.close)
+        for older in list(_open):
+            if older is not self and self._replaces(older):
+                older.close()
+
+    def _replaces(self, older: Panel) -> bool:
+        """Return whether an older panel is obsolete, because its cell has been run again."""
+        return self._cell is not None and older._cell == self._cell and older._execution != self._execution
+
+    @property
+    def figure(self) -> Any:
+        """The Bokeh model: a figure, or a grid of figures."""
+        return self.chart.figure
+
+    @property
+    def closed(self) -> bool:
+        """Whether `close` has been called."""
+        return self not in _open
+
+    def close(self) -> None:
+        """Stop the panel's work and close its widgets. Safe to call twice."""
+        if self.closed:
+            return
+        del _open[self]
+        atexit.unregister(self.close)
+        try:
+            self._stop()
+        finally:
+            close_widget(self.widget, keep=[part for other in list(_open) for part in _parts(other.widget)])
+
+    def _stop(self) -> None:
+        raise NotImplementedError
+
+    def text(self) -> str:
+        """Return what the panel shows, as text."""
+        raise NotImplementedError
+
+    def show(self) -> Self:
+        """Display the panel if this is a notebook."""
+        if get_ipython() is not None:
+            bundle = {} if self.closed else self.widget._repr_mimebundle_()
+            note = (
+                self.text() if self.closed else f"{self.title} (interactive panel: run this cell to use it)"
+            )
+            display({**bundle, "text/plain": note}, raw=True)
+            self._shown = True
+        return self
+
+    def _ipython_display_(self) -> None:
+        if (
+            not self._shown or _current_cell()[1] != self._execution
+        ):  # otherwise this cell would show it twice
+            self.show()
+
+    def __repr__(self) -> str:
+        return self.text()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+
+def in_browser() -> bool:
+    """Return whether this is Pyodide, which has neither threads nor OS processes."""
+    return sys.platform == "emscripten"
+
+
+def row(*widgets: Any) -> Any:
+    """Return widgets side by side, wrapping in a narrow window."""
+    return ipywidgets.HBox(widgets).add_class("sl-row")
+
+
+def close_widget(widget: Any, keep: Collection[Any] = ()) -> None:
+    """Close a widget with its children, layouts and styles, each of which has a comm."""
+    for part in list(_parts(widget)):
+        if part not in keep:
+            part.close()
+
+
+def _parts(widget: Any) -> Iterator[Any]:
+    if isinstance(widget, ipywidgets.Widget):
+        yield widget
+        for part in (
+            *getattr(widget, "children", ()),
+            *(getattr(widget, n, None) for n in ("layout", "style")),
+        ):
+            yield from _parts(part)
+
+
+def _current_cell() -> tuple[str | None, int | None]:
+    """Return the running cell's id, if the front end sends one, and its execution count."""
+    shell = get_ipython()
+    request = getattr(shell, "parent_header", None) or {}
+    return request.get("metadata", {}).get("cellId"), getattr(shell, "execution_count", None)

@@ -1,0 +1,142 @@
+"""The points of a sweep as plots, one for each metric, and as text."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping
+from typing import Any, NamedTuple
+
+from superlearner.views.panels.plot import Plot, Series, Style
+from superlearner.views.panels.sweep_controls import Controls, is_number
+from superlearner.views.panels.sweep_point import Point, Value, plottable
+
+#: The grey of the palette.
+_RING_COLOR = 7
+
+
+class _Mark(NamedTuple):
+    x: Any
+    y: Any
+    #: The key of its point.
+    key: str
+
+
+def plots(points: Mapping[str, Point], chosen: str | None, controls: Controls, time_label: str) -> list[Plot]:
+    """Return a plot of each metric; `points` are by key, and `chosen` is the key of the one to highlight."""
+    metrics = dict.fromkeys(name for point in points.values() for name in point.metrics)
+    origins = sorted({point.origin for point in points.values()} - {""}, reverse=True)
+    title = f"{' and '.join(origins).capitalize()} cluster" if origins else ""
+    slider = controls.widgets[controls.x]
+    positions = [parameters[controls.x] for parameters in controls.curve()]
+    numeric = all(map(is_number, [*positions, *(point.parameters[controls.x] for point in points.values())]))
+    labels = [controls.label(controls.x, value) for value in positions]
+    # The legend names only the parameters that differ between points.
+    varied = [
+        n for n in controls.widgets if len({controls.label(n, p.parameters[n]) for p in points.values()}) > 1
+    ]
+
+    def x_of(point: Point) -> Any:
+        value = point.parameters[controls.x]
+        return plottable(value) if numeric else controls.label(controls.x, value)
+
+    def name_of(point: Point, names: list[str]) -> str:
+        return controls.describe({name: point.parameters[name] for name in names})
+
+    def against_parameter(metric: str, values: Mapping[str, Value]) -> Plot:
+        curves: dict[str, list[_Mark]] = defaultdict(list)
+        for key, value in values.items():
+            others = name_of(points[key], [name for name in varied if name != controls.x])
+            for part, y in value.items() if isinstance(value, dict) else [("", value)]:
+                curves[_joined(part, others)].append(_Mark(x_of(points[key]), y, key))
+        if any(isinstance(value, str) for value in values.values()):
+            curves = {name: [m._replace(y=_text(m.y)) for m in marks] for name, marks in curves.items()}
+        for marks in curves.values():
+            marks.sort(key=lambda mark: mark.x if numeric else [*labels, mark.x].index(mark.x))
+        continuous = numeric and not any(isinstance(value, str) for value in values.values())
+        rings = [mark for marks in curves.values() for mark in marks if mark.key == chosen]
+        series = [
+            *drawn(curves, "line+points" if continuous else "points"),
+            series_of("", rings, "rings", _RING_COLOR),
+        ]
+        if not numeric:  # puts every option on the axis, in the control's order
+            series.insert(0, Series("", labels, [None] * len(labels), style="points"))
+        return Plot(
+            title,
+            series,
+            x_label=slider.description,
+            y_label=metric,
+            x_scale="log" if hasattr(slider, "base") else "linear",
+            x_range=(min(positions), max(positions)) if numeric else None,
+        )
+
+    def against_time(metric: str, values: Mapping[str, Value]) -> Plot:
+        curves: dict[str, list[_Mark]] = defaultdict(list)
+        for key, value in values.items():
+            if isinstance(value, dict) and _is_series(value):
+                curves[name_of(points[key], varied or [controls.x])] += [
+                    _Mark(*xy, key) for xy in value.items()
+                ]
+        series = list(drawn(curves, "line", "dashed"))
+        # Each line has one marker to click on. They are staggered, because lines often overlap.
+        for color, marks in enumerate(curves.values()):
+            for key in dict.fromkeys(mark.key for mark in marks if mark.y is not None):
+                own = [mark for mark in marks if mark.key == key and mark.y is not None]
+                handle = [own[len(own) * (list(points).index(key) + 1) // (len(points) + 1)]]
+                series.append(series_of("", handle, "diamonds" if points[key].real else "points", color))
+                if key == chosen:
+                    series.append(series_of("", handle, "rings", _RING_COLOR))
+        return Plot(title, series, x_label=time_label, y_label=metric)
+
+    def drawn(
+        curves: Mapping[str, list[_Mark]], style: Style, real_style: Style = "diamonds"
+    ) -> Iterator[Series]:
+        """Yield the curves; where there are both kinds, the real points lie on top, in their curve's colour."""
+        both = len(origins) > 1
+        for on_top in (False, True):
+            for color, (name, marks) in enumerate(curves.items()):
+                if own := [mark for mark in marks if bool(both and points[mark.key].real) == on_top]:
+                    label = _joined(name, "real") if on_top else name or ("simulated" if both else "")
+                    yield series_of(label, own, real_style if on_top else style, color)
+
+    def series_of(label: str, marks: list[_Mark], style: Style, color: int) -> Series:
+        x, y, keys = ([mark[i] for mark in marks] for i in range(3))
+        notes = {key: heading(points[key], controls) for key in set(keys)}
+        return Series(label, x, y, style=style, color=color, keys=keys, notes=[notes[key] for key in keys])
+
+    found = []
+    for metric in metrics:
+        values = {key: plottable(point.metrics.get(metric)) for key, point in points.items()}
+        found.append(
+            (against_time if any(map(_is_series, values.values())) else against_parameter)(metric, values)
+        )
+    return found
+
+
+def heading(point: Point, controls: Controls) -> str:
+    """Return a point's parameters and origin, such as ``lease=2 (simulated)``."""
+    return controls.describe(point.parameters) + (f" ({point.origin})" if point.origin else "")
+
+
+def summary(point: Point, controls: Controls) -> str:
+    """Return a point as one line of text."""
+    metrics = "; ".join(f"{name} = {_text(plottable(value))}" for name, value in point.metrics.items())
+    return f"{heading(point, controls)}: {metrics}"
+
+
+def _is_series(value: Value) -> bool:
+    return isinstance(value, dict) and any(map(is_number, value))
+
+
+def _text(value: Value) -> str:
+    if isinstance(value, dict) and _is_series(value):
+        known = [item for item in value.values() if item is not None]
+        return f"{_text(min(known))} to {_text(max(known))}, last {_text(known[-1])}" if known else "none"
+    if isinstance(value, dict):
+        return ", ".join(f"{name} {_text(item)}" for name, item in value.items())
+    if isinstance(value, float):
+        return f"{value:.3g}" if abs(value) < 100 else f"{value:.0f}"
+    return "none" if value is None else str(value)
+
+
+def _joined(*parts: str) -> str:
+    return ", ".join(filter(None, parts))
