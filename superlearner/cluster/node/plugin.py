@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import logging
 import uuid
-from pathlib import Path
 
 from dask.system import CPU_COUNT
 from distributed import Worker, get_worker
@@ -18,8 +17,7 @@ from superlearner.cluster.node.sandbox_actor import SandboxActor
 from superlearner.cluster.storage import probe
 from superlearner.cluster.storage.checkpoint_files import CheckpointFiles
 from superlearner.cluster.storage.local_replicas import LocalReplicas
-from superlearner.cluster.storage.nanny_folder import replica_folder
-from superlearner.cluster.wire.dask_run import run_on
+from superlearner.cluster.storage.nanny_folder import hand_over, replica_folder
 from superlearner.errors import Unsupported
 
 logger = logging.getLogger(__name__)
@@ -59,10 +57,10 @@ class NodePlugin(NodeAgent, WorkerPlugin):
                 raise Unsupported(f"The state directory {self.state} {why} on this worker. {probe.ADVICE}")
             self.writer = CheckpointWriter(self, CheckpointFiles(self.state, self.states), self.interval)
         elif worker.nanny is not None and self.states is not None:
-            scratch = str(Path(worker.local_directory).parent)
             try:
-                folder = await run_on(worker.rpc(worker.nanny).run, replica_folder, scratch, self._run)
+                folder = replica_folder(worker, self._run)
                 self.checkpoints = await asyncio.to_thread(LocalReplicas, folder, self.states)
+                self._spawn(hand_over(worker, folder))
             except OSError as error:
                 logger.warning("superlearner: replicas will not outlive this worker: %s", error)
 

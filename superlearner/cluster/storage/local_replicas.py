@@ -121,5 +121,6 @@ class LocalReplicas(CheckpointStore):
         for slot in (1 - newest, newest):  # the older one must never be left alone
             path = f"{self._folder}/{sandbox}.{slot}"
             self._linked.discard(path)
-            delete(path)
+            with suppress(OSError):
+                Path(path).unlink()
             delete(path + _STATE)

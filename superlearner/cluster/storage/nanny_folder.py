@@ -1,38 +1,88 @@
-"""The folder for `superlearner.cluster.storage.local_replicas`, which belongs to a nanny and not to its worker."""
+"""The folder for `superlearner.cluster.storage.local_replicas`: a worker creates it, and its nanny deletes it."""
 
 from __future__ import annotations
 
+import asyncio
+import fcntl
+import hashlib
 import os
+import shutil
+from contextlib import suppress
+from pathlib import Path
 
-from distributed import Nanny
+from distributed import Nanny, Status, Worker
 from distributed.diagnostics.plugin import NannyPlugin
-from distributed.diskutils import WorkSpace
+from distributed.diskutils import DIR_LOCK_EXT
 
+from superlearner.cluster.wire.dask_run import run_on
 from superlearner.folders import held
+
+#: Seconds between attempts to reach the nanny.
+_RETRY = 60.0
 
 
 class ReplicaFolder(NannyPlugin):
-    """A private folder in Dask's scratch space; if the nanny is killed, the next Dask process there deletes it."""
+    """Deletes the folder when the nanny closes.
+
+    It is locked like Dask's own work directories, so if the nanny is killed, the next worker there deletes it.
+    """
 
     name = "superlearner-replicas"
 
-    def __init__(self, scratch: str, run: str) -> None:
-        self.run = run
-        self._work_dir = WorkSpace(scratch).new_work_dir(prefix=f"{self.name}-")
-        self.path: str = self._work_dir.dir_path
-        self._held = held(self.path)
+    def __init__(self, path: str) -> None:
+        self.path = path
+        lock = Path(f"{path}.new")
+        self._locks = held(path), os.open(lock, os.O_WRONLY | os.O_CREAT, 0o600)
+        fcntl.flock(self._locks[1], fcntl.LOCK_EX)
+        lock.replace(path + DIR_LOCK_EXT)  # Dask must never find it unlocked
 
     def teardown(self, nanny: Nanny) -> None:
         """Delete the folder."""
-        os.close(self._held)
-        self._work_dir.release()
+        closed = Path(f"{self.path}.closed")
+        with suppress(OSError):  # first, as the worker may still be adding files
+            Path(self.path).replace(closed)
+        shutil.rmtree(closed, ignore_errors=True)
+        Path(self.path + DIR_LOCK_EXT).unlink(missing_ok=True)
+        for lock in self._locks:
+            os.close(lock)
 
 
-def replica_folder(scratch: str, run: str, dask_worker: Nanny) -> str:
-    """Return this nanny's folder for one `run` of a control plane; the folder of any other run is deleted."""
-    plugins = dask_worker.plugins
-    if ReplicaFolder.name in plugins and plugins[ReplicaFolder.name].run != run:
-        plugins.pop(ReplicaFolder.name).teardown(dask_worker)
-    if ReplicaFolder.name not in plugins:
-        plugins[ReplicaFolder.name] = ReplicaFolder(scratch, run)
-    return str(plugins[ReplicaFolder.name].path)
+def replica_folder(worker: Worker, run: str) -> str:
+    """Return the private folder that all workers of one nanny use during one `run` of a control plane."""
+    key = hashlib.sha256(f"{run} {worker.nanny}".encode()).hexdigest()[:16]
+    folder = Path(worker.local_directory).with_name(f"{ReplicaFolder.name}-{key}")
+    folder.mkdir(mode=0o700, exist_ok=True)
+    if folder.lstat().st_uid != os.getuid():
+        raise PermissionError(f"{folder} belongs to another user")
+    return str(folder)
+
+
+async def hand_over(worker: Worker, folder: str) -> None:
+    """Have the nanny own the folder; a nanny responds only after its first worker has started.
+
+    If either closes first, the folder is deleted here.
+    """
+    try:
+        while True:
+            with suppress(OSError):
+                await run_on(worker.rpc(worker.nanny).run, _adopt, folder)
+                return
+            await asyncio.sleep(_RETRY)
+    finally:
+        _delete_unless_adopted(folder)
+
+
+def _delete_unless_adopted(folder: str) -> None:
+    if not Path(folder + DIR_LOCK_EXT).exists():
+        shutil.rmtree(folder, ignore_errors=True)
+
+
+def _adopt(folder: str, dask_worker: Nanny) -> None:
+    """Take over a folder, in the nanny's process, and delete that of an earlier run."""
+    earlier = dask_worker.plugins.get(ReplicaFolder.name)
+    if dask_worker.status not in {Status.closing, Status.closed} and (
+        earlier is None or earlier.path != folder
+    ):
+        dask_worker.plugins[ReplicaFolder.name] = ReplicaFolder(folder)
+        if earlier is not None:
+            earlier.teardown(dask_worker)

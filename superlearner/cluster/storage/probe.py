@@ -31,7 +31,7 @@ def fingerprint(path: str) -> str | None:
 
 
 async def why_not_shared(path: str, expected: str | None, dask_worker: Worker) -> str | None:
-    """Return why this worker cannot use the state directory, to follow the directory's name; None if it can.
+    """Return why this worker cannot use the state directory, as in "It ... on this worker"; None if it can.
 
     Unless the directory has the scheduler's `fingerprint`, the scheduler has to find a file that the worker creates.
     """
@@ -44,7 +44,7 @@ async def why_not_shared(path: str, expected: str | None, dask_worker: Worker) -
         seen = await run_on(dask_worker.scheduler.run_function, os.path.exists, str(probe))
     finally:
         probe.unlink(missing_ok=True)  # noqa: ASYNC240 - once, before the node serves anything
-    return None if seen else "is not shared: the scheduler does not see a file that was created in it"
+    return None if seen else "is not shared: the scheduler does not see files created"
 
 
 def _create(probe: Path) -> str | None:
