@@ -14,15 +14,12 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from superlearner.cli.output import json_option, print_json
+from superlearner.cli.restore_report import RestoreReport, state_ages, unreadable
 from superlearner.errors import SuperlearnerError
 
 if TYPE_CHECKING:
     from superlearner.cluster.wire.connection_file import ConnectionInfo
     from superlearner.core.picture.snapshot import ClusterSnapshot
-
-
-#: How many restored sandboxes `start` names.
-_SHOWN = 20
 
 
 def _names(_ctx: click.Context, _param: click.Parameter, number: int | None) -> list[str] | None:
@@ -88,58 +85,6 @@ def stored_states(path: str | Path) -> dict[str, float | None]:
         return {}
 
 
-def unreadable(path: str | Path) -> dict[str, str]:
-    """Return why each sandbox and group cannot be brought back, by its name."""
-    from superlearner.cluster.storage.state_dir import StateDirectory
-
-    directory = StateDirectory(path)
-    with suppress(FileNotFoundError):  # no cluster has run yet
-        directory.load_sandboxes()
-        directory.load_groups()
-    groups = {f"group {id}": why for id, why in directory.unreadable_groups}
-    return dict(directory.unreadable) | groups
-
-
-def say_unreadable(reasons: dict[str, str]) -> None:
-    """Say what a start could not bring back."""
-    for name, why in reasons.items():
-        click.echo(f"Not brought back: {name} ({why}). Its other files are kept.", err=True)
-
-
-def _before_crash(stored: dict[str, float | None]) -> dict[str, float | None]:
-    """Return how many seconds before the crash of the last run each state was stored; nothing if it was stopped."""
-    from superlearner.cluster.wire.connection_file import journal_path
-    from superlearner.cluster.wire.journal import read_broken_off
-
-    ended = None
-    with suppress(SuperlearnerError):  # without a journal this is not known
-        ended = read_broken_off(journal_path()) if stored else None
-    if ended is None:
-        return {}
-    ended = max(ended, *(at or 0.0 for at in stored.values()))  # the journal may have had no room for its end
-    return {id: None if at is None else max(0.0, ended - at) for id, at in stored.items()}
-
-
-def _ages(before_end: dict[str, float | None], end: str = "crash") -> list[str]:
-    """Say how old each restored state is: first those without one, then the oldest.
-
-    >>> _ages({"hall": 0.0, "shop": 4.2, "till": None})
-    ['till: no state was stored; it begins anew', 'shop: state stored 4.2 s before the crash', \
-'hall: state stored at the last sign of life before the crash']
-    """
-    from superlearner.views import format as fmt
-
-    def said(id: str, age: float | None) -> str:
-        if age is None:
-            return f"{id}: no state was stored; it begins anew"
-        before = f"{fmt.seconds(age)} before" if age else "at the last sign of life before"
-        return f"{id}: state stored {before} the {end}"
-
-    oldest = sorted(before_end.items(), key=lambda one: (one[1] is not None, -(one[1] or 0.0), one[0]))
-    more = [f"and {len(oldest) - _SHOWN} more, stored later"] if len(oldest) > _SHOWN else []
-    return [said(*one) for one in oldest[:_SHOWN]] + more
-
-
 def look() -> ClusterSnapshot:
     """Return the picture of the running local cluster, if possible without the time that it takes to import Dask."""
     from superlearner.cluster.local.picture_socket import read_picture
@@ -165,37 +110,6 @@ def described(connection: ConnectionInfo) -> dict[str, Any]:
     }
 
 
-def brought_back(stored: dict[str, float | None]) -> tuple[int, dict[str, float | None]]:
-    """Return how many sandboxes the start after which this is called has restored, and `_before_crash`."""
-    return sum(info.status not in {"stopped", "failed"} for info in look().sandboxes()), _before_crash(stored)
-
-
-def damaged_journals() -> set[str]:
-    """Return the damaged journals that starts have set aside."""
-    from superlearner.cluster.wire.connection_file import DAMAGED, journal_path
-
-    return set(map(str, journal_path().parent.glob(f"{journal_path().name}{DAMAGED}*[0-9]")))
-
-
-def say_set_aside(journals: set[str]) -> None:
-    """Say that a start has found a damaged journal."""
-    for path in journals:
-        click.echo(
-            f"The journal was damaged, so a new one has begun; the old one is kept as {path}. "
-            "When the last run ended is not known."
-        )
-
-
-def say_restored(count: int, before_crash: dict[str, float | None]) -> None:
-    """Say how many sandboxes a start has brought back, and how old their states are after a crash."""
-    if count:
-        from superlearner.views import format as fmt
-
-        click.echo(f"Brought back {fmt.count(count, 'sandbox', 'sandboxes')} of the run before.")
-        for line in _ages(before_crash):
-            click.echo(f"  {line}")
-
-
 def say_other_size(wanted: list[str] | None) -> None:
     """Say so if the cluster that runs already has more or fewer nodes than were asked for."""
     if wanted is None or (there := len(look().nodes(time.time()))) == len(wanted):
@@ -218,31 +132,26 @@ def start(nodes: list[str] | None, *, as_json: bool) -> None:
     One that runs already is left as it is. The sandboxes of one that was killed, or kept them, start again.
     """
     from superlearner.cluster.local.launch import AlreadyRuns, start_daemon
-    from superlearner.cluster.wire.connection_file import find_connection, state_path
+    from superlearner.cluster.wire.connection_file import find_connection
 
     running = find_connection()
-    stored = stored_states(state_path()) if running is None else {}
-    damaged = damaged_journals()
+    report = RestoreReport()
     try:
         connection = running or start_daemon(nodes, detached=True)
     except AlreadyRuns:  # another process has started it meanwhile
         connection = running = found()
-    restored, before_crash = brought_back(stored) if running is None else (0, {})
-    damaged = damaged_journals() - damaged
-    lost = unreadable(state_path()) if running is None else {}
-    if running is not None:
+    if running is None:
+        report.collect(look)
+    else:
         say_other_size(nodes)
     if as_json:
-        news = {"restored": restored, "before_crash": before_crash, "damaged_journals": sorted(damaged)}
-        print_json(described(connection) | {"started": running is None, "not_restored": lost} | news)
+        print_json(described(connection) | {"started": running is None} | report.as_json())
         return
     told = "The cluster is ready" if running is None else "A cluster runs already"
     click.echo(
         f"{told}: nodes {', '.join(connection.nodes)}; process {connection.pid}; {connection.plain_address}"
     )
-    say_restored(restored, before_crash)
-    say_unreadable(lost)
-    say_set_aside(damaged)
+    report.show()
 
 
 def _stored(connection: ConnectionInfo) -> list[str]:
@@ -318,7 +227,7 @@ def _kept(connection: ConnectionInfo, sandboxes: list[str], older: dict[str, flo
     return [
         *said,
         f"{_named(sandboxes)}: kept; the next start brings them back.",
-        *(f"  {line}" for line in _ages(older, "stop")),
+        *(f"  {line}" for line in state_ages(older, "stop")),
         *(f"  {id}: not saved whole: {lacks}" for id, lacks in _not_whole(connection, sandboxes).items()),
     ]
 

@@ -14,21 +14,13 @@ from pathlib import Path
 
 import click
 
-from superlearner.cli.cluster import (
-    brought_back,
-    damaged_journals,
-    end_and_keep,
-    nodes_option,
-    say_other_size,
-    say_restored,
-    say_set_aside,
-    say_unreadable,
-    stored_states,
-    unreadable,
-)
+from superlearner.cli import cluster
+from superlearner.cli.cluster import end_and_keep, nodes_option, say_other_size
+from superlearner.cli.restore_report import RestoreReport
 from superlearner.cli.server import LISTENS
 from superlearner.cli.signals import stops_cleanly
 from superlearner.errors import SuperlearnerError
+from superlearner.folders import local_path
 from superlearner.installed import install_command
 
 #: Seconds that JupyterLab has to end its kernels before it is killed.
@@ -83,7 +75,7 @@ def notebooks(folder: Path | None) -> Path:
         return folder.resolve()
     from superlearner.teaching.copies import copy_notebooks, home_folder
 
-    root = (folder or home_folder()).resolve()
+    root = local_path(folder or home_folder(), "DIR").resolve()
     new = ", ".join(path.name for path in copy_notebooks(root))
     click.echo(f"Your notebooks are in {root}{f' (new: {new})' if new else ''}.")
     return root
@@ -93,7 +85,7 @@ def notebooks(folder: Path | None) -> Path:
 def local_cluster(nodes: list[str] | None, *, quiet: bool = False) -> Iterator[None]:
     """Make sure that the shared local cluster runs; one that was started here ends, and keeps its sandboxes on disk."""
     from superlearner.cluster.local.launch import start_daemon
-    from superlearner.cluster.wire.connection_file import find_connection, state_path
+    from superlearner.cluster.wire.connection_file import find_connection
 
     running = find_connection()
     if running is not None:
@@ -102,7 +94,7 @@ def local_cluster(nodes: list[str] | None, *, quiet: bool = False) -> Iterator[N
         say_other_size(nodes)
         yield
         return
-    stored, damaged = stored_states(state_path()), damaged_journals()
+    report = RestoreReport()
     started = start_daemon(nodes, detached=True)
     try:
         if not quiet:
@@ -110,9 +102,8 @@ def local_cluster(nodes: list[str] | None, *, quiet: bool = False) -> Iterator[N
                 f"The cluster is ready: nodes {', '.join(started.nodes)}.\n"
                 "It ends with this command. Its sandboxes are kept, and the next start brings them back."
             )
-            say_restored(*brought_back(stored))
-            say_unreadable(unreadable(state_path()))
-            say_set_aside(damaged_journals() - damaged)
+            report.collect(cluster.look)
+            report.show()
         yield
     finally:
         end_and_keep(started)

@@ -8,6 +8,7 @@ import click
 
 from superlearner.cli.output import json_option, print_json, write_file
 from superlearner.errors import SuperlearnerError
+from superlearner.folders import local_path
 from superlearner.views import format as fmt
 
 
@@ -121,6 +122,7 @@ def build_site(folder: Path, runtime: Path | None, *, as_json: bool) -> None:
     from superlearner.teaching import site
     from superlearner.teaching.lesson import find_lessons, lessons_folder
 
+    local_path(folder, "FOLDER")
     slow = site.build_site(folder, site.first_lessons(find_lessons(lessons_folder())), runtime)
     if slow:
         click.echo(slow, err=True)

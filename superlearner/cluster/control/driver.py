@@ -166,6 +166,25 @@ class ControlDriver(Effects):
         await self.faults.close()
         await self.nodes.close()
 
+    async def close_directory(self) -> None:
+        """Sync and unlock the state directory."""
+        if self._directory is not None:
+            try:
+                await asyncio.to_thread(self._directory.close)
+            except RuntimeError:  # the interpreter is exiting
+                self._directory.close()
+
+    def report_unreadable(self, directory: StateDirectory) -> None:
+        """Record also which sandboxes may have lost replies to a power cut, which need not damage any file."""
+        super().report_unreadable(directory)
+        reason = "the machine went down, so changes that were not yet synced to disk may be missing"
+        detail = {"advice": "Use Checkpoint(fsync=True) where replies must survive a power cut."}
+        for record in list(self.state.sandboxes.values()) if directory.rebooted else ():
+            if record.spec.checkpoint.durability == "reply" and not record.spec.checkpoint.fsync:
+                self.record(
+                    Event("state_lost", at=self.now(), sandbox=record.id, reason=reason, detail=detail)
+                )
+
     def watch(self, facts: dict[str, Any]) -> bool:
         """Watch a node's process through the kernel; return False if that is not possible."""
         return False

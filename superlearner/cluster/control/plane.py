@@ -229,8 +229,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         await self.end()
         await self.client.close()
         self._recorder.close()
-        if self._directory is not None:
-            self._directory.close()
+        await self.close_directory()
 
     def _node_at(self, address: str) -> str | None:
         """Return the name of the node at an address; None if no node was known there."""

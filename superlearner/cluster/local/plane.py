@@ -124,8 +124,7 @@ class LocalPlane(ControlDriver):
         if self._directory is not None:
             await self.node.save_all()
         await self.node.close()
-        if self._directory is not None:
-            self._directory.close()
+        await self.close_directory()
 
     async def make(self, i: StartInstance) -> None:
         """Create the instance; it starts in the background and reports the outcome."""

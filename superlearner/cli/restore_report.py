@@ -1,0 +1,173 @@
+"""What a start of the local cluster has restored, according to the cluster and not to the files that it found."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from superlearner.errors import SuperlearnerError, in_words
+
+if TYPE_CHECKING:
+    from superlearner.core.picture.snapshot import ClusterSnapshot
+    from superlearner.core.snapshots import SandboxInfo
+
+#: How many states are listed with their age.
+_SHOWN = 20
+#: Seconds to wait for sandboxes to start, and after which the wait is announced.
+_WAIT, _QUIET = 15.0, 2.0
+_STARTING = frozenset({"starting", "restarting"})
+_DOWN = frozenset({"stopped", "failed", "lost"})
+
+
+class RestoreReport:
+    """The outcome of a start: create it before the cluster starts, and `collect` it afterwards."""
+
+    def __init__(self) -> None:
+        self._earlier_journals = _damaged_journals()
+        self.restored: list[str] = []
+        self.starting: list[str] = []
+        #: Why a sandbox or group does not run.
+        self.not_restored: dict[str, str] = {}
+        #: Why a sandbox runs without its newest state.
+        self.state_lost: dict[str, str] = {}
+        #: Seconds between each restored checkpoint and the crash; None: it started without one.
+        self.before_crash: dict[str, float | None] = {}
+        self.damaged_journals: list[str] = []
+
+    def collect(self, look: Callable[[], ClusterSnapshot]) -> None:
+        """Wait until the sandboxes have started or failed, and find out with which state."""
+        from superlearner.cluster.wire.connection_file import journal_path, state_path
+        from superlearner.cluster.wire.journal import read_newest_run
+
+        self.not_restored = unreadable(state_path())
+        self.damaged_journals = sorted(_damaged_journals() - self._earlier_journals)
+        for info in _settled(look):
+            if info.status in _STARTING:
+                self.starting.append(info.id)
+            elif info.status not in _DOWN:
+                self.restored.append(info.id)
+            elif info.status != "stopped":
+                self.not_restored[info.id] = in_words(info.reason).rstrip(".")
+        stored: dict[str, float | None] = {}
+        with suppress(SuperlearnerError):  # without a journal this is not known
+            for event in read_newest_run(journal_path(), ("sandbox_restarted", "state_lost")):
+                if event.sandbox is None or event.sandbox not in self.restored:
+                    continue
+                if event.kind == "state_lost":
+                    self.state_lost[event.sandbox] = str(event.reason)
+                else:
+                    stored.setdefault(event.sandbox, event.detail.get("restored_at"))
+        self.before_crash = _before_crash(stored)
+        for id, why in self.state_lost.items():
+            if (at := stored.get(id)) is not None:
+                self.state_lost[id] = (
+                    f"{why}; it runs with its state of {time.strftime('%F %T', time.localtime(at))}"
+                )
+            elif id in stored:
+                self.restored.remove(id)
+                self.before_crash.pop(id, None)
+                self.state_lost[id] = f"{why}; it runs with its initial state"
+
+    def as_json(self) -> dict[str, Any]:
+        """Return the report for programs."""
+        return {
+            "restored": len(self.restored),
+            "starting": self.starting,
+            "not_restored": self.not_restored,
+            "state_lost": self.state_lost,
+            "before_crash": self.before_crash,
+            "damaged_journals": self.damaged_journals,
+        }
+
+    def show(self) -> None:
+        """Print the report."""
+        if self.restored:
+            from superlearner.views import format as fmt
+
+            click.echo(
+                f"Brought back {fmt.count(len(self.restored), 'sandbox', 'sandboxes')} of the run before."
+            )
+        for line in state_ages(self.before_crash):
+            click.echo(f"  {line}")
+        for id, why in self.state_lost.items():
+            click.echo(f"Lost state: {id} ({why}).", err=True)
+        for name, why in self.not_restored.items():
+            click.echo(f"Not brought back: {name} ({why}). Its other files are kept.", err=True)
+        if self.starting:
+            click.echo(f"Still starting: {', '.join(self.starting)}. `superlearner ls` shows the outcome.")
+        for path in self.damaged_journals:
+            click.echo(
+                f"The journal was damaged, so a new one has begun; the old one is kept as {path}. "
+                "When the last run ended is not known."
+            )
+
+
+def _settled(look: Callable[[], ClusterSnapshot]) -> list[SandboxInfo]:
+    """Return the sandboxes once none is starting, or after `_WAIT` seconds."""
+    began, announced = time.monotonic(), False
+    while True:
+        infos, waited = list(look().sandboxes()), time.monotonic() - began
+        if waited >= _WAIT or all(info.status not in _STARTING for info in infos):
+            return infos
+        if waited >= _QUIET and not announced:
+            announced = True
+            click.echo("Restoring sandboxes...", err=True)
+        time.sleep(0.05 + waited / 10)
+
+
+def unreadable(path: str | Path) -> dict[str, str]:
+    """Return why each sandbox and group cannot be brought back, by its name."""
+    from superlearner.cluster.storage.state_dir import StateDirectory
+
+    directory = StateDirectory(path)
+    with suppress(FileNotFoundError):  # no cluster has run yet
+        directory.load_sandboxes()
+        directory.load_groups()
+    groups = {f"group {id}": why for id, why in directory.unreadable_groups}
+    return dict(directory.unreadable) | groups
+
+
+def _damaged_journals() -> set[str]:
+    """Return the damaged journals that starts have set aside."""
+    from superlearner.cluster.wire.connection_file import DAMAGED, journal_path
+
+    return set(map(str, journal_path().parent.glob(f"{journal_path().name}{DAMAGED}*[0-9]")))
+
+
+def _before_crash(stored: dict[str, float | None]) -> dict[str, float | None]:
+    """Return how many seconds before the crash of the last run each state was stored; nothing if it was stopped."""
+    from superlearner.cluster.wire.connection_file import journal_path
+    from superlearner.cluster.wire.journal import read_broken_off
+
+    ended = None
+    with suppress(SuperlearnerError):  # without a journal this is not known
+        ended = read_broken_off(journal_path()) if stored else None
+    if ended is None:
+        return {}
+    ended = max(ended, *(at or 0.0 for at in stored.values()))  # the journal may have had no room for its end
+    return {id: None if at is None else max(0.0, ended - at) for id, at in stored.items()}
+
+
+def state_ages(before_end: dict[str, float | None], end: str = "crash") -> list[str]:
+    """Say how old each restored state is: first those without one, then the oldest.
+
+    >>> state_ages({"hall": 0.0, "shop": 4.2, "till": None})
+    ['till: no state was stored; it begins anew', 'shop: state stored 4.2 s before the crash', \
+'hall: state stored at the last sign of life before the crash']
+    """
+    from superlearner.views import format as fmt
+
+    def said(id: str, age: float | None) -> str:
+        if age is None:
+            return f"{id}: no state was stored; it begins anew"
+        before = f"{fmt.seconds(age)} before" if age else "at the last sign of life before"
+        return f"{id}: state stored {before} the {end}"
+
+    oldest = sorted(before_end.items(), key=lambda one: (one[1] is not None, -(one[1] or 0.0), one[0]))
+    more = [f"and {len(oldest) - _SHOWN} more, stored later"] if len(oldest) > _SHOWN else []
+    return [said(*one) for one in oldest[:_SHOWN]] + more
