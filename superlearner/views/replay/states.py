@@ -41,6 +41,7 @@ class States:
         self._known: Known = {}
         self._updates: list[_Update] = []
         self._count = 0
+        self._last_nodes: dict[str, str | None] = {}
         #: The newest pid at each place of a tree.
         self._pids: dict[str, str] = {}
         #: The lane of each pid.
@@ -85,6 +86,11 @@ class States:
         others = dict.fromkeys(id for id in snapshot.sandbox_rows if not self._wanted(id))
         snapshot = replace(snapshot, sandbox_rows=snapshot.sandbox_rows.after(others))
         state = stage(snapshot, self._recent, known=self._known)
+        for id, row in state["sandboxes"].items():
+            if row["node"] is None:  # it stays where it last ran, which saves a row of the stage
+                row["node"] = self._last_nodes.get(id)
+                state["left"].pop(id, None)
+            self._last_nodes[id] = row["node"]
         return {name: state[name] for name in (*TABLES, "faults")} | {
             "processes": {key: self._process(key, row) for key, row in state["processes"].items()},
             "reach": [snapshot.cluster.reachable, snapshot.cluster.known],

@@ -1,5 +1,6 @@
 // The replay widget. It follows an experiment while it runs, holding each step long enough to be seen.
 import { html, svg } from "./elements.js";
+import { keepInView } from "./keep_in_view.js";
 import { drawScheduler, SCHEDULER_HEIGHT } from "./scheduler.js";
 import { Sequence } from "./sequence.js";
 
@@ -78,7 +79,9 @@ class Replay {
     this.position = html("span", { class: "position" });
     this.caption = html("span", { class: "caption soft" });
     this.origin = html("span", { class: "origin soft" });
-    this.sentence = html("p", { class: "sentence", role: "status" });
+    this.sentence = html("p", { class: "sentence" });
+    this.violation = html("p", { class: "violated" });
+    this.status = html("div", { class: "status", role: "status" }, this.violation, this.sentence);
     this.note = html("p", { class: "note" });
     this.transcript = html("ol", { class: "transcript", hidden: "", tabindex: 0, "aria-label": "All steps" });
     this.scheduler = svg("svg", { class: "scheduler", height: SCHEDULER_HEIGHT });
@@ -99,7 +102,7 @@ class Replay {
       "section",
       { class: "sl-stage sl-replay", "aria-label": "Replay", tabindex: -1 },
       html("div", { class: "controls" }, ...controls),
-      this.sentence,
+      this.status,
       this.scheduler,
       this.nodes,
       this.sequence.element,
@@ -224,25 +227,17 @@ class Replay {
     const violated = Boolean(view.violation) && index === view.opened;
     const faults = state.faults.map(({ text }) => `▲ ${text}`).join(" ");
     this.root.dataset.mode = view.live ? "live" : mode;
-    this.sentence.setAttribute("aria-live", mode === "follow" ? "off" : "polite");
+    this.status.setAttribute("aria-live", mode === "follow" ? "off" : "polite");
     setText(this.sentence, step?.text ?? (view.live ? "Waiting for the first event…" : "Nothing happened."));
     setText(this.position, step ? `Step ${index + 1} of ${view.steps.length} · ${elapsed.toFixed(2)} s` : "");
-    this.caption.title = violated ? `✕ ${view.violation}` : faults || view.title;
-    this.caption.classList.toggle("violated", violated);
+    this.caption.title = [view.title, faults].filter(Boolean).join(" ");
+    setText(this.violation, violated ? `✕ ${view.violation}` : "");
     setText(this.caption, this.caption.title);
     setText(this.origin, `${view.live ? "live" : "replay"}, ${view.real ? "real" : "simulated"}`);
     setText(this.note, view.note);
     setText(this.play, mode === "pause" ? "Play" : "Pause");
     this.previous.setAttribute("aria-disabled", String(index === 0));
     this.next.setAttribute("aria-disabled", String(index === this.last));
-  }
-
-  /** Scroll a running experiment into view, but only if the reader is looking at its cell. */
-  reveal() {
-    const input = this.root.closest(".jp-Cell")?.querySelector(".jp-InputArea")?.getBoundingClientRect();
-    if (this.cursor.mode === "follow" && input && input.bottom > 0 && input.top < window.innerHeight) {
-      this.root.scrollIntoView({ block: "nearest" });
-    }
   }
 }
 
@@ -251,27 +246,24 @@ class Replay {
  * @param {StageCode} code
  */
 export function replayWidget(code) {
-  /** @type {Cursor | undefined} */
-  let cursor;
+  /** @type {Replay} The newest view of the model. */
+  let newest;
   return {
     /** @param {{model: Model, el: HTMLElement}} context */
     render({ model, el }) {
       const view = model.get("view");
-      const since = performance.now();
-      cursor = {
-        index: view.follow ? 0 : view.opened,
-        mode: view.follow ? "follow" : "pause",
-        since,
-        ...cursor,
-      };
-      const replay = new Replay(code, view, cursor);
+      if (!newest && (view.follow || view.violation)) {
+        keepInView(
+          () => newest.root,
+          () => newest.cursor.mode === "follow",
+        );
+      }
+      /** @type {Cursor} */
+      const start = { index: view.opened, mode: view.follow ? "follow" : "pause", since: performance.now() };
+      const replay = new Replay(code, view, newest ? { ...newest.cursor } : start);
+      newest = replay;
       const update = () => replay.update(model.get("view"));
-      const observer = new ResizeObserver(() =>
-        requestAnimationFrame(() => {
-          replay.layOut();
-          replay.reveal();
-        }),
-      );
+      const observer = new ResizeObserver(() => requestAnimationFrame(() => replay.layOut()));
       el.append(replay.root);
       update();
       observer.observe(replay.root);

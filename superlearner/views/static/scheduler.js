@@ -7,7 +7,7 @@ import { crossAt, svg } from "./elements.js";
  * @typedef {Record<string, {x: number, y: number, w: number}>} NodePlaces
  */
 
-export const SCHEDULER_HEIGHT = 36;
+export const SCHEDULER_HEIGHT = 42;
 
 /**
  * @param {State} state
@@ -15,7 +15,7 @@ export const SCHEDULER_HEIGHT = 36;
  * @param {number} width
  */
 export function drawScheduler({ nodes, reach: [reachable, known] }, places, width) {
-  const count = `counts ${reachable} of ${known} nodes${2 * reachable > known ? "" : ": no majority"}`;
+  const count = `reaches ${reachable} of ${known} nodes${2 * reachable > known ? "" : ": no majority"}`;
   const drawn = svg(
     "g",
     {},
@@ -26,7 +26,7 @@ export function drawScheduler({ nodes, reach: [reachable, known] }, places, widt
   for (const [name, node] of Object.entries(nodes)) {
     const place = places[name];
     if (!place || place.y > SCHEDULER_HEIGHT) continue; // in a lower row, a node's own status has to do
-    const x = place.x + 7;
+    const x = place.x + 36;
     const cut = node.cut?.includes("scheduler");
     const silent = node.frozen || ["suspected", "down", "fenced"].includes(node.status);
     const label = cut ? "link cut" : silent ? "no heartbeats" : "heartbeats";
@@ -37,7 +37,7 @@ export function drawScheduler({ nodes, reach: [reachable, known] }, places, widt
       }),
       svg(
         "text",
-        { class: `small ${cut || silent ? "" : "soft"}`, x: x + 13, y: 35, "data-link": name },
+        { class: `small ${cut || silent ? "" : "soft"}`, x: x + 10, y: 37, "data-link": name },
         label,
       ),
       cut ? crossAt(x, 33) : "",

@@ -20,7 +20,7 @@ const MAX_LETTERS = 22;
 /** How far an arrow advances, in pixels. */
 const SLANT = 10;
 /** A folded step draws at most this many copies of a mark. */
-const MAX_COPIES = 40;
+const MAX_COPIES = 30;
 const LOST = { call: "undelivered", cast: "undelivered", reply: "lost", event: "" };
 
 /** @param {Mark} mark */
@@ -108,8 +108,8 @@ export class Sequence {
       class: `mark ${mark.kind} ${mark.bad ? "bad" : ""} ${mark.repeated ? "repeated" : ""}`,
     });
     parent.append(group);
-    const copies = Math.min(mark.count, MAX_COPIES);
-    const pitch = Math.min(8, 110 / copies);
+    const copies = mark.kind === "reply" && !mark.bad ? 1 : Math.min(mark.count, MAX_COPIES);
+    const pitch = Math.min(8, 100 / copies);
     const offsets = Array.from({ length: copies }, (_, copy) => x + copy * pitch);
     const last = x + (copies - 1) * pitch;
     const y = this.y(mark.lane);

@@ -17,7 +17,7 @@ def _bundle() -> str:
     """Join the modules and the stage's drawing code, since a widget's script cannot import files."""
     modules = "\n".join(
         (_STATIC / name).read_text("utf-8")
-        for name in ("elements.js", "scheduler.js", "sequence.js", "replay.js")
+        for name in ("elements.js", "keep_in_view.js", "scheduler.js", "sequence.js", "replay.js")
     )
     stage = code(("run.js", "places.js", "draw.js", "sandbox.js"))
     return (
