@@ -99,8 +99,9 @@ def falling(kernel: Kernel) -> bool:
 def _is_falling(process: Process) -> bool:
     if isinstance(process, SupervisorProcess) and process.state is not None:
         return process.state.phase == "ending" or (process.has_dead_child and not process.suspended)
-    # During an async `terminate`, the state may hold half the effect of the handler that crashed.
-    return process.status == "stopping" and isinstance(process, ServerProcess) and process.recovers
+    # A recovering server that is about to exit takes the tree with it; its state may hold half of a crashed handler.
+    exiting = process.status == "stopping" or process.parent not in process.kernel.processes
+    return exiting and isinstance(process, ServerProcess) and process.recovers
 
 
 def ended(kernel: Kernel) -> bool:

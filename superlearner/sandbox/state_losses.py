@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from superlearner.errors import LEAVE_OUT, StartFailed, in_words
+from superlearner.otp import _snapshot
 from superlearner.otp._class_host import ClassHost
 from superlearner.otp._kernel import Kernel, label
 from superlearner.otp._process import Process
@@ -14,10 +15,17 @@ from superlearner.sandbox.unsaved_states import path_name
 
 #: Seconds that a restored actor has to restart its background work.
 _GRACE = 0.5
+#: Seconds between checks whether the supervisors have handled an exit.
+_POLL_INTERVAL = 0.002
 
 
 def report_reset(process: Process) -> None:
     """Report that a process of a ``durability="reply"`` sandbox has exited, and its state with it."""
+    if _snapshot.ended(process.kernel):
+        return  # the whole sandbox restarts from its checkpoint, which has this state
+    if _snapshot.falling(process.kernel):
+        process.loop.call_later(_POLL_INTERVAL, report_reset, process)
+        return
     reason = f"process {label(process)!r} exited, and a restart from init discards its acknowledged state"
     _report(process.kernel, reason, "Start it with child(..., recover=True) to keep its state.")
 

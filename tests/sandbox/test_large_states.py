@@ -258,3 +258,18 @@ async def test_a_checkpoint_that_is_asked_for_replaces_that_of_a_child(node):
     assert pickled_by(node.checkpoints.newest("shop")[0]) == box.instance._host.pid
     before = node.checkpoints.newest("shop")[0].seq
     assert (await box.instance.checkpoint())["seq"] == before + 1
+
+
+@pytest.mark.slow
+@with_files
+async def test_a_stalled_child_is_noticed_without_its_timeout_and_remembered_after_a_restart(node):
+    box = await node.start(checkpoint=Checkpoint(every=0.02))
+    for restarted in (False, True):
+        if restarted:
+            await kill(node, box)
+        await box.call(("do", forking(timeout=math.inf)))
+        await box.call(("set", Large(hangs=True)))
+        seq = (await box.instance.checkpoint())["seq"]
+        assert pickled_by(await saved_after_a_call(node, box, seq + 1)) == box.instance._host.pid
+        (stall,) = node.told("checkpoint_failed")
+        assert "stalled" in stall["reason"]
