@@ -17,7 +17,7 @@ from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Any, get_args
 
-from superlearner.folders import write_private
+from superlearner.folders import local_path, write_private
 from superlearner.immutable import immutable
 from superlearner.teaching.check import ChartQuestion, Exercise, Outcome, Question
 
@@ -195,7 +195,7 @@ def default_path() -> Path:
     """Return where the progress file lies."""
     named = os.environ.get(PROGRESS_VARIABLE)
     if named:
-        return Path(named).expanduser()
+        return local_path(named, PROGRESS_VARIABLE).expanduser()
     if sys.platform == "emscripten" and _BROWSER_FILES.is_dir():
         return _BROWSER_FILES / "progress.json"
     data = os.environ.get("XDG_DATA_HOME") or "~/.local/share"
