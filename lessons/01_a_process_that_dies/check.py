@@ -4,7 +4,7 @@ from breaks import came_back
 from first_release import SHOP
 
 from superlearner.otp import child, supervisor
-from superlearner.teaching import Exercise, Mistake, Prediction, Recall, Step, finders
+from superlearner.teaching import ChartQuestion, Exercise, Mistake, Prediction, Recall, Step, finders
 
 LARGEST = Recall(
     id="largest",
@@ -145,5 +145,18 @@ NODE = Prediction(
     process="counter",
 )
 
-QUESTIONS = (LARGEST, REPAIR, COUNTER, PROCESS, PROGRAM, NODE)
+CHART = ChartQuestion(
+    id="radius",
+    question="Each of the six halls has its own sandbox, on three nodes. Which failure still takes down more than one?",
+    choices={
+        "node": "A killed node.",
+        "program": "A killed program.",
+        "none": "None: each hall is isolated now.",
+    },
+    right="node",
+    why="At six sandboxes the node's line stays at 2, because two sandboxes share each node. Only more nodes "
+    "lower it.",
+)
+
+QUESTIONS = (LARGEST, REPAIR, COUNTER, PROCESS, PROGRAM, NODE, CHART)
 EARLIER = (SHOP,)

@@ -1,7 +1,7 @@
 """The questions of lesson 2: pure functions of what was recorded."""
 
 from superlearner.otp import child, supervisor
-from superlearner.teaching import Exercise, Mistake, Prediction, Recall, finders
+from superlearner.teaching import ChartQuestion, Exercise, Mistake, Prediction, Recall, finders
 from superlearner.teaching.shop import Session
 
 NOTICED = Recall(
@@ -143,4 +143,17 @@ HALL = Exercise(
     ),
 )
 
-QUESTIONS = (NOTICED, STATE, UNWATCHED, LINKED, LATE, HALL)
+CHART = ChartQuestion(
+    id="crowd",
+    question="One session is killed. As the shop gets more customers, how does the damage change?",
+    choices={
+        "links": "It grows with links, and stays the same with monitors.",
+        "both": "It grows with both, but faster with links.",
+        "neither": "It stays the same: two processes with links, one with monitors.",
+    },
+    right="links",
+    why="With links the exit spreads through the hall to every session: 9 processes for 8 customers. A monitor "
+    "only delivers a message.",
+)
+
+QUESTIONS = (NOTICED, STATE, UNWATCHED, LINKED, LATE, HALL, CHART)

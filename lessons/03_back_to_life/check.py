@@ -1,6 +1,6 @@
 """The questions of lesson 3: pure functions of what was recorded."""
 
-from superlearner.teaching import Exercise, Mistake, Prediction, Raised, Recall, finders
+from superlearner.teaching import ChartQuestion, Exercise, Mistake, Prediction, Raised, Recall, finders
 
 LINKED = Recall(
     id="linked",
@@ -146,4 +146,17 @@ EXERCISE = Exercise(
     ),
 )
 
-QUESTIONS = (LINKED, TOLD, POISON, FINISHED, DONE, EXERCISE)
+CHART = ChartQuestion(
+    id="rate",
+    question="Three restarts in five seconds are allowed. When does the printer serve all ten customers?",
+    choices={
+        "slow": "When they arrive 2 s apart or more.",
+        "never": "Never: the fourth restart always closes the shop.",
+        "fast": "When they arrive quickly, all within five seconds.",
+    },
+    right="slow",
+    why="The curve jumps from 4 to 10 between 1.5 s and 2 s. The limit is a rate, so this bug passes a quiet test "
+    "and appears on a busy evening.",
+)
+
+QUESTIONS = (LINKED, TOLD, POISON, FINISHED, DONE, EXERCISE, CHART)

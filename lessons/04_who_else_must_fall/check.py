@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from superlearner.teaching import Exercise, Mistake, Prediction, Recall, finders
+from superlearner.teaching import ChartQuestion, Exercise, Mistake, Prediction, Recall, finders
 
 REMEMBERS = Recall(
     id="remembers",
@@ -178,4 +178,17 @@ SHOP = Exercise(
     ),
 )
 
-QUESTIONS = (REMEMBERS, HELD, ALONE, EVERYBODY, FINISHED, SHOP)
+CHART = ChartQuestion(
+    id="position",
+    question="One child crashes often, and no other relies on it. Where does it do the least harm under rest_for_one?",
+    choices={
+        "last": "Last in the list.",
+        "first": "First in the list.",
+        "anywhere": "Its position makes no difference.",
+    },
+    right="last",
+    why="The rest_for_one line falls from 5 to 1. For the first child it acts like one_for_all, and for the last "
+    "like one_for_one.",
+)
+
+QUESTIONS = (REMEMBERS, HELD, ALONE, EVERYBODY, FINISHED, SHOP, CHART)

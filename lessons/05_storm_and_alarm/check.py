@@ -3,7 +3,7 @@
 from itertools import pairwise
 
 from superlearner.otp import child, supervisor
-from superlearner.teaching import Exercise, Mistake, Prediction, Recall, finders
+from superlearner.teaching import ChartQuestion, Exercise, Mistake, Prediction, Recall, finders
 from superlearner.teaching.shop import Bank, Hall
 
 MIDDLE = Recall(
@@ -147,4 +147,13 @@ CARDS = Exercise(
     ),
 )
 
-QUESTIONS = (MIDDLE, PRINTER, BESIDE, PATIENCE, ALARM, CARDS)
+CHART = ChartQuestion(
+    id="peak",
+    question="The bank cannot handle twelve retries at the same moment. What lowers that peak?",
+    choices={"jitter": "Jitter.", "backoff": "A larger backoff factor.", "either": "Either of the two."},
+    right="jitter",
+    why="Backoff cuts the total by more than half, but the shops still retry in step, so the peak stays at 12. "
+    "Jitter spreads them out. Use both.",
+)
+
+QUESTIONS = (MIDDLE, PRINTER, BESIDE, PATIENCE, ALARM, CARDS, CHART)

@@ -1,6 +1,6 @@
 """The questions of lesson 6: pure functions of what was recorded."""
 
-from superlearner.teaching import Exercise, Mistake, Prediction, Raised, Recall, finders
+from superlearner.teaching import ChartQuestion, Exercise, Mistake, Prediction, Raised, Recall, finders
 from superlearner.teaching.schedules import Fault
 
 FUSE = Recall(
@@ -177,4 +177,17 @@ EVENING = Exercise(
     ),
 )
 
-QUESTIONS = (FUSE, BOOK, NEXT, LOST, TWICE, EVENING)
+CHART = ChartQuestion(
+    id="interval",
+    question="You halve the checkpoint interval, from 2 s to 1 s. What changes for a crash at the worst moment?",
+    choices={
+        "trade": "About half as many sales are lost, for twice as many checkpoints.",
+        "safe": "No sale is lost any more.",
+        "same": "The same sales are lost; only the number of checkpoints grows.",
+    },
+    right="trade",
+    why='A crash loses up to one interval of sales. With durability="reply" it loses none, at the price of a '
+    "checkpoint for each of these sales.",
+)
+
+QUESTIONS = (FUSE, BOOK, NEXT, LOST, TWICE, EVENING, CHART)

@@ -2,7 +2,7 @@
 
 from superlearner import Checkpoint
 from superlearner.otp import child
-from superlearner.teaching import Exercise, Mistake, Prediction, Recall, finders
+from superlearner.teaching import ChartQuestion, Exercise, Mistake, Prediction, Recall, finders
 from superlearner.teaching.schedules import Fault
 from superlearner.teaching.shop import Hall
 
@@ -152,4 +152,17 @@ KIOSK = Exercise(
     ),
 )
 
-QUESTIONS = (STORED, COMPANY, NOTE, THANKS, NODE, KIOSK)
+CHART = ChartQuestion(
+    id="stale",
+    question="The hall has restarted once. Which kiosk keeps losing orders?",
+    choices={
+        "hotel": "The hotel's, which never sees an error.",
+        "station": "The station's, which crashes.",
+        "both": "Both, because both have stored a pid.",
+    },
+    right="hotel",
+    why="The hotel's line rises with every order. The station's stays at 1: its crash makes it look up the new "
+    "pid.",
+)
+
+QUESTIONS = (STORED, COMPANY, NOTE, THANKS, NODE, KIOSK, CHART)

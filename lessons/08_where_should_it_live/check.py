@@ -1,7 +1,7 @@
 """The questions of lesson 8: pure functions of what was recorded."""
 
 from superlearner import Resources
-from superlearner.teaching import Exercise, Mistake, Prediction, Recall, finders
+from superlearner.teaching import ChartQuestion, Exercise, Mistake, Prediction, Recall, finders
 from superlearner.teaching.schedules import Fault
 from superlearner.teaching.shop import Hall
 
@@ -165,4 +165,18 @@ ANY_NODE = Exercise(
     hints=("Section 3 has a rule for one job. Here there are two.", "The label can be made from `job`."),
 )
 
-QUESTIONS = (OLD_PID, GROUP, EMPTY, COPIES, RULE, ANY_NODE)
+CHART = ChartQuestion(
+    id="weights",
+    question="Gamma has neither the most free memory nor the most free CPU. With 0.4 of each reserved, when is it "
+    "chosen?",
+    choices={
+        "balanced": "When memory and CPU have similar weights.",
+        "never": "Never: another node always scores higher.",
+        "always": "Always: it is the only node that is short of nothing.",
+    },
+    right="balanced",
+    why="Its line is on top from 0.4 to 0.6. The same load has three different winners, so the weights are a "
+    "policy: they say which resource matters to you.",
+)
+
+QUESTIONS = (OLD_PID, GROUP, EMPTY, COPIES, RULE, ANY_NODE, CHART)

@@ -5,7 +5,7 @@ from tempfile import NamedTemporaryFile
 
 from superlearner import MoveFailed
 from superlearner.otp import child
-from superlearner.teaching import Exercise, Mistake, Prediction, Recall, finders
+from superlearner.teaching import ChartQuestion, Exercise, Mistake, Prediction, Recall, finders
 
 EMPTY = Recall(
     id="empty",
@@ -157,4 +157,17 @@ TRAVEL = Exercise(
     hints=("A name can travel, an open file cannot.", "Open the file when you print, and close it again."),
 )
 
-QUESTIONS = (EMPTY, ORDER, HAND, DRAIN, FILE, TRAVEL)
+CHART = ChartQuestion(
+    id="pause",
+    question="How does the pause of a migration depend on the size of the state?",
+    choices={
+        "grows": "It grows with the size, and even an empty state needs a pause.",
+        "proportional": "It grows with the size, and an empty state needs no pause.",
+        "constant": "It does not: callers wait only while the name is switched.",
+    },
+    right="grows",
+    why="Hover over the first point: the handover itself takes time. Callers also wait while the state is saved "
+    "and loaded, so keep it small.",
+)
+
+QUESTIONS = (EMPTY, ORDER, HAND, DRAIN, FILE, TRAVEL, CHART)

@@ -1,6 +1,6 @@
 """The questions of lesson 10: pure functions of what was recorded."""
 
-from superlearner.teaching import Exercise, Mistake, Prediction, Recall
+from superlearner.teaching import ChartQuestion, Exercise, Mistake, Prediction, Recall
 from superlearner.teaching.shop import Hall
 
 REFUSED = Recall(
@@ -152,4 +152,13 @@ BOARD = Exercise(
     ),
 )
 
-QUESTIONS = (REFUSED, EPOCH, SHORT, LONG, LATE, BOARD)
+CHART = ChartQuestion(
+    id="lease",
+    question="Which lease avoids every needless failover and also keeps the outage under 3 s?",
+    choices={"none": "None of them.", "short": "2 s.", "long": "6 s."},
+    right="none",
+    why="The lease must outlast the longest stall, 4.5 s, and an outage lasts about one lease. The cluster cannot "
+    "tell slow from dead, so you choose which cost to pay.",
+)
+
+QUESTIONS = (REFUSED, EPOCH, SHORT, LONG, LATE, BOARD, CHART)

@@ -4,7 +4,7 @@ import re
 
 from superlearner import Checkpoint, NoQuorum
 from superlearner.otp import child
-from superlearner.teaching import Exercise, Mistake, Prediction, Recall
+from superlearner.teaching import ChartQuestion, Exercise, Mistake, Prediction, Recall
 from superlearner.teaching.check import Raised
 from superlearner.teaching.shop import PROGRAMME, Hall
 
@@ -151,4 +151,13 @@ KIOSK = Exercise(
     ),
 )
 
-QUESTIONS = (WOKEN, LATE, CABLE, ALONE, FOUR, KIOSK)
+CHART = ChartQuestion(
+    id="size",
+    question="Five nodes keep selling with two cut off. How many nodes do you need to keep selling with three cut off?",
+    choices={"seven": "Seven.", "six": "Six.", "five": "Five are enough."},
+    right="seven",
+    why="The curve rises only at odd sizes. The remaining nodes must outnumber the lost ones, so surviving f lost "
+    "nodes takes 2f + 1.",
+)
+
+QUESTIONS = (WOKEN, LATE, CABLE, ALONE, FOUR, KIOSK, CHART)

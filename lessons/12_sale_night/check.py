@@ -1,6 +1,6 @@
 """The questions of lesson 12: pure functions of what was recorded."""
 
-from superlearner.teaching import Exercise, Mistake, Prediction, Recall
+from superlearner.teaching import ChartQuestion, Exercise, Mistake, Prediction, Recall
 from superlearner.teaching.check import Raised
 from superlearner.teaching.schedules import Fault, schedule
 
@@ -185,4 +185,17 @@ SHOP = Exercise(
     ),
 )
 
-QUESTIONS = (HALF, STORED, ANN, REPAIR, SHOP)
+CHART = ChartQuestion(
+    id="loss",
+    question="Which test tells the shop with request ids from the shop without them?",
+    choices={
+        "lossy": "One that loses replies, even just one in five.",
+        "any": "Any test with twenty orders.",
+        "extreme": "Only one that loses half of the replies.",
+    },
+    right="lossy",
+    why="At 0 % both lines are at zero, so the broken shop passes. A test finds only the bugs whose faults it "
+    "injects.",
+)
+
+QUESTIONS = (HALF, STORED, ANN, REPAIR, SHOP, CHART)

@@ -19,7 +19,7 @@ LESSON = find_lesson("08")
 @pytest.mark.parametrize(
     ("right", "wrong", "said"),
     [
-        ("open_halls()\npanel", "open_halls(\npanel", "this cell is no Python: "),
+        ("open_halls()\nlive", "open_halls(\nlive", "this cell is no Python: "),
         ("# start(Payments, job, ...)", "# start(Payments, job ...)", "as the learner gets it, is no Python"),
         ('q.predict("empty", "nothing")', 'q.predict("emtpy", "nothing")', "no such question; there are: empty"),
         ('q.predict("empty", "nothing")', 'q.predict("empty", "nohting")', "there are the choices "),

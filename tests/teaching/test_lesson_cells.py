@@ -14,7 +14,7 @@ from lesson_kit import cells_of
 from test_examples import STAGES
 
 from superlearner.teaching.awaits import line_without_await
-from superlearner.teaching.check import Exercise, Prediction, Recall
+from superlearner.teaching.check import Exercise, Prediction
 from superlearner.teaching.choices import arranged
 from superlearner.teaching.lesson import find_lessons
 from superlearner.teaching.program import plain, run_source, standalone
@@ -29,8 +29,8 @@ def right_places(lesson) -> list[tuple[int, int]]:
     """Return of each question how many choices it has, and the place of the right one."""
     found = []
     for question in lesson.questions().values():
-        if isinstance(question, Recall | Prediction):
-            right = question.right if isinstance(question, Recall) else lesson.usual_choice(question.id)
+        if not isinstance(question, Exercise):
+            right = lesson.usual_choice(question.id) if isinstance(question, Prediction) else question.right
             found.append(
                 (len(question.choices), list(arranged(question.question, question.choices)).index(right))
             )

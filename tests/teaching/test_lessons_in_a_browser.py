@@ -64,6 +64,8 @@ def play(monkeypatch, capsys):
             shown = ast.fix_missing_locations(ast.Expression(result))
             value = eval(compile(shown, file, "eval"), names)
             played.append((source, f"{capsys.readouterr().out}\n{value}"))
+        if "panel" in names:
+            names["panel"].close()
         return played
 
     yield run

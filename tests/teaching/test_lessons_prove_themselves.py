@@ -89,11 +89,11 @@ COURSE = [lesson for lesson in find_lessons(LESSONS) if lesson.questions() and l
 def test_a_lesson_fits_into_one_sitting_and_has_all_its_parts(lesson):
     cells = [cell for cell in lesson.cells() if "proof" not in cell.tags]
     code = [cell.source for cell in cells if cell.kind == "code"]
-    assert sum(len(cell.source.split()) for cell in cells) <= 1500
-    assert len(code) <= 12
+    assert sum(len(cell.source.split()) for cell in cells) <= 1700
+    assert len(code) <= 14
     assert "q.recall()" in code[0]
     assert sum(isinstance(question, Recall) for question in lesson.questions().values()) == 2
-    assert "panel = watch(" in code[0] + code[1], "something alive within a minute"
+    assert re.search(r"watch\(|q\.experiment\(", "".join(code[:4])), "a live picture comes early"
     text = "\n".join(cell.source for cell in cells if cell.kind != "code")
     assert text.count("**Keep this:**") == text.count("<details>") == text.count("It has happened: ") == 1
     assert re.search(r'<a href="https://.*</details>', text, re.DOTALL), "its source can be opened"

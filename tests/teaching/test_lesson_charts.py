@@ -1,0 +1,89 @@
+"""Every lesson has a Bokeh chart that ipywidgets sliders drive, and a question about it."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import bokeh.models
+import ipywidgets
+import pytest
+from lesson_kit import cells_of
+
+from superlearner.teaching import ChartQuestion, Progress, Questions
+from superlearner.teaching.course_map import CourseMap
+from superlearner.teaching.exercise import NoQuestion
+from superlearner.teaching.lesson import find_lessons
+from superlearner.teaching.program import run_source, standalone
+
+LESSONS = [
+    lesson for lesson in find_lessons(Path(__file__).parents[2] / "lessons") if "01" < lesson.name < "13"
+]
+SLIDERS = (ipywidgets.IntSlider, ipywidgets.FloatSlider, ipywidgets.SelectionSlider)
+
+
+def open_panel(lesson):
+    """Run the learner's chart cell, with the definitions above it."""
+    exercise = next(cell.exercise for cell in lesson.cells() if cell.exercise)
+    names = run_source(standalone(lesson, exercise), f"<{lesson.name}>")
+    names["q"] = Questions(lesson, Progress())
+    [source] = [cell for cell in cells_of(lesson, solution=False) if "sweep(" in cell]
+    exec(source, names)
+    return names["panel"]
+
+
+def plotted(panel) -> set:
+    panel.wait()
+    assert panel.error is None
+    figure = panel.chart.figures[-1]
+    assert isinstance(figure, bokeh.models.Plot)
+    return set(figure.select_one({"name": "points"}).data["key"])
+
+
+@pytest.mark.parametrize(
+    "lesson",
+    [pytest.param(one, id=one.name, marks=() if one is LESSONS[0] else pytest.mark.slow) for one in LESSONS],
+)
+def test_each_slider_changes_the_result_and_adds_it_to_a_bokeh_chart(lesson):
+    with open_panel(lesson) as panel:
+        sliders = [control for control in panel.controls.values() if isinstance(control, SLIDERS)]
+        assert sliders
+        for slider in sliders:
+            before, result = plotted(panel), panel.points[-1].metrics
+            for value in getattr(slider, "options", None) or (slider.max, slider.min):
+                slider.value = value
+                panel.wait()
+            assert plotted(panel) > before
+            assert any(point.metrics != result for point in panel.points[len(before) :]), slider.description
+
+
+@pytest.mark.parametrize("lesson", LESSONS, ids=lambda lesson: lesson.name)
+def test_a_lesson_asks_about_its_chart_and_proves_the_answer(lesson):
+    [question] = [one for one in lesson.questions().values() if isinstance(one, ChartQuestion)]
+    cells = cells_of(lesson, solution=True)
+    at = cells.index(f'q.ask("{question.id}")')
+    assert "def run(cluster" in cells[at - 1]
+    assert "sweep(" in cells[at - 1]
+    assert f'q.ask("{question.id}", "{question.right}")' in cells[at + 1]
+
+
+def test_a_chart_question_gives_feedback_and_records_the_first_answer():
+    q = Questions(LESSONS[0], Progress())
+    assert "is not one of the choices" in q.ask("radius", "nod").text
+    assert "Not quite" in q.ask("radius", "program").text
+    _, *buttons, status = q.ask("radius").widget.children
+    next(button for button in buttons if button.description == "A killed node.").click()
+    assert "Right. At six sandboxes" in status.value
+    entry = Progress().entry(q.lesson.name, "radius")
+    assert (entry.outcome, entry.mistake, entry.tries) == ("passed", "program", 2)
+    with pytest.raises(NoQuestion, match="not a question about a chart"):
+        q.ask("counter")
+
+
+def test_a_lesson_completed_without_its_chart_stays_completed():
+    lesson, progress = LESSONS[0], Progress()
+    for id in lesson.questions().keys() - {"radius"}:
+        progress.checked(lesson.name, id, "passed")
+    assert repr(CourseMap([lesson], progress)).startswith("✓")
+    shown = Questions(lesson, progress).progress().text
+    assert "6 of 6 done" in shown
+    assert "optional: Each of the six halls" in shown
