@@ -74,7 +74,7 @@ def test_a_kill_during_a_write_leaves_the_last_confirmed_version(restart, monkey
     store.put(version(2))
     monkeypatch.setattr(os, "pwrite", failing(SystemExit()))
     with pytest.raises(SystemExit):
-        store.put(version(3))
+        store.put(CheckpointVersion.of("shop", 1, 3, bytes(10_000)))
     assert restart().newest("shop") == [version(2)]
 
 

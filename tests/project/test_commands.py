@@ -464,7 +464,7 @@ def test_a_start_with_a_wrong_setting_of_the_control_plane_says_so_alone(monkeyp
     monkeypatch.setattr(daemon, "_share_imports", lambda: Webhook("nonsense", print))
     monkeypatch.setattr(logging.getLogger("distributed"), "setLevel", lambda _level: None)
     settings = {"config": {}, "dashboard": False, "nodes": ["alpha"], "labels": {}, "journal": None}
-    with pytest.raises(SystemExit, match=r"^refused: .* superlearner\.alerts\.webhook is 'nonsense': write"):
+    with pytest.raises(SystemExit, match=r"^refused: .* superlearner\.alerts\.webhook is not a valid URL"):
         daemon.main(settings)
 
 

@@ -10,8 +10,11 @@ from __future__ import annotations
 import logging
 import os
 import struct
+import weakref
 import zlib
 from contextlib import suppress
+from dataclasses import fields, replace
+from operator import attrgetter
 from pathlib import Path
 
 import msgpack
@@ -24,6 +27,11 @@ logger = logging.getLogger(__name__)
 #: The size and CRC-32 of what follows. Size 0 marks a slot that is being written.
 _HEADER = struct.Struct(">QI")
 _STATE = ".state"
+_VALUES = attrgetter(*(field.name for field in fields(CheckpointVersion)))
+#: A write within one page is not torn by a signal.
+_PAGE = 4096
+#: Slots that stay open: every durable reply writes one on three nodes, and opening costs more than writing.
+_MAX_OPEN = 64
 
 
 class LocalReplicas(CheckpointStore):
@@ -48,6 +56,9 @@ class LocalReplicas(CheckpointStore):
         #: The slots that have a large state.
         self._linked: set[str] = set()
         self._warned = False
+        self._pack = msgpack.Packer(default=lambda _large_state: None).pack
+        self._handles: dict[str, int] = {}
+        weakref.finalize(self, _close_all, self._handles)
         for sandbox in {path.name.partition(".")[0] for path in Path(folder).iterdir()}:
             try:
                 found = [(one, slot) for slot in (0, 1) if (one := self._read(sandbox, slot, states))]
@@ -63,7 +74,7 @@ class LocalReplicas(CheckpointStore):
     def put(self, version: CheckpointVersion, keep: int = 3) -> None:
         """Store a version as `CheckpointStore.put` does, and write it if it is the newest."""
         super().put(version, keep)
-        if self.newest(version.sandbox)[0] is not version:
+        if self._versions[version.sandbox][0] is not version:
             return
         try:
             self._write(version)
@@ -82,20 +93,32 @@ class LocalReplicas(CheckpointStore):
 
     def _write(self, version: CheckpointVersion) -> None:
         slot = 1 - self._slots.get(version.sandbox, 1)
-        path, body = f"{self._folder}/{version.sandbox}.{slot}", msgpack.packb(version.head())
-        handle = open_private(path, os.O_WRONLY | os.O_CREAT)
-        try:
+        path, body = f"{self._folder}/{version.sandbox}.{slot}", self._pack(_VALUES(version))
+        handle = self._handles.get(path) or self._open(path)
+        commit = _HEADER.pack(len(body), zlib.crc32(body))
+        if len(commit) + len(body) <= _PAGE and not version.large and path not in self._linked:
+            commit += body
+        else:
+            os.lseek(handle, 0, os.SEEK_SET)
             write_all(handle, bytes(_HEADER.size) + body)
-            if path in self._linked:
-                self._linked.remove(path)
-                delete(path + _STATE)
-            if not isinstance(version.payload, bytes):
-                self._linked.add(path)
-                os.link(version.payload.path, path + _STATE)
-            os.pwrite(handle, _HEADER.pack(len(body), zlib.crc32(body)), 0)
-        finally:
-            os.close(handle)
+            self._link_state(path, version)
+        if os.pwrite(handle, commit, 0) != len(commit):
+            raise OSError(f"{path} was written only in part")
         self._slots[version.sandbox] = slot
+
+    def _open(self, path: str) -> int:
+        if len(self._handles) >= _MAX_OPEN:
+            _close_all(self._handles)
+        handle = self._handles[path] = open_private(path, os.O_WRONLY | os.O_CREAT)
+        return handle
+
+    def _link_state(self, path: str, version: CheckpointVersion) -> None:
+        if path in self._linked:
+            self._linked.remove(path)
+            delete(path + _STATE)
+        if not isinstance(version.payload, bytes):
+            self._linked.add(path)
+            os.link(version.payload.path, path + _STATE)
 
     def _read(self, sandbox: str, slot: int, states: StateFolder) -> CheckpointVersion | None:
         """Return the version in a slot; None if it has none, or an unfinished one, which was never confirmed."""
@@ -109,18 +132,26 @@ class LocalReplicas(CheckpointStore):
         body = data[_HEADER.size : _HEADER.size + size]
         if zlib.crc32(body) != checksum:
             raise OSError(f"the checksum of {path} is wrong")
-        fields = msgpack.unpackb(body)
-        if not isinstance(fields["payload"], bytes):
-            fields["payload"] = states.link(path + _STATE, fields["size"], fields["checksum"])
-            if fields["payload"] is None:
-                raise OSError(f"{path}{_STATE} is missing or incomplete")
-        return CheckpointVersion(**fields)
+        version = CheckpointVersion(*msgpack.unpackb(body))
+        if not version.large:
+            return version
+        state = states.link(path + _STATE, version.size, version.checksum)
+        if state is None:
+            raise OSError(f"{path}{_STATE} is missing or incomplete")
+        return replace(version, payload=state)
 
     def _delete(self, sandbox: str) -> None:
         newest = self._slots.pop(sandbox, 0)
         for slot in (1 - newest, newest):  # the older one must never be left alone
             path = f"{self._folder}/{sandbox}.{slot}"
             self._linked.discard(path)
+            if path in self._handles:
+                os.close(self._handles.pop(path))
             with suppress(OSError):
                 Path(path).unlink()
             delete(path + _STATE)
+
+
+def _close_all(handles: dict[str, int]) -> None:
+    while handles:
+        os.close(handles.popitem()[1])
