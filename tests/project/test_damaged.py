@@ -20,6 +20,7 @@ from hypothesis import strategies as st
 import superlearner as sl
 from superlearner.arsenal.http import tokens
 from superlearner.cluster.control.recorder import Recorder
+from superlearner.cluster.storage.checkpoint_files import CheckpointFiles
 from superlearner.cluster.storage.state_dir import StateDirectory
 from superlearner.cluster.wire.connection_file import ConnectionInfo
 from superlearner.core.checkpoints import CheckpointVersion
@@ -179,14 +180,13 @@ def test_a_checkpoint_is_taken_whole_or_not_at_all(tmp_path_factory, edits):
     folder = tmp_path_factory.mktemp("state")
     directory = StateDirectory(folder)
     state = msgpack.packb({"n": 42, "seats": list(range(50))})
-    with closing(directory):
-        directory.open().put(CheckpointVersion.of("shop", 1, 1, state))
+    directory.folder("shop").mkdir(parents=True)
+    CheckpointFiles(folder).put(CheckpointVersion.of("shop", 1, 1, state), keep=3)
     (file,) = (one for one in folder.rglob("1-1*") if one.is_file())
     whole = file.read_bytes()
     file.write_bytes(damaged(whole, edits))
-    with closing(StateDirectory(folder)) as again:
-        for version in again.open().newest("shop"):
-            assert not version.good or version.payload == state
+    (version,) = CheckpointFiles(folder).others("shop", ())
+    assert not version.good or version.payload == state
 
 
 @given(edits)
