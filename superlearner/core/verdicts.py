@@ -18,6 +18,7 @@ from superlearner.immutable import immutable
 
 ONE_OWNER = "a name has one owner at a time, and its epochs never go down"
 NOTHING_LOST = "no acknowledged write is lost"
+FORWARDS = "no caller sees durable state go backwards"
 ONCE = "no effect is doubled"
 DEFINITE = "what was said not to have happened did not happen"
 
@@ -177,6 +178,24 @@ def effects(
         _none(ONCE, asked, [o for o in asked if times(o) > 1], "took effect more than once"),
         _none(DEFINITE, refused, [o for o in refused if times(o)], "took effect all the same"),
     ]
+
+
+def never_backwards(operations: Iterable[Operation]) -> Verdict:
+    """Judge counters: no reply is behind one that any caller had received before the request was sent.
+
+    Linearizability implies this, but its search can give up on a long history. This check always decides.
+    """
+    replies = sorted((o for o in operations if o.outcome == "ok"), key=lambda o: o.invoked)
+    unseen = sorted(replies, key=_end, reverse=True)
+    highest: Counter[str] = Counter()
+    behind = []
+    for o in replies:
+        while _end(unseen[-1]) < o.invoked:
+            seen = unseen.pop()
+            highest[seen.subject] = max(highest[seen.subject], seen.value)
+        if o.value - (o.kind == "increment") < highest[o.subject]:
+            behind.append(o)
+    return _none(FORWARDS, replies, behind, "is behind an earlier reply")
 
 
 def _none(promise: str, judged: Sequence[Operation], broken: Sequence[Operation], what: str) -> Verdict:

@@ -9,10 +9,10 @@ from typing import Any
 from superlearner.errors import InvalidSpec
 from superlearner.immutable import immutable
 from superlearner.testing.schedule import NODES, Step
-from superlearner.testing.workload import COUNTER, REGISTER
+from superlearner.testing.workload import COUNTER, REGISTER, SUBJECTS
 
-#: Relative frequency of each fault. These are methods of ``cluster.chaos``, and those of `ORDERS` and `CLOCK`. The
-#: scheduler is killed at most once per run.
+#: Relative frequency of each fault. These are methods of ``cluster.chaos``, and those of `ORDERS`, `STATE` and
+#: `CLOCK`. The scheduler is killed at most once per run.
 WEIGHTS = {
     "kill_process": 3,
     "kill_sandbox": 4,
@@ -28,6 +28,9 @@ WEIGHTS = {
     "migrate_sandbox": 2,
     "restart_sandbox": 1,
     "step_clock": 2,
+    "crash_process": 3,
+    "poison_checkpoints": 3,
+    "kill_all_nodes": 1,
 }
 FAULTS = tuple(WEIGHTS)
 #: Faults that need a disk of the run's own.
@@ -36,6 +39,8 @@ DISK = {"fill_disk": 2}
 LINKS = frozenset({"partition", "cut", "delay", "drop", "flap", *DISK})
 #: Operations of the cluster itself: no faults, but they should coincide with some.
 ORDERS = frozenset({"migrate_sandbox", "restart_sandbox"})
+#: The methods of `superlearner.testing.nemesis_faults.StateFaults`.
+STATE = frozenset({"crash_process", "poison_checkpoints", "kill_all_nodes"})
 #: Sets the clock that the processes of the cluster read.
 CLOCK = "step_clock"
 #: Seconds by which it is set: as a time server does, after a short sleep, to another time zone, and to another year.
@@ -87,7 +92,7 @@ def _draw(rng: random.Random, nodes: tuple[str, ...], seconds: float, faults: li
 
 
 def _arguments(rng: random.Random, fault: str, nodes: tuple[str, ...]) -> tuple[Any, ...]:
-    node, sandbox = rng.choice(nodes), rng.choice((REGISTER, COUNTER))
+    node, sandbox = rng.choice(nodes), rng.choice(SUBJECTS)
     lasts = round(rng.choice((0.3, 0.8, 1.6, 2.5)) * rng.uniform(0.7, 1.3), 3)
     one, other = rng.sample((*nodes, "scheduler", "client"), 2)
     match fault:
@@ -99,7 +104,11 @@ def _arguments(rng: random.Random, fault: str, nodes: tuple[str, ...]) -> tuple[
             return sandbox, rng.choice((node, "auto"))
         case "kill_node":
             return (node,)
-        case "kill_scheduler":
+        case "crash_process":  # an actor survives exceptions
+            return (rng.choice((REGISTER, COUNTER)),)
+        case "poison_checkpoints":
+            return sandbox, rng.choice(("kill", "migrate")), lasts
+        case "kill_scheduler" | "kill_all_nodes":
             return ()
         case "fill_disk":
             return (lasts,)

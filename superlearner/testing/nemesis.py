@@ -25,14 +25,23 @@ from superlearner.cluster.wire.connection_file import ConnectionInfo
 from superlearner.core.history import Event
 from superlearner.core.linearizable import Counter, Model, Register, linearizable
 from superlearner.core.operations import Operation
-from superlearner.core.verdicts import Verdict, availability, effects, faults_in, one_owner, recoveries
+from superlearner.core.verdicts import (
+    Verdict,
+    availability,
+    effects,
+    faults_in,
+    never_backwards,
+    one_owner,
+    recoveries,
+)
 from superlearner.errors import NoConnection, SuperlearnerError
 from superlearner.testing import leftovers, workload
-from superlearner.testing.fault_schedule import CLOCK, DISK, LINKS, ORDERS, FaultSchedule
+from superlearner.testing.fault_schedule import CLOCK, DISK, LINKS, ORDERS, STATE, FaultSchedule
+from superlearner.testing.nemesis_faults import StateFaults
 from superlearner.testing.nemesis_report import ExecutedStep, NemesisReport
 from superlearner.testing.schedule import Step
 from superlearner.testing.strain import LargeState, SmallDisk, SteppedClock
-from superlearner.testing.workload import COUNTER, REGISTER, Client
+from superlearner.testing.workload import COUNTER, REGISTER, SUBJECTS, Client
 
 LIVENESS = "once faults end, every node and every sandbox is back"
 LEFT = "nothing is left of what was destroyed"
@@ -68,7 +77,14 @@ async def run_nemesis(
         nullcontext() if disk is None else disk.in_use(),
     ):
         async with Cluster(schedule.nodes, asynchronous=True) as cluster:
-            run = Run(schedule, cluster, LargeState(cluster, state) if state else None, disk, clock)
+            run = Run(
+                schedule,
+                cluster,
+                LargeState(cluster, state) if state else None,
+                disk,
+                clock,
+                subjects=SUBJECTS,
+            )
             trial, connection = await run.play(), run.connection
             were = leftovers.processes(connection)
     if left := leftovers.after_the_end(connection, were):
@@ -87,6 +103,8 @@ class Run:
         A local cluster with ``asynchronous=True``.
     large, disk, clock
         What else there is beside the clients. A schedule that fills the disk or sets the clock needs them.
+    subjects
+        The sandboxes of the workload that the clients call.
     """
 
     def __init__(
@@ -96,8 +114,12 @@ class Run:
         large: LargeState | None = None,
         disk: SmallDisk | None = None,
         clock: SteppedClock | None = None,
+        *,
+        subjects: tuple[str, ...] = (REGISTER, COUNTER),
     ) -> None:
         self._schedule = schedule
+        self._subjects = subjects
+        self._state_faults = StateFaults(cluster, schedule.nodes)
         self._large = large
         self._disk = disk
         self._clock = clock
@@ -123,7 +145,7 @@ class Run:
         unsubscribe = self.cluster.subscribe(self._heard)
         self._open = await asyncio.to_thread(leftovers.descriptors, self.connection)
         try:
-            for name in (REGISTER, COUNTER):
+            for name in self._subjects:
                 await workload.create(self.cluster, name)
             if self._large is not None:
                 await self._large.create()
@@ -131,7 +153,7 @@ class Run:
                 # The same moment on both clocks. Read now, as the wall clock may have been set since the import.
                 self._began, self._began_at = time.monotonic(), time.time()
                 stop = asyncio.Event()
-                working = [asyncio.create_task(client.work(stop)) for client in clients]
+                working = [asyncio.create_task(client.work(stop, self._subjects)) for client in clients]
                 if self._large is not None:
                     working.append(asyncio.create_task(self._large.work(stop)))
                 try:
@@ -205,6 +227,8 @@ class Run:
     def _doer(self, verb: str) -> Any:
         if verb in ORDERS:
             return self.cluster
+        if verb in STATE:
+            return self._state_faults
         if verb in DISK:
             return self._disk
         return self._clock if verb == CLOCK else self.cluster.chaos
@@ -270,6 +294,7 @@ class Run:
         try:
             async with asyncio.timeout(SETTLE):
                 while missing := await self._missing():
+                    await self._state_faults.restart_failed()
                     await changed.wait()
                     changed.clear()
         except TimeoutError:
@@ -288,7 +313,7 @@ class Run:
         down = [f"node {node.name} is {node.status}" for node in nodes if node.status != "up"]
         down += [f"node {name} is not known" for name in set(self._schedule.nodes) - set(status.nodes)]
         down += [f"sandbox {box.id} is {box.status}" for box in boxes if box.status != "running"]
-        down += [f"sandbox {name} is not known" for name in {REGISTER, COUNTER} - {box.id for box in boxes}]
+        down += [f"sandbox {name} is not known" for name in {*self._subjects} - {box.id for box in boxes}]
         return "; ".join(down if status.quorum else ["there is no quorum", *down])
 
     # -- Checks
@@ -296,10 +321,10 @@ class Run:
     async def _look(self, client: Client) -> dict[str, list[int]]:
         """Read the final states, and the numbers of the operations that changed them."""
         applied = {}
-        for name in (REGISTER, COUNTER):
+        for name in self._subjects:
             await client.once(name, "read")
             with suppress(SuperlearnerError):  # without a final state there is no verdict on it
-                numbers, _ = await self.cluster.sandbox(name).call(name, ("applied", 0, None), timeout=10.0)
+                numbers, _ = await workload.ask(self.cluster, name, "applied", 0, None, patience=10.0)
                 applied[name] = list(numbers)
         return applied
 
@@ -330,12 +355,15 @@ class Run:
             )
             for o in sorted(self.operations, key=lambda operation: operation.invoked)
         ]
-        models: dict[str, Model] = {REGISTER: Register(), COUNTER: Counter()}
+        models: dict[str, Model] = {
+            name: Register() if name == REGISTER else Counter() for name in self._subjects
+        }
         judged = []
         for name, model in models.items():
             theirs = [o for o in operations if o.subject == name]
             verdict = linearizable(theirs, model)
             judged.append(replace(verdict, promise=f"the {name} is linearizable"))
+        judged.append(never_backwards(o for o in operations if o.subject != REGISTER))
         judged.append(one_owner(operations, self.events))
         judged += effects(operations, applied, workload.CHANGES)
         if len(applied) < len(models):

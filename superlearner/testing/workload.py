@@ -1,6 +1,6 @@
-"""The nemesis's workload: a register and a counter in sandboxes, and clients that use them and record everything.
+"""The nemesis's workload: a register, a counter and a durable actor, and clients that record all their calls.
 
-Both store the numbers of all operations that changed them, so the final state shows lost and duplicated operations.
+All three store the numbers of all operations that changed them, so the final state shows lost and duplicated ones.
 Every reply names the instance that sent it.
 """
 
@@ -10,59 +10,93 @@ import asyncio
 import os
 import random
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from pathlib import Path
 from typing import Any
 
 from superlearner.core.operations import Operation
 from superlearner.core.spec import Checkpoint
-from superlearner.errors import SuperlearnerError
+from superlearner.errors import CallTimeout, SuperlearnerError
 from superlearner.otp import GenServer, Reply, child, self_, supervisor
 
-REGISTER, COUNTER = "register", "counter"
+REGISTER, COUNTER, ACTOR = SUBJECTS = "register", "counter", "actor"
 #: The requests to each sandbox; repeated entries are more frequent.
-KINDS = {REGISTER: ("read", "write", "write", "cas"), COUNTER: ("read", "increment", "increment")}
+KINDS = {
+    REGISTER: ("read", "write", "write", "cas"),
+    COUNTER: ("read", "increment", "increment"),
+    ACTOR: ("read", "increment", "increment"),
+}
 #: The requests that change a state.
 CHANGES = ("write", "cas", "increment")
 #: Timeout of a request, and pause after it, in seconds.
 PATIENCE, PAUSE = 2.0, 0.01
 
 
+class Poison:
+    """Can always be pickled, but not unpickled while a marker file exists; like a database that is locked."""
+
+    def __init__(self, marker: str) -> None:
+        self.marker = marker
+
+    def __setstate__(self, state: dict[str, str]) -> None:
+        self.marker = state["marker"]
+        if Path(self.marker).exists():
+            raise OSError("the nemesis has poisoned this checkpoint")
+
+
 class Remembering(GenServer):
-    """A server with the state ``(value, numbers of the operations that changed it)``; it replies ``(value, who)``."""
+    """Keeps ``(value, numbers of the operations that changed it, poison)``, and replies ``(value, who)``."""
 
     def init(self, value: Any) -> Any:
         """Start with a value and no operations."""
-        return value, ()
+        return value, (), None
+
+    def handle_cast(self, message: Any, state: Any) -> Any:
+        """Crash."""
+        raise RuntimeError("the nemesis has crashed this handler")
 
     def handle_call(self, request: Any, sender: Any, state: Any) -> Any:
         """Handle ``(kind, number, argument)``."""
         kind, number, argument = request
-        value, applied = state
+        value, applied, poison = state
         who = f"{str(self_())[1:].partition('.')[0]} {os.getpid()}"
         changed = (*applied, number)
         match kind:
             case "read":
                 return Reply((value, who), state)
             case "write":
-                return Reply((None, who), (argument, changed))
+                return Reply((None, who), (argument, changed, poison))
             case "increment":
-                return Reply((value + 1, who), (value + 1, changed))
+                return Reply((value + 1, who), (value + 1, changed, poison))
             case "cas" if value == argument[0]:
-                return Reply((True, who), (argument[1], changed))
+                return Reply((True, who), (argument[1], changed, poison))
             case "cas":
                 return Reply((False, who), state)
+            case "poison":
+                return Reply((None, who), (value, applied, Poison(argument)))
             case "applied":
                 return Reply((applied, who), state)
             case _:
                 raise ValueError(f"There is no operation {kind!r}.")
 
 
+class RememberingActor:
+    """The counter as an actor."""
+
+    def __init__(self) -> None:
+        self.state = Remembering().init(0)
+
+    async def handle(self, request: Any) -> Any:
+        """Handle a request as `Remembering` does."""
+        reply = Remembering().handle_call(request, None, self.state)
+        self.state = reply.state
+        return reply.value
+
+
 def application(name: str) -> Any:
     """Return the supervision tree of the register or the counter."""
     value = None if name == REGISTER else 0
-    # A process restarted by its supervisor would lose its state, as in OTP. Without restarts, the whole sandbox ends
-    # and is restarted from its newest checkpoint.
-    return supervisor([child(Remembering, value, id=name, name=name)], max_restarts=0)
+    return supervisor([child(Remembering, value, id=name, name=name, recover=True)])
 
 
 #: Passed to the cluster by their import paths.
@@ -70,7 +104,10 @@ register, counter = application(REGISTER), application(COUNTER)
 
 
 async def create(cluster: Any, name: str) -> None:
-    """Create one of the two sandboxes; their replies are durable."""
+    """Create one of the sandboxes; their replies are durable."""
+    if name == ACTOR:
+        await cluster.actor(RememberingActor, name=name, durable=True, max_restarts=1000, max_seconds=1.0)
+        return
     await cluster.create_sandbox(
         name,
         f"{__name__}:{name}",
@@ -81,17 +118,26 @@ async def create(cluster: Any, name: str) -> None:
     )
 
 
-async def ask(sandbox: Any, kind: str, number: int, argument: Any) -> tuple[Any, str | None]:
+async def ask(
+    cluster: Any, subject: str, kind: str, number: int | str, argument: Any, patience: float = PATIENCE
+) -> tuple[Any, str | None]:
     """Execute one operation; return its value, and the instance that replied, if known.
 
-    Calls to the counter have request ids, so they are sent again until there is a reply. That reply may be the recorded
-    one of an earlier instance.
+    Calls to the counter and the actor have request ids, so they are retried until there is a reply. That may be the
+    recorded reply of an earlier instance.
     """
-    if sandbox.id == REGISTER:
-        value, who = await sandbox.call(REGISTER, (kind, number, argument), timeout=PATIENCE)
+    request, sandbox = (kind, number, argument), cluster.sandbox(subject)
+    if subject == REGISTER:
+        value, who = await sandbox.call(REGISTER, request, timeout=patience)
         return value, who
-    request = (kind, number, argument)
-    value, _ = await sandbox.call(COUNTER, request, timeout=PATIENCE, request_id=f"request-{number}")
+    if subject == COUNTER:
+        value, _ = await sandbox.call(COUNTER, request, timeout=patience, request_id=f"request-{number}")
+        return value, None
+    try:
+        async with asyncio.timeout(patience):
+            value, _ = await (await cluster.actor(ACTOR)).handle(request)
+    except TimeoutError:
+        raise CallTimeout(ACTOR, patience) from None
     return value, None
 
 
@@ -126,10 +172,10 @@ class Client:
         self._numbers = numbers
         self._note = note
 
-    async def work(self, stop: asyncio.Event) -> None:
+    async def work(self, stop: asyncio.Event, subjects: Sequence[str]) -> None:
         """Send requests until `stop` is set."""
         while not stop.is_set():
-            subject = self._chance.choice((REGISTER, COUNTER))
+            subject = self._chance.choice(subjects)
             kind = self._chance.choice(KINDS[subject])
             await self.once(subject, kind, self._argument(kind))
             await asyncio.sleep(PAUSE * self._chance.uniform(0.5, 1.5))
@@ -140,7 +186,7 @@ class Client:
         asked = {"kind": kind, "argument": argument, "subject": subject, "number": number}
         try:
             async with asyncio.timeout(2 * PATIENCE):
-                value, who = await ask(self._cluster.sandbox(subject), kind, number, argument)
+                value, who = await ask(self._cluster, subject, kind, number, argument)
         except (SuperlearnerError, TimeoutError) as error:
             definite = isinstance(error, SuperlearnerError) and error.definite
             reason = getattr(error, "code", "call_timeout")

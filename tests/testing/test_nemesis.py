@@ -19,11 +19,13 @@ from superlearner.cli.demo_tale import DemoFailed, Tale
 from superlearner.cluster.client.chaos import Chaos
 from superlearner.cluster.client.cluster import Cluster
 from superlearner.core.operations import Operation
-from superlearner.core.verdicts import NOTHING_LOST, ONCE, ONE_OWNER, Verdict
-from superlearner.errors import InvalidSpec
+from superlearner.core.verdicts import FORWARDS, NOTHING_LOST, ONCE, ONE_OWNER, Verdict
+from superlearner.errors import InvalidSpec, MoveFailed
+from superlearner.otp import child
 from superlearner.testing import leftovers, workload
 from superlearner.testing.fault_schedule import FAULTS, WEIGHTS, FaultSchedule
-from superlearner.testing.nemesis import LIVENESS, run_nemesis
+from superlearner.testing.nemesis import LIVENESS, Run, run_nemesis
+from superlearner.testing.nemesis_faults import StateFaults
 from superlearner.testing.nemesis_report import ExecutedStep, NemesisReport
 from superlearner.testing.schedule import Step
 from superlearner.testing.strain import ARCHIVE, BLOCK, WHOLE, SmallDisk, SteppedClock
@@ -48,7 +50,9 @@ def test_a_seed_always_gives_the_same_schedule_and_others_give_others():
 def test_all_kinds_of_faults_are_drawn_and_each_is_something_that_the_cluster_does():
     drawn = {step.verb for seed in range(60) for step in FaultSchedule.generate(seed).steps}
     assert drawn == set(FAULTS) == set(WEIGHTS)
-    assert all(any(hasattr(one, fault) for one in (Chaos, Cluster, SteppedClock)) for fault in FAULTS)
+    assert all(
+        any(hasattr(one, fault) for one in (Chaos, Cluster, SteppedClock, StateFaults)) for fault in FAULTS
+    )
 
 
 def test_only_the_chosen_faults_are_drawn_in_time_and_the_scheduler_dies_once():
@@ -97,7 +101,12 @@ def test_a_killed_sandbox_and_a_killed_node_break_no_promise(tmp_path: Path):
 
 @pytest.mark.slow
 def test_writes_that_are_acknowledged_before_they_are_stored_are_found_to_be_lost(monkeypatch):
+    create = workload.create
+
     async def careless(cluster, name):
+        if name == workload.ACTOR:
+            await create(cluster, name)
+            return
         await cluster.create_sandbox(
             name, f"{workload.__name__}:{name}", checkpoint=sl.Checkpoint(every=None), max_restarts=100
         )
@@ -107,7 +116,41 @@ def test_writes_that_are_acknowledged_before_they_are_stored_are_found_to_be_los
     assert trial.verdict is False
     assert verdict(trial, NOTHING_LOST).holds is False
     assert verdict(trial, "the counter is linearizable").holds is False
+    assert verdict(trial, FORWARDS).holds is False
     assert verdict(trial, LIVENESS).holds is True
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("recover", [True, False])
+def test_state_goes_backwards_only_without_recover(recover: bool, monkeypatch):
+    create = workload.create
+
+    async def without_recover(cluster, name):
+        if name != workload.COUNTER:
+            return await create(cluster, name)
+        app = child(workload.Remembering, 0, id=name, name=name)
+        return await cluster.create_sandbox(name, app, checkpoint=sl.Checkpoint(durability="reply"))
+
+    async def script(run: Run):
+        await run.first(
+            lambda: any(o.subject == workload.COUNTER and o.value for o in run.operations) or None
+        )
+        await run.do("crash_process", workload.COUNTER)
+        await run.first(lambda: any(event.kind == "process_exited" for event in run.events) or None)
+        if recover:
+            with pytest.raises(MoveFailed, match="poisoned"):
+                await run.do("poison_checkpoints", workload.REGISTER, "migrate", 0.0)
+            await run.do("poison_checkpoints", workload.ACTOR, "kill", 0.5)
+            await run.do("kill_all_nodes")
+
+    async def trial() -> NemesisReport:
+        async with Cluster(3, asynchronous=True) as cluster:
+            return await Run(FaultSchedule(3), cluster, subjects=workload.SUBJECTS).play(script)
+
+    if not recover:
+        monkeypatch.setattr(workload, "create", without_recover)
+    report = asyncio.run(trial())
+    assert (report.verdict, verdict(report, FORWARDS).holds) == (recover, recover), report
 
 
 @pytest.mark.slow
