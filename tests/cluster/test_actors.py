@@ -367,7 +367,7 @@ def test_what_cannot_be_saved_is_named_at_once_and_while_it_lasts(cluster, fresh
     with sl.connect(cluster.address, security=cluster.security) as other:
         for _ in range(2):
             other.actor(fresh)
-    assert [repr(fresh) in record.getMessage() for record in caplog.records] == [True]
+    assert [fresh in record.getMessage() for record in caplog.records] == [True]
     with awaiting(cluster, "alert_resolved", sandbox=fresh, rule="unsaved_state") as resolved:
         till.opens().result()
         resolved()

@@ -17,10 +17,14 @@ from superlearner.cluster.client.actor_future import ActorFuture
 from superlearner.otp._process import current
 from superlearner.sandbox import payload
 from superlearner.sandbox.actor import PROCESS, ActorClass, Invoke, MethodResult, Read
+from superlearner.sandbox.held_actors import held_actors
 
 
 class ActorCalls(Protocol):
     """The way of calls to actors: a `superlearner.cluster.client.session.Session`, or `FromSandbox`."""
+
+    #: Calls in flight, each keeping its proxy alive: an unnamed actor must not be destroyed under them.
+    in_flight: dict[Future[MethodResult], object]
 
     @property
     def loop(self) -> asyncio.AbstractEventLoop:
@@ -37,6 +41,8 @@ class ActorCalls(Protocol):
 
 class FromSandbox:
     """Calls actors from a process of a sandbox, as that process."""
+
+    in_flight: dict[Future[MethodResult], object] = {}  # noqa: RUF012 - shared by the whole OS process
 
     def __init__(self, process: Any) -> None:
         self._process = process
@@ -71,6 +77,7 @@ class Actor:
 
     def __init__(self, sandbox: str, described: ActorClass, address: str, calls: ActorCalls | None) -> None:
         vars(self).update(_sandbox=sandbox, _described=described, _address=address, _calls=calls)
+        vars(self)["_reference"] = held_actors.reference(sandbox)
 
     def result(self, timeout: Any = None) -> Actor:
         """Return this proxy."""
@@ -108,8 +115,9 @@ class Actor:
         described = self._described
         if name in described.methods:
             return self._method(name)
-        read = _Attribute(self._start(Read(name)), self._way().loop, self, name)
-        return read if asyncio._get_running_loop() is self._way().loop else read.result()  # noqa: SLF001
+        way = self._way()
+        read = _Attribute(self._start(way, Read(name)), way.loop, self, name)
+        return read if asyncio._get_running_loop() is way.loop else read.result()  # noqa: SLF001
 
     # -- Implementation ------------------------------------------------------------------------------
 
@@ -117,7 +125,8 @@ class Actor:
         def method(*args: Any, **kwargs: Any) -> ActorFuture[Any]:
             # Serialised here: the caller may change them at once, and keeps its own thread busy, not the connection's.
             body = payload.dumps((args, kwargs), "the arguments")
-            return ActorFuture(self._start(Invoke(name, body)), self._way().loop, self)
+            way = self._way()
+            return ActorFuture(self._start(way, Invoke(name, body)), way.loop, self)
 
         doc, signature = self._described.methods.get(name, (None, None))
         method.__name__, method.__qualname__, method.__doc__ = name, f"{self._described.name}.{name}", doc
@@ -125,11 +134,13 @@ class Actor:
             method.__signature__ = signature  # type: ignore[attr-defined]
         return method
 
-    def _start(self, request: Invoke | Read) -> Future[MethodResult]:
+    def _start(self, way: ActorCalls, request: Invoke | Read) -> Future[MethodResult]:
         """Send a request now; its order among the calls of this proxy is kept."""
-        way = self._way()
         work = way.call_actor(self._sandbox, request, uuid.uuid4().hex if self._described.durable else None)
-        return asyncio.run_coroutine_threadsafe(work, way.loop)
+        call = asyncio.run_coroutine_threadsafe(work, way.loop)
+        way.in_flight[call] = self
+        call.add_done_callback(way.in_flight.pop)
+        return call
 
     async def _why_waiting(self) -> str:
         return "" if self._calls is None else await self._calls.why_waiting(self._sandbox)
@@ -141,7 +152,8 @@ class Actor:
         if self._calls is None:
             from superlearner.cluster.client.here import session_to  # loads Dask, which no sandbox needs
 
-            vars(self)["_calls"] = session_to(self._address)
+            vars(self)["_calls"] = session = session_to(self._address)
+            session.state_warnings.watch(self._sandbox)
         return self._calls
 
 

@@ -48,7 +48,8 @@ from superlearner.errors import LEAVE_OUT, InvalidSpec, NotDurable, SandboxExist
 from superlearner.otp import as_application
 from superlearner.otp.application import to_send
 from superlearner.sandbox import payload
-from superlearner.sandbox.actor import UNNAMED_ACTOR, ActorClass, Describe, actor_application, described_by
+from superlearner.sandbox.actor import ActorClass, Describe, actor_application, described_by
+from superlearner.sandbox.held_actors import held_actors
 
 #: Seconds that an actor has to describe itself; then its stored application does.
 _DESCRIBED_WITHIN = 1.0
@@ -165,6 +166,7 @@ class Manager:
         """Return a handle to a sandbox; its methods raise `NoSandbox` if there is none with that id."""
         if not isinstance(id, str):
             raise InvalidSpec(f"The sandbox id {id!r} is not valid: write a text such as 'shop-1'.")
+        self._session.state_warnings.watch(id)
         return Sandbox(self._session, id)
 
     def whereis(self, target: str) -> Location | None:
@@ -386,12 +388,12 @@ class Manager:
         *args, **keywords
             The arguments of the class, and these options:
         name
-            Its name, which is also its sandbox's id. An actor without a name ends with the proxy returned here, not
-            with copies of it; one with a name stays until ``destroy_sandbox(name)``.
+            Its name, which is also its sandbox's id. An unnamed actor lives while its creator holds the proxy, and
+            until the calls sent to it are done; a named one stays until ``destroy_sandbox(name)``.
         durable
             Whether a result is given only once its effect is stored on several nodes. A call whose connection breaks
             is then repeated, and takes effect once; otherwise it raises, and may have taken effect.
-            Where no ``state_dir`` keeps it, it begins anew if all nodes end at once, and no call raises.
+            Without a ``state_dir`` all replicas can be lost; calls then raise `StateLost`.
         **options
             The options of `create_sandbox`, such as ``resources=`` and ``node=``. ``__init__`` may take
             ``start_timeout`` seconds, 300 by default.
@@ -505,37 +507,49 @@ class Manager:
     async def _create_sandbox(self, id: str, app: Any, options: dict[str, Any]) -> Sandbox:
         validate_id(id, "sandbox id")
         application = validation.serialized(to_send(app), "the application")
-        await self._session.transport.ask("create", spec=_spec(id, application, options))
+        spec = _spec(id, application, options)
+        await self._session.state_warnings.check_state_dir(spec)
+        self._session.state_warnings.watch(id)
+        await self._session.transport.ask("create", spec=spec)
         return Sandbox(self._session, id)
 
     async def _make_actor(self, new: NewActor) -> Actor:
+        if new.named:
+            return await self._start_actor(new, {})
+        owner = self._session.actors
+        reference = held_actors.reference(new.id)  # stands in for the proxy while __init__ runs
+        try:
+            actor = await self._start_actor(new, await owner.register(new.id))
+        except BaseException:
+            owner.release(new.id, "its creation failed")
+            raise
+        finally:
+            del reference
+        owner.release_with(actor, new.id)
+        return actor
+
+    async def _start_actor(self, new: NewActor, labels: Mapping[str, str]) -> Actor:
         start_timeout = new.options.get("start_timeout", new_actor.OPTIONS["start_timeout"])
         application = actor_application(
             new.cls, new.args, new.kwargs, durable=new.durable, start_timeout=start_timeout
         )
-        labels = {} if new.named else {UNNAMED_ACTOR: "yes"}
         options = {
             **new.options,
             "start_timeout": start_timeout,
             "labels": {**new.options.get("labels", {}), **labels},
         }
-        if not new.durable:  # else each call raises `NotDurable`
-            self._session.unsaved_actors.watch(new.id)
         try:
             await self._create_sandbox(new.id, application, options)
         except SandboxExists as error:
             error.advice = f"cluster.actor({new.id!r}) returns it, if it is an actor. {error.advice}"
             raise
         try:
-            actor = await self._running_actor(new.id)
+            return await self._running_actor(new.id)
         except BaseException as error:
             await asyncio.shield(self._session.transport.ask("destroy", sandbox=new.id))
             if isinstance(error, NotDurable):
                 error.definite, error.advice = True, f"Nothing was created. {LEAVE_OUT}"
             raise
-        if not new.named:
-            self._session.end_with(actor, new.id)
-        return actor
 
     async def _find_actor(self, name: str) -> Actor:
         """Return the proxy of an actor, also while it is busy or cannot run."""
@@ -546,11 +560,7 @@ class Manager:
             actor = await running if described is None else self._proxy(name, described)
         finally:
             running.cancel()
-        watched = self._session.unsaved_actors
-        if name not in watched:
-            watched.watch(name)
-            if (unsaved := (await self._session.transport.ask("sandbox", sandbox=name)).unsaved) is not None:
-                watched.warn(name, unsaved)
+        await self._session.state_warnings.catch_up(name)
         return actor
 
     async def _running_actor(self, name: str) -> Actor:

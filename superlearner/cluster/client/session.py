@@ -8,10 +8,9 @@ import copy
 import math
 import sys
 import threading
-import weakref
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Coroutine
-from contextlib import suppress
+from concurrent.futures import Future
 from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 from weakref import WeakValueDictionary
@@ -19,15 +18,15 @@ from weakref import WeakValueDictionary
 from superlearner import setting
 from superlearner.cluster.client import validation
 from superlearner.cluster.client.actor_future import register_with_dask
+from superlearner.cluster.client.actor_owner import ActorOwner
 from superlearner.cluster.client.event_handlers import EventHandler
 from superlearner.cluster.client.observer import current_observer, observed_by
 from superlearner.cluster.client.offers import OfferHandler
 from superlearner.cluster.client.runner import Runner
+from superlearner.cluster.client.state_warnings import StateWarnings
 from superlearner.cluster.client.transport import ClusterTransport
-from superlearner.cluster.client.unsaved_actors import INCOMPLETE, UnsavedActors
 from superlearner.cluster.wire.connection_file import ConnectionInfo, SchedulerAddress
 from superlearner.cluster.wire.offers import Offer
-from superlearner.core.picture.rows import RECONNECTED
 from superlearner.durations import in_seconds
 from superlearner.errors import (
     ClusterClosed,
@@ -44,10 +43,6 @@ if TYPE_CHECKING:
     from superlearner.cluster.client.picture import LivePicture
 
 T = TypeVar("T")
-#: Seconds that a process that ends gives to the end of its unnamed actors.
-_FAREWELL = 5.0
-#: Seconds between two messages that the unnamed actors of this process are wanted.
-_KEEP_INTERVAL = 60.0
 #: Seconds that the control plane has to say why an actor does not answer.
 _REASON_TIMEOUT = 1.0
 #: So many calls of each durable actor are under way at once, and others wait: an actor remembers its last 1,000, and
@@ -127,9 +122,9 @@ class Transport(Protocol):
 
 @atexit.register
 def _end_unnamed() -> None:
-    """Destroy the unnamed actors of this process before it ends."""
+    """Let actor calls finish, and release the unnamed actors, before this process exits."""
     for session in open_sessions():
-        session.end_unnamed(_FAREWELL)
+        session.actors.close_at_exit()
 
 
 class Session:
@@ -174,10 +169,10 @@ class Session:
         self._transport: Transport | None = None
         self._connection_info: ConnectionInfo | SchedulerAddress | None = None
         self._closed = False
-        #: Sandboxes of unnamed actors, with what destroys them.
-        self._unnamed: dict[str, weakref.finalize[..., object]] = {}
-        self._keeping: asyncio.Task[None] | None = None
-        self.unsaved_actors = UnsavedActors()
+        #: Actor calls in flight, each keeping its proxy alive.
+        self.in_flight: dict[Future[MethodResult], object] = {}
+        self.actors = ActorOwner(self)
+        self.state_warnings = StateWarnings(self)
         #: Scales the cluster while it adapts.
         self.adapting: asyncio.Task[None] | asyncio.Future[None]
         #: The event loop that serves the connection.
@@ -220,7 +215,7 @@ class Session:
                     ) from None
                 raise
             self._transport = transport
-            transport.subscribe(self.unsaved_actors.handle, INCOMPLETE)
+            transport.subscribe(self.state_warnings.handle, None)
             _open_sessions[id(self)] = self
 
     async def connect(self) -> Transport:
@@ -251,13 +246,15 @@ class Session:
         """Close the transport, and stop the cluster if the session owns it."""
         if self._closed:
             return
-        working = [task for task in (self._keeping, getattr(self, "adapting", None)) if task is not None]
-        for task in working:
-            task.cancel()
-        await asyncio.gather(*working, return_exceptions=True)
-        if self._stop is None and self._unnamed:
-            unnamed, self._unnamed = self._unnamed, {}
-            await self._destroy(*unnamed)
+        if (adapting := getattr(self, "adapting", None)) is not None:
+            adapting.cancel()
+            await asyncio.gather(adapting, return_exceptions=True)
+        try:
+            await self.actors.close(release=self._stop is None)
+        finally:
+            await self._disconnect()
+
+    async def _disconnect(self) -> None:
         self._closed = True
         if self._transport is not None:
             await self._transport.close()
@@ -271,7 +268,10 @@ class Session:
         try:
             if not self._closed:
                 with observed_by(None):
-                    self.run(self.close())
+                    try:  # a step of its own, so that an interrupt skips only the wait for calls
+                        self.run(self.actors.close(release=self._stop is None))
+                    finally:
+                        self.run(self.close())
         finally:
             self._runner.close()
 
@@ -334,46 +334,6 @@ class Session:
         except SuperlearnerError as error:
             return in_words(error)
         return "" if info.status == "running" else in_words(info.reason or f"it is {info.status}")
-
-    def end_with(self, proxy: object, sandbox: str) -> None:
-        """Destroy an unnamed actor's sandbox when its proxy is gone, or when this session closes."""
-        self._unnamed[sandbox] = ending = weakref.finalize(proxy, self._forget, sandbox)
-        ending.atexit = False  # `_end_unnamed` does it, and waits for it
-        if self._keeping is None or self._keeping.done():
-            self._keeping = asyncio.create_task(self._keep_unnamed(), name="superlearner-unnamed-actors")
-
-    async def _keep_unnamed(self) -> None:
-        """Tell the control plane that these actors are wanted: if this process is killed, it ends them."""
-        reconnected = asyncio.Event()
-        unsubscribe = self.transport.subscribe(lambda _: reconnected.set(), RECONNECTED)
-        try:
-            while self._unnamed:
-                reconnected.clear()
-                with suppress(SuperlearnerError):  # the next time
-                    await self.transport.ask("keep", sandboxes=list(self._unnamed))
-                with suppress(TimeoutError):
-                    await asyncio.wait_for(reconnected.wait(), _KEEP_INTERVAL)
-        finally:
-            unsubscribe()
-
-    def _forget(self, sandbox: str) -> None:
-        """Destroy a sandbox in the background: the garbage collector may call this in any thread."""
-        self.unsaved_actors.forget(sandbox)
-        if self._unnamed.pop(sandbox, None) is not None and not self._closed and not self._runner.forked:
-            with suppress(RuntimeError):  # the loop is closed
-                asyncio.run_coroutine_threadsafe(self._destroy(sandbox), self.loop)
-
-    def end_unnamed(self, timeout: float) -> None:
-        """Destroy all unnamed actors from outside the loop; wait at most `timeout` seconds."""
-        if self._unnamed and not self._closed and not self._runner.forked and self.loop.is_running():
-            unnamed, self._unnamed = self._unnamed, {}
-            with suppress(TimeoutError):
-                asyncio.run_coroutine_threadsafe(self._destroy(*unnamed), self.loop).result(timeout)
-
-    async def _destroy(self, *sandboxes: str) -> None:
-        for sandbox in sandboxes:
-            with suppress(SuperlearnerError):  # it is gone, or the cluster is
-                await self.transport.ask("destroy", sandbox=sandbox)
 
     @property
     def closed(self) -> bool:

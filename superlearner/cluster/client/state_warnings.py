@@ -1,0 +1,74 @@
+"""Warns a program when a sandbox that it uses has lost state, or would lose it in a crash."""
+
+from __future__ import annotations
+
+import logging
+import warnings
+from typing import TYPE_CHECKING
+
+from superlearner.core.alert_state import loss_of, risk_of
+from superlearner.core.history import Event
+from superlearner.core.spec import SandboxSpec
+from superlearner.errors import DurabilityWarning
+
+if TYPE_CHECKING:
+    from superlearner.cluster.client.session import Session
+
+logger = logging.getLogger(__name__)
+_LOST = "lost_state"
+
+
+class StateWarnings:
+    """Logs the events behind the alerts ``lost_state`` and ``unsaved_state``: every loss, and each risk once."""
+
+    def __init__(self, session: Session) -> None:
+        self._session = session
+        #: The sandboxes that the session uses, with the kinds of warning that were logged.
+        self._watched: dict[str, set[str]] = {}
+        self._checked_state_dir = False
+
+    def watch(self, sandbox: str) -> None:
+        """Warn about this sandbox from now on."""
+        if sandbox not in self._watched:
+            self._watched[sandbox] = set()
+
+    async def catch_up(self, sandbox: str) -> None:
+        """Watch a sandbox; if it is new to this session, log the state alerts that are already firing."""
+        if sandbox not in self._watched:
+            self.watch(sandbox)
+            for alert in await self._session.transport.ask("alerts"):
+                if (alert.sandbox, alert.state) == (sandbox, "firing") and alert.rule.endswith("_state"):
+                    self._log(alert.summary)
+
+    async def check_state_dir(self, spec: SandboxSpec) -> None:
+        """Issue a `DurabilityWarning` for the session's first durable sandbox if there is no state directory."""
+        if self._checked_state_dir or spec.checkpoint.durability != "reply" or not self._session.manager.real:
+            return
+        self._checked_state_dir = True
+        if not (await self._session.transport.ask("hello")).get("state_dir", True):
+            message = (
+                f"Durable sandbox {spec.id!r} has no state_dir: its state is lost if the scheduler stops, and may be "
+                "lost if all workers stop together. Pass state_dir= to the first connect(), or to the local manager."
+            )
+            # This runs on the connection's thread, which has no line of the caller to show.
+            warnings.warn_explicit(message, DurabilityWarning, "<superlearner>", 0)
+
+    def handle(self, event: Event) -> None:
+        """Log the event if it reports a loss or a new risk."""
+        if event.sandbox is None or (logged := self._watched.get(event.sandbox)) is None:
+            return
+        if event.kind == "sandbox_destroyed":
+            del self._watched[event.sandbox]
+        elif (loss := loss_of(event)) is not None:
+            logged.add(_LOST)
+            self._log(loss)
+        elif event.kind == "alert_firing" and event.detail["rule"] == _LOST and _LOST not in logged:
+            self._log(str(event.reason))  # the loss came just before the first use
+        elif (risk := risk_of(event)) is not None and risk.key not in logged:
+            logged.add(risk.key)
+            self._log(risk.summary)
+
+    def _log(self, message: str) -> None:
+        # A simulated cluster loses state on purpose, often in thousands of runs.
+        level = logging.WARNING if self._session.manager.real else logging.INFO
+        logger.log(level, "superlearner: %s", message)
