@@ -121,11 +121,19 @@ def _check_constructor(make: Any, args: tuple[Any, ...]) -> None:
 
 
 def _bind(function: Any, args: tuple[Any, ...]) -> None:
-    if isinstance(function, FunctionType) and not hasattr(function, "__signature__"):
-        try:
-            inspect.signature(function, follow_wrapped=False).bind(*args)
-        except TypeError as error:
-            raise TypeError(f"{function.__name__}(): {error}") from None
+    """Raise if a Python function would reject these arguments."""
+    # Not inspect.signature: it may be overridden, and takes a default of Parameter.empty for no default.
+    if not isinstance(function, FunctionType):
+        return
+    code = function.__code__
+    count, names = code.co_argcount, code.co_varnames
+    if len(args) > count and not code.co_flags & inspect.CO_VARARGS:
+        raise TypeError(f"{function.__name__}() got too many arguments")
+    missing = list(names[len(args) : max(0, count - len(function.__defaults__ or ()))])
+    keywords = names[count : count + code.co_kwonlyargcount]
+    missing += [name for name in keywords if name not in (function.__kwdefaults__ or ())]
+    if missing:
+        raise TypeError(f"{function.__name__}() is missing the argument {missing[0]!r}")
 
 
 def _check_state(cls: type, state: Any) -> None:

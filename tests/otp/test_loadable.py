@@ -7,6 +7,7 @@ import copyreg
 import datetime as dt
 import decimal
 import http
+import inspect
 import logging
 import pickle
 import random
@@ -110,6 +111,7 @@ def test_a_value_that_does_not_load_is_refused(make, other, monkeypatch):
 @both_picklers
 def test_ordinary_values_round_trip(other):
     values = [
+        inspect.signature(graph),  # every actor proxy holds signatures
         *(uuid.uuid4(), Path("a"), dt.datetime.now(dt.UTC), decimal.Decimal(1), re.compile("a")),
         *(collections.Counter("aab"), collections.defaultdict(list), collections.deque([1], 2), len, 1j),
         *(http.HTTPStatus.OK, http.HTTPStatus, logging.getLogger("shop"), ..., range(3)),
