@@ -176,6 +176,8 @@ class LiveInPlace:
             self._trouble(error)
 
 
-def live(draw: Callable[[], None], trouble: Callable[[BaseException], None]) -> Live | LiveInPlace:
+def live(
+    draw: Callable[[], None], trouble: Callable[[BaseException], None], *, gather: float = GATHER
+) -> Live | LiveInPlace:
     """Return what keeps a view up to date on this platform."""
-    return (LiveInPlace if sys.platform == "emscripten" else Live)(draw, trouble)
+    return (LiveInPlace if sys.platform == "emscripten" else Live)(draw, trouble, gather=gather)

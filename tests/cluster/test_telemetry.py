@@ -56,6 +56,6 @@ def test_calls_are_counted_with_the_time_that_they_took():
             shop.call("Counter", "increment")
             samples = manager.metrics()["local"]
             busy = [figures for one in samples if (figures := one["sandboxes"].get("shop", {})).get("calls")]
-        assert 0 < busy[0]["latency"] < 5
+        assert 0 < busy[0]["p50"] <= busy[0]["p99"] <= busy[0]["latency"] < 5
         assert busy[0]["calls"] > 0
         assert all(one["delay"] >= 0 for one in samples)

@@ -308,14 +308,42 @@ def test_a_click_waits_for_nothing_on_the_thread_that_brings_it(cluster):
 def test_the_series_show_each_nodes_own_samples_and_are_exported(cluster):
     from superlearner.views.panels import series_panel
 
-    with series_panel(cluster) as panel:
-        wait_for(panel.stage, lambda _: all(panel.metrics().get(node) for node in ("alpha", "beta")))
-        assert panel.stage.part == "series"
-        assert "(real)" in panel.text()
-        assert "loop delay" in panel.text()
+    with series_panel(cluster, "memory") as panel:
+        drawn = threading.Event()
+        panel.chart.observe(lambda _: drawn.set(), "content")
+        while len(panel.chart.plots[0].series) < 2:
+            assert drawn.wait(30)
+            drawn.clear()
+        assert "Node memory (real): MiB" in panel.text()
         assert {row.split(",")[2] for row in panel.csv().splitlines()[1:]} >= {"alpha", "beta"}
-        measured = {sample[1] for sample in panel._record.as_dict()["samples"]}
-        assert measured >= {"alpha", "beta"}
+        lines = panel.figure.select_one({"name": "lines"}).data
+        assert lines["label"] == ["alpha", "beta"]
+        assert lines["y"][0][-1] in [round(one["memory"] / 2**20, 3) for one in panel.metrics()["alpha"]]
+
+
+def test_each_part_of_a_dashboard_is_a_live_widget_with_text(cluster):
+    with Dashboard(cluster) as dashboard, sandbox_panel(cluster.sandbox("shop")) as panel:
+        assert all(node.name in dashboard.nodes.text() for node in cluster.nodes())
+        assert "shop" in dashboard.sandboxes.text()
+        assert "counter" in panel.tree.text()
+        assert "counter" in panel.tree.svg()
+        assert "What happened to shop" in panel.feed.text()
+        assert "(real)" in dashboard.alerts.text()
+        dashboard.nodes.selected = "beta"
+        wait_for(dashboard.actions, lambda view: view["for"] == "@beta")
+        assert "beta" not in dashboard.faults.text()
+        with cluster.chaos.delay("alpha", "beta", 0.001):
+            wait_for(dashboard.faults, lambda view: "beta" in view["text"])
+
+
+def test_a_dashboard_retires_and_closes_with_its_charts(cluster):
+    with Dashboard(cluster) as first:
+        first._repr_mimebundle_()
+        assert first.widget.children[1:] == (first.charts.widget,)
+        with Dashboard(cluster) as second:
+            assert first.charts.closed
+            assert "opened again" in first.charts.text()
+            assert not second.charts.closed
 
 
 def test_a_recorded_run_is_shown_from_its_journal(tmp_path):
@@ -330,7 +358,7 @@ def test_a_recorded_run_is_shown_from_its_journal(tmp_path):
     shown = sl.dashboard(sl.open_history(tmp_path))
     assert shown.text() == "(real) All is well.\nalpha: up"
     assert [change["say"] for change in shown.view["record"]["changes"]] == ["● Node alpha has joined."]
-    shown.layout.close()
+    assert "Call rate (real)" in shown.charts.text()
     shown.close()
 
 

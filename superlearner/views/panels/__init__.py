@@ -1,7 +1,9 @@
-"""Parts of the dashboard as pictures of their own."""
+"""Panels with Bokeh charts. They need the ``lab`` extra; Bokeh is imported when the first one opens."""
 
 from __future__ import annotations
 
+from superlearner.views.panels.chart import Chart
+from superlearner.views.panels.plot import Band, Plot, Series
 from superlearner.views.panels.series import SeriesPanel, series_panel
 
-__all__ = ["SeriesPanel", "series_panel"]
+__all__ = ["Band", "Chart", "Plot", "Series", "SeriesPanel", "series_panel"]

@@ -10,7 +10,7 @@ import json
 import sys
 import threading
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cache
 from importlib.resources import files
 from pathlib import Path
@@ -159,6 +159,7 @@ class Chart(anywidget.AnyWidget):  # type: ignore[misc]
             name = " ".join(plot.axes)
             # The plotting area has the fixed height, so a legend that grows does not squeeze it.
             properties = plot.properties() | {"figure": {"frame_height": max(40, self._height - 90)}}
+            properties["band_legend"] = {"visible": not self._repeats_bands(index)}
             if self._grid is None:
                 templates[name] = _template(name)
             else:
@@ -171,6 +172,11 @@ class Chart(anywidget.AnyWidget):  # type: ignore[misc]
             _bokeh().grid([self._exposed[name].figure for name in templates], self._grid)
         with self.hold_sync():
             self.templates, self.content = templates, content
+
+    def _repeats_bands(self, index: int) -> bool:
+        """Tell whether an earlier plot has the same bands, and so explains them already."""
+        plots = self.plots
+        return any(plot.bands == plots[index].bands for plot in plots[:index])
 
     def _expose(self, name: str, plot: Plot, properties: Properties) -> Any:
         if name not in self._exposed:
@@ -208,7 +214,11 @@ class Chart(anywidget.AnyWidget):  # type: ignore[misc]
 
     def text(self) -> str:
         """Return the chart as text."""
-        return "\n".join(filter(None, [*(plot.text() for plot in self.plots), self.note]))
+        plots = [
+            replace(plot, bands=()) if self._repeats_bands(index) else plot
+            for index, plot in enumerate(self.plots)
+        ]
+        return "\n".join(filter(None, [*(plot.text() for plot in plots), self.note]))
 
     def close(self) -> None:
         """Remove the chart and close its comms; `figure` stays usable. Safe to call twice."""
@@ -223,6 +233,10 @@ class Chart(anywidget.AnyWidget):  # type: ignore[misc]
     def _receive(self, _widget: Any, message: Any, _buffers: Any) -> None:
         if self._on_tap is not None and isinstance(message, dict) and isinstance(message.get("tap"), str):
             self._on_tap(message["tap"])
+
+    def _repr_mimebundle_(self, **kwargs: Any) -> Any:
+        bundle = super()._repr_mimebundle_(**kwargs)
+        return bundle and (bundle[0] | {"text/plain": self.text()}, bundle[1])  # anywidget truncates it
 
     def __repr__(self) -> str:
         return self.text()

@@ -42,7 +42,7 @@ def empty_figure(x_axis: str, y_axis: str) -> Any:
         active_drag="box_zoom",
         sizing_mode="stretch_width",
         outline_line_color=None,
-        min_border_left=52,
+        min_border_left=62,
         name="figure",
     )
     made.toolbar.update(logo=None, autohide=True)
@@ -88,6 +88,7 @@ def _add_glyphs(made: Any, x_axis: str) -> None:
         made.scatter(nowhere, nowhere, **marker, line_alpha="outline", source=source["entries"]),
     ]
     items = [models.LegendItem(label=field("label"), renderers=each) for each in (entries, [bands])]
+    items[1].name = "band_legend"
     legend = models.Legend(items=items, orientation="horizontal", location="left", ncols=4)
     legend.update(label_text_font_size="11px", glyph_height=14, label_height=14, padding=0, margin=0)
     legend.update(border_line_color=None, background_fill_alpha=0, spacing=6)
@@ -137,9 +138,24 @@ def _with_nan(data: Any) -> Any:
     return math.nan if data is None else data
 
 
+class _WithoutData(Serializer):  # type: ignore[misc]
+    """Leaves out what changes with every sample, so that the page rebuilds a figure only when the user changes it."""
+
+    def encode(self, obj: Any) -> Any:
+        encoded = super().encode(obj)
+        if isinstance(obj, models.Model) and (attributes := encoded.get("attributes")):
+            if isinstance(obj, models.ColumnDataSource) and obj.name in COLUMNS:
+                attributes["data"] = super().encode({column: [] for column in COLUMNS[obj.name]})
+            elif isinstance(obj, models.Range1d) and obj.name == "x_range":
+                attributes.update(start=0, end=1)
+            elif obj.name in {"x_ticker", "y_ticker"}:
+                attributes.pop("min_interval", None)
+        return encoded
+
+
 def serialise(made: Any) -> dict[str, Any]:
     """Return a figure as the JSON of a document, without binding it to one: users may put it into their own."""
-    return {"version": bokeh.__version__, "title": "", "roots": [Serializer(deferred=False).encode(made)]}
+    return {"version": bokeh.__version__, "title": "", "roots": [_WithoutData(deferred=False).encode(made)]}
 
 
 def grid(figures: Sequence[Any], existing: Any = None) -> Any:

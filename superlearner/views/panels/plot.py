@@ -15,7 +15,6 @@ from typing import Any, Literal, get_args
 from superlearner.errors import InvalidSpec
 from superlearner.immutable import immutable
 from superlearner.views.format import UNKNOWN, clock
-from superlearner.views.series import bars
 
 Style = Literal["line", "dashed", "step", "points", "line+points", "bars", "diamonds", "rings"]
 Scale = Literal["linear", "log", "time"]
@@ -125,9 +124,11 @@ class Plot:
     def _values(self, series: Series) -> str:
         if self.axes[1] == "category" or (self.x_scale != "time" and len(series.x) <= _LISTED):
             return ", ".join(f"{self._x(x)}: {_format(y)}" for x, y in zip(series.x, series.y, strict=True))
-        values = [_number(y) for y in series.y]
-        peak = max((y for y in values if y is not None), default=None)
-        return f"{bars(values)}  last {_format(values[-1])}, max {_format(peak)}"
+        known = [(x, y) for x, y in zip(series.x, series.y, strict=True) if _number(y) is not None]
+        if not known:
+            return "no data"
+        notable = {"last": known[-1], "max": max(known, key=lambda point: point[1])}
+        return ", ".join(f"{name} {_format(y)} at {self._x(x)}" for name, (x, y) in notable.items())
 
     def _x(self, x: Any) -> str:
         return clock(x) if self.x_scale == "time" else _format(x)
@@ -186,7 +187,6 @@ class Plot:
             yield "lines", (_twice(xs)[1:], _twice(ys)[:-1], label, color, dash)
         elif style in _LINES:
             yield "joins" if marked else "lines", (xs, ys, label, color, dash)
-        grouped = [i for i, other in enumerate(self.series) if other.style == "bars"]
         padded = [None, *ys, None]
         for i, (x, y) in enumerate(zip(xs, ys, strict=True)):
             isolated = padded[i] is None and padded[i + 2] is None  # a line cannot show this point
@@ -195,7 +195,12 @@ class Plot:
             key = series.keys[i] if series.keys else ""
             tip = f"{_format(y)} at {self._x(series.x[i])}" + (f"\n{series.notes[i]}" if series.notes else "")
             if style == "bars":
-                width = 0.7 / len(grouped)
+                grouped = [
+                    n
+                    for n, other in enumerate(self.series)
+                    if other.style == "bars" and series.x[i] in other.x
+                ]
+                width = min(0.4, 0.8 / len(grouped))
                 offset = (grouped.index(index) - (len(grouped) - 1) / 2) * width
                 yield (
                     "bars",

@@ -1,38 +1,213 @@
-"""What was measured of a cluster, live on its time axis, without the stage."""
+"""Bokeh charts of a cluster's metrics, live or from a recorded run."""
 
 from __future__ import annotations
 
+import math
+import threading
+from collections import deque
+from collections.abc import Iterable
+from itertools import takewhile
+from pathlib import Path
 from typing import Any
 
+import ipywidgets
+
+from superlearner.cluster.client.history import History
+from superlearner.cluster.client.sandbox import Sandbox
+from superlearner.core.history import Event
+from superlearner.core.picture.snapshot import ClusterSnapshot
+from superlearner.core.samples import KEPT, Short, lengthen
+from superlearner.errors import InvalidSpec
+from superlearner.views.panels.chart import Chart
+from superlearner.views.panels.metrics import choose_metrics, metric_plots
+from superlearner.views.panels.timeline import Timeline
 from superlearner.views.series import series
-from superlearner.views.widgets.board import refuse_async
-from superlearner.views.widgets.stage import StageBoard
+from superlearner.views.widgets.board import Board, origin_of, refuse_async
+
+#: Seconds of the past that a live panel keeps.
+_RETENTION = 3600.0
 
 
-class SeriesPanel(StageBoard):
-    """The live series of a cluster, with faults, moves and alerts."""
+class SeriesPanel(Board):
+    """Charts of a cluster's metrics, with faults, migrations and alerts as shaded bands; see `series_panel`."""
 
-    def __init__(self, cluster: Any) -> None:
+    gather = 0.5
+
+    def __init__(
+        self,
+        cluster: Any,
+        metrics: Iterable[str] | None = None,
+        *,
+        sandboxes: Iterable[str] | None = None,
+        window: float = 60.0,
+        owner: str = "",
+    ) -> None:
+        if isinstance(cluster, Sandbox):
+            cluster, sandboxes = cluster.cluster, cluster.id
+        self._recorded = isinstance(cluster, History)
         refuse_async(cluster, "The chart")
-        super().__init__(("series", cluster.address), cluster, None)
-        self.stage.part = "series"
+        if not self._recorded and not hasattr(cluster, "picture"):
+            raise InvalidSpec(f"Cannot chart {cluster!r}: pass a cluster, a sandbox or open_history().")
+        if not isinstance(window, int | float) or not 0 < window < math.inf:
+            raise InvalidSpec(f"window={window!r} must be a positive number of seconds.")
+        ids = None if sandboxes is None else [sandboxes] if isinstance(sandboxes, str) else sorted(sandboxes)
+        self.real = origin_of(cluster)
+        self._names = choose_metrics(metrics, physical=self.real and ids is None)
+        self._window = None if self._recorded else window
+        self._timeline = _read(cluster, ids) if self._recorded else Timeline(ids)
+        self._pending: deque[Event] = deque()
+        self._newest: Event | None = None
+        self._collecting = threading.Lock()
+        self._placed = ""
+        #: The widget with the figures; `stage` is its name in an earlier release.
+        self.chart = self.stage = Chart(height=210)
+        place = cluster.path if self._recorded else cluster.address
+        super().__init__(("series", f"{owner} {place} {self._names} {ids}"), cluster, ())
+        if self._recorded:
+            self._show()
+        else:
+            self.begin()
+
+    @property
+    def figure(self) -> Any:
+        """The Bokeh model to extend or save: the figure of a single metric, or a grid of `figures`."""
+        return self._current().figure
+
+    @property
+    def figures(self) -> dict[str, Any]:
+        """The ``bokeh.plotting.figure`` of each metric, by name."""
+        return dict(zip(self._names, self._current().figures, strict=True))
+
+    def save(self, path: str | Path) -> Path:
+        """Write the charts as a web page that works offline, and return its path."""
+        return self._current().save(path)
 
     def text(self) -> str:
-        """Return the newest samples as small bars of text."""
-        return series(self.metrics(), real=self.real, note=self.note).text()
+        """Return the charts as text."""
+        return self._current().text()
 
     def csv(self) -> str:
-        """Return the newest samples as CSV."""
+        """Return the samples of `metrics` as CSV."""
         return series(self.metrics(), real=self.real).csv()
 
     def metrics(self) -> dict[str, list[Any]]:
-        """Return the newest samples of each node, as ``cluster.metrics()`` does."""
-        return {node: list(kept) for node, kept in sorted(self._cluster.picture.samples.items())}
+        """Return the newest samples of each node, as ``cluster.metrics()`` does; of a recorded run, all."""
+        samples = self._cluster.metrics() if self._recorded else self._cluster.picture.samples
+        return {node: list(kept) for node, kept in sorted(samples.items())}
+
+    @property
+    def events(self) -> list[Event]:
+        """The newest events; of a recorded run, all."""
+        return self._cluster.events() if self._recorded else super().events
+
+    @property
+    def note(self) -> str:
+        """Why live charts may be out of date."""
+        return "" if self._recorded else super().note
+
+    def show_placement(self, sandbox: str) -> None:
+        """Show the placement scores of this sandbox."""
+        self._placed = sandbox
+        if self._recorded:
+            self._show()
+        self._live.draw()
+
+    def backfill(self, samples: Iterable[Short]) -> None:
+        """Add samples from before the panel was opened."""
+        with self._lock:
+            self._timeline.clear_samples()
+            for sample in sorted(samples, key=lambda short: short[0]):
+                self._timeline.add_samples({sample[1]: [lengthen(sample)]})
+        self._live.draw()
+
+    def arrange(self) -> ipywidgets.Widget:
+        """Put the chart into a box."""
+        return ipywidgets.VBox([self.chart])
+
+    def changed(self) -> None:
+        """Collect new events now: in a restart storm the picture would drop some before the next drawing."""
+        self._collect()
+        super().changed()
+
+    def _collect(self) -> None:
+        with self._collecting:
+            events = list(self._cluster.picture.events)
+            if new := list(takewhile(lambda event: event is not self._newest, reversed(events))):
+                self._newest = new[0]
+                self._pending.extend(reversed(new))
+
+    def draw(self, snapshot: ClusterSnapshot) -> None:
+        """Add what is new to the charts."""
+        with self._lock:
+            timeline, snapshot = (
+                self._timeline,
+                self._cluster.picture.snapshot,
+            )  # it may have waited for the lock
+            self._collect()
+            timeline.add_samples(self.metrics())
+            while self._pending:
+                timeline.add_event(self._pending.popleft())
+            if snapshot is self._cluster.picture.snapshot:
+                timeline.reconcile(snapshot)
+            timeline.forget(timeline.end - _RETENTION)
+            self._show()
+
+    def retire(self, note: str) -> None:
+        """Stop updating, and say so below the charts."""
+        super().retire(note)
+        self.chart.note = note
+
+    def close(self) -> None:
+        """Stop updating and remove the charts; `figure` and `text` keep the data up to now. Safe to call twice."""
+        try:
+            self._current()
+        finally:
+            super().close()
+
+    def _show(self) -> None:
+        self.chart.show(
+            metric_plots(
+                self._timeline, self._names, real=self.real, window=self._window, placed=self._placed
+            )
+        )
+        self.chart.note = self.note
+
+    def _current(self) -> Chart:
+        """Return the chart, without the delay of the next drawing."""
+        if not self._recorded and not self.closed:
+            self._draw()
+        return self.chart
 
 
-def series_panel(cluster: Any) -> SeriesPanel:
-    """Return the live series of a cluster: processor, memory, network, loop delay, calls and latency.
+def _read(history: History, sandboxes: list[str] | None) -> Timeline:
+    timeline = Timeline(sandboxes, limit=KEPT)
+    timeline.add_samples(history.metrics())
+    for event in history.events():
+        timeline.add_event(event)
+    return timeline
 
-    It stays live until its ``close()``, until the same panel is opened again, or until the kernel exits.
+
+def series_panel(
+    cluster: Any,
+    metrics: Iterable[str] | None = None,
+    *,
+    sandboxes: Iterable[str] | None = None,
+    window: float = 60.0,
+) -> SeriesPanel:
+    """Return Bokeh charts of a cluster's metrics.
+
+    They stay live until ``close()``, until the same panel is opened again, or until the kernel exits.
+
+    Parameters
+    ----------
+    cluster
+        A cluster, a sandbox, or a recorded run from `superlearner.open_history`.
+    metrics
+        Any of ``calls``, ``latency``, ``mailbox``, ``restarts``, ``placement``, and for nodes ``cpu``, ``memory``,
+        ``network``, ``delay``. By default all that apply.
+    sandboxes
+        The ids of the sandboxes to include, which need not exist yet. By default all.
+    window
+        The seconds that a live time axis shows.
     """
-    return SeriesPanel(cluster)
+    return SeriesPanel(cluster, metrics, sandboxes=sandboxes, window=window)

@@ -50,6 +50,42 @@ async function readBundle(bundle) {
   return new Response(gzipped.body?.pipeThrough(new DecompressionStream("gzip"))).text();
 }
 
+/**
+ * Limit a time plot to an interval, so that its y axis and its legend fit what is visible.
+ * @param {Content} content
+ * @param {Interval} [interval] By default the one that the kernel chose.
+ * @returns {Content}
+ */
+function crop(content, interval) {
+  const { x_range, lines, joins, points, bars, bands, entries } = /** @type {Model} */ (content.properties);
+  const { start, end } = interval ?? x_range;
+  /** @type {(source: Model, keep: (row: number) => boolean) => Model} */
+  const filter = ({ data }, keep) => {
+    const columns = /** @type {[string, any[]][]} */ (Object.entries(data));
+    return {
+      data: Object.fromEntries(columns.map(([name, all]) => [name, all.filter((_, row) => keep(row))])),
+    };
+  };
+  const cropped = {
+    lines: filter(lines, (row) => lines.data.x[row][0] <= end && lines.data.x[row].at(-1) >= start),
+    points: filter(points, (row) => points.data.x[row] <= end && points.data.x[row] >= start),
+    bands: filter(bands, (row) => bands.data.start[row] <= end && bands.data.end[row] >= start),
+  };
+  const { x, y } = /** @type {{x: number[][], y: Model}} */ (cropped.lines.data);
+  for (const [row, times] of x.entries()) {
+    // One more point on each side lets the line reach the edge.
+    const first = Math.max(0, times.findIndex((time) => time >= start) - 1);
+    const last = times.findIndex((time) => time > end) + 1 || times.length;
+    [x[row], y[row]] = [times.slice(first, last), y[row].slice(first, last)];
+  }
+  const labels = [cropped.lines, cropped.points, joins, bars].flatMap(({ data }) => data.label);
+  const legend = filter(entries, (row) => labels.includes(entries.data.label[row]));
+  return {
+    ...content,
+    properties: { ...content.properties, ...cropped, entries: legend, x_range: { start, end } },
+  };
+}
+
 /** One Bokeh figure. */
 class Figure {
   /** @param {Handlers} handlers */
@@ -66,9 +102,9 @@ class Figure {
     this.named = new Map();
     /** @type {Properties} */
     this.properties = {};
-    this.template = "";
-    this.theme = "";
+    this.loaded = "";
     this.highlighted = -1;
+    this.dragging = false;
     this.dispose = () => {};
   }
 
@@ -76,17 +112,22 @@ class Figure {
    * Create the models of a serialised figure, unless they exist.
    * @param {Model} Bokeh
    * @param {object} serialised
+   * @param {string} theme A new theme needs a new canvas: the edge of the old one keeps its colour.
    */
-  load(Bokeh, serialised) {
+  load(Bokeh, serialised, theme) {
     const template = JSON.stringify(serialised);
-    if (template === this.template) return;
+    if (template + theme === this.loaded) return;
     const doc = Bokeh.require("document").Document.from_json(JSON.parse(template));
     const [plot] = doc.roots();
-    Object.assign(this, { plot, view: null, template, theme: "", properties: {} });
+    Object.assign(this, { plot, view: null, loaded: template + theme, properties: {} });
     this.named = new Map([...plot.references()].map((model) => [model.name, model]));
     plot.on_event("tap", (/** @type {Model} */ event) => this.onTap(event));
     if (!this.named.has("cursor")) return;
-    plot.on_event("rangesupdate", (/** @type {Model} */ { x0, x1 }) => this.handlers.zoom({ start: x0, end: x1 }));
+    plot.on_event("rangesupdate", (/** @type {Model} */ { x0, x1 }) =>
+      this.handlers.zoom({ start: x0, end: x1 }),
+    );
+    plot.on_event("panstart", () => Object.assign(this, { dragging: true }));
+    plot.on_event("panend", () => Object.assign(this, { dragging: false }));
     plot.on_event("reset", () => setTimeout(() => this.handlers.zoom(null))); // after its own range update
   }
 
@@ -113,8 +154,8 @@ class Figure {
     if (properties === this.properties) return;
     for (const [name, values] of Object.entries(properties)) {
       const json = JSON.stringify(values);
-      if (json === JSON.stringify(this.properties[name])) continue;
-      if (name === "x_range" && this.named.has("cursor")) continue; // see showTime
+      const moved = name === "x_range" && this.named.has("cursor"); // perhaps, by a tool
+      if (moved ? this.dragging : json === JSON.stringify(this.properties[name])) continue;
       this.named.get(name)?.setv(JSON.parse(json, (_, value) => value ?? Number.NaN));
     }
     this.properties = properties;
@@ -126,7 +167,8 @@ class Figure {
 
   /** Wrap the legend to the width of the figure. */
   fitLegend() {
-    const labels = new Set(["entries", "bands"].flatMap((name) => this.properties[name]?.data.label));
+    const sources = this.properties.band_legend?.visible ? ["entries", "bands"] : ["entries"];
+    const labels = new Set(sources.flatMap((name) => this.properties[name]?.data.label));
     const widths = [...labels].map((label) => 36 + 6 * label.length).sort((a, b) => b - a);
     let room = this.element.clientWidth - 60;
     const fitting = widths.filter((width) => {
@@ -138,17 +180,17 @@ class Figure {
   }
 
   /**
-   * Apply the page's colours: style sheets do not reach a canvas.
+   * Apply the page's colours to newly loaded models: style sheets do not reach a canvas.
    * @param {CSSStyleDeclaration} style
    */
   paint({ color, backgroundColor }) {
-    if (!color || this.theme === color + backgroundColor) return;
-    this.theme = color + backgroundColor;
+    if (this.view) return;
     this.plot.setv({ background_fill_color: backgroundColor, border_fill_color: backgroundColor });
     this.named.get("cursor")?.setv({ line_color: color });
     for (const model of this.plot.references()) {
       if (model.type === "Title") model.setv({ text_color: color });
-      if (model.type === "Legend") model.setv({ label_text_color: color });
+      if (model.type === "Legend")
+        model.setv({ label_text_color: color, background_fill_color: backgroundColor });
       if (model.type === "Grid") model.setv({ grid_line_color: color, grid_line_alpha: 0.12 });
       if (model.type.endsWith("Axis")) {
         model.setv({ axis_label_text_color: color, major_label_text_color: color });
@@ -157,23 +199,19 @@ class Figure {
     }
   }
 
-  /**
-   * @param {Interval | null} zoom The reader's choice, which overrides the intervals of the stage and the kernel.
-   * @param {StageTime} [time]
-   */
-  showTime(zoom, time) {
+  /** @param {StageTime} [time] */
+  showCursor(time) {
     const cursor = this.named.get("cursor");
-    if (!cursor) return;
-    const linked = time && { start: time.from * 1000, end: time.to * 1000 };
-    this.named.get("x_range")?.setv(zoom ?? linked ?? this.properties.x_range);
-    cursor.setv(time && !time.live ? { visible: true, location: time.at * 1000 } : { visible: false });
+    cursor?.setv(time && !time.live ? { visible: true, location: time.at * 1000 } : { visible: false });
   }
 
   /** @returns {{source: string, row: number, data: Model}[]} The points and bars that can be chosen. */
   targets() {
     return ["points", "bars"].flatMap((source) => {
       const data = this.properties[source]?.data;
-      return /** @type {string[]} */ (data?.key ?? []).flatMap((key, row) => (key ? [{ source, row, data }] : []));
+      return /** @type {string[]} */ (data?.key ?? []).flatMap((key, row) =>
+        key ? [{ source, row, data }] : [],
+      );
     });
   }
 
@@ -235,6 +273,7 @@ function render({ model, el }) {
   /** @type {Interval | null} */
   let zoom = null;
   let queue = Promise.resolve();
+  let stageSpan = 0;
   let queued = false;
   let visible = true;
 
@@ -247,7 +286,7 @@ function render({ model, el }) {
     seek: (detail) => stage()?.dispatchEvent(new CustomEvent("sl-seek", { detail })),
     zoom: (interval) => {
       zoom = interval;
-      for (const figure of figures) figure.showTime(zoom, stage()?.time);
+      schedule();
     },
     announce: (text) => status.replaceChildren(text),
   };
@@ -259,8 +298,14 @@ function render({ model, el }) {
     if (!el.isConnected) return; // the resize observer tries again
     const slot = stage()?.querySelector(".charts");
     if (slot && root.parentNode !== slot) slot.append(root);
+    if (slot && !visible && figures.length) return;
     /** @type {Content[]} */
     const content = model.get("content");
+    const time = stage()?.time;
+    const linked = time && { start: time.from * 1000, end: time.to * 1000 };
+    const span = linked ? Math.round(linked.end - linked.start) : 0;
+    if (span !== stageSpan) [zoom, stageSpan] = [null, span]; // zooming the stage overrides zooming a chart
+    const style = getComputedStyle(root);
     const templates = model.get("templates");
     for (const figure of figures.splice(content.length)) figure.remove();
     while (figures.length < content.length) {
@@ -270,11 +315,12 @@ function render({ model, el }) {
     }
     for (const [index, plot] of content.entries()) {
       const figure = /** @type {Figure} */ (figures[index]);
-      figure.load(Bokeh, templates[plot.template]);
-      await figure.fill(plot);
+      if (!style.color) return; // detached meanwhile
+      figure.load(Bokeh, templates[plot.template], style.color + style.backgroundColor);
+      await figure.fill(figure.named.has("cursor") ? crop(plot, zoom ?? linked) : plot);
       figure.fitLegend();
-      figure.paint(getComputedStyle(root));
-      figure.showTime(zoom, stage()?.time);
+      figure.paint(style);
+      figure.showCursor(time);
       await figure.embed(Bokeh);
     }
     note.textContent = model.get("note");
@@ -291,7 +337,7 @@ function render({ model, el }) {
 
   /** @param {Event} event */
   function onTime({ target }) {
-    if (target === stage() && (visible || root.parentNode === el)) schedule();
+    if (target === stage()) schedule();
   }
 
   const events = ["change:content", "change:templates", "change:note"];

@@ -12,7 +12,7 @@ from superlearner.core.history import Event
 from superlearner.core.picture.snapshot import ClusterSnapshot
 from superlearner.errors import InvalidSpec
 from superlearner.views.explain import explain, why_old
-from superlearner.views.live import live
+from superlearner.views.live import GATHER, live
 from superlearner.views.widgets.base import Picture
 
 #: The boards that are live, by what they show. A cell that is run again takes over from its older self,
@@ -29,15 +29,19 @@ class Board:
     A board is displayed like any value in a notebook; elsewhere `text` is the same thing.
     """
 
+    #: Seconds in which changes are gathered into one drawing.
+    gather = GATHER
+
     def __init__(self, subject: tuple[str, str], cluster: Any, pictures: Iterable[Picture]) -> None:
         self._subject = subject
         self._cluster = cluster
         self._pictures = tuple(pictures)
-        self._box = self.arrange()
+        #: The whole board as one widget, to put into a layout.
+        self.widget = self.arrange()
         self._lock = threading.Lock()
         self._trouble = ""
         self._stop_watching: Callable[[], None] = _nothing
-        self._live = live(self._draw, self._remember_trouble)
+        self._live = live(self._draw, self._remember_trouble, gather=self.gather)
 
     # -- For the subclass ------------------------------------------------------------------------------
 
@@ -48,6 +52,10 @@ class Board:
     def draw(self, snapshot: ClusterSnapshot) -> None:
         """Show what the cluster is like."""
         raise NotImplementedError
+
+    def changed(self) -> None:
+        """Ask for a drawing. Runs on the connection's thread after every change, so it must not wait."""
+        self._live.draw()
 
     def text(self) -> str:
         """Return everything that is shown, as text."""
@@ -70,7 +78,7 @@ class Board:
         """Follow a cluster, instead of the one so far."""
         self._stop_watching()
         self._cluster = cluster
-        self._stop_watching = cluster.picture.watch(self._live.draw)
+        self._stop_watching = cluster.picture.watch(self.changed)
 
     def retire(self, note: str) -> None:
         """Stop being live, but leave the pictures where they are, with a note."""
@@ -82,7 +90,7 @@ class Board:
     def close(self) -> None:
         """End the threads, the subscription and the widgets. Safe to call twice."""
         self._end()
-        _close(self._box)
+        close_widget(self.widget)
 
     @property
     def closed(self) -> bool:
@@ -128,7 +136,7 @@ class Board:
     # -- Showing it ------------------------------------------------------------------------------------
 
     def _repr_mimebundle_(self, **kwargs: Any) -> dict[str, Any]:
-        bundle: dict[str, Any] = dict(self._box._repr_mimebundle_(**kwargs))
+        bundle: dict[str, Any] = dict(self.widget._repr_mimebundle_(**kwargs))
         bundle["text/plain"] = self.text()
         still = next((svg for picture in self._pictures if (svg := picture.svg())), None)
         return bundle | {"image/svg+xml": still} if still else bundle
@@ -141,10 +149,10 @@ def _nothing() -> None:
     """Watch nothing yet."""
 
 
-def _close(widget: ipywidgets.Widget) -> None:
+def close_widget(widget: ipywidgets.Widget) -> None:
     """Close a widget with all that it holds: its children, and the layouts that ipywidgets makes for each."""
     for child in getattr(widget, "children", ()):
-        _close(child)
+        close_widget(child)
     if getattr(widget, "layout", None) is not None:
         widget.layout.close()
     widget.close()

@@ -3,28 +3,39 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import ipywidgets
 import traitlets
 
 from superlearner.cluster.client.history import History
 from superlearner.cluster.client.sandbox import Sandbox
+from superlearner.core.history import Event
 from superlearner.core.picture.snapshot import ClusterSnapshot
+from superlearner.core.samples import Short
 from superlearner.errors import NoSandbox
 from superlearner.views import placement, predicted
 from superlearner.views.actions import Action, Question
+from superlearner.views.alerts import alerts
 from superlearner.views.controls import Controls
 from superlearner.views.desk import Press
 from superlearner.views.effects import carry_out
+from superlearner.views.faults import faults
 from superlearner.views.feed import feed
 from superlearner.views.marks import origin
+from superlearner.views.nodes import nodes
 from superlearner.views.page import SCRIPTS, STYLES, code, recorded
 from superlearner.views.record import Record, is_news, live_record, record_of
+from superlearner.views.sandboxes import sandboxes
 from superlearner.views.stage import text
 from superlearner.views.still import still
+from superlearner.views.tree import TreeView, tree
 from superlearner.views.widgets.base import Picture
-from superlearner.views.widgets.board import Board, origin_of, refuse_async
+from superlearner.views.widgets.board import Board, close_widget, origin_of, refuse_async
+from superlearner.views.widgets.parts import Part
+
+if TYPE_CHECKING:
+    from superlearner.views.panels.series import SeriesPanel
 
 
 def _nothing(*_: Any) -> None:
@@ -44,7 +55,7 @@ class StageWidget(Picture):
     desk = traitlets.Dict().tag(sync=True)
     #: What was predicted of processes, as `superlearner.views.predicted.MARKS`.
     marks = traitlets.Dict().tag(sync=True)
-    #: ``series`` shows only the time axis with what was measured, ``events`` all but that; empty shows all.
+    #: ``events`` hides measurements and tables; empty shows all.
     part = traitlets.Unicode("").tag(sync=True)
     #: The model's own id, by which the browser finds its comm.
     key = traitlets.Unicode().tag(sync=True)
@@ -86,6 +97,54 @@ class StageWidget(Picture):
         return still(self.state, real=self.view["real"])
 
 
+def _charts_of(stage: StageWidget, subject: Any, only: str | None = None) -> SeriesPanel:
+    """Open charts that show the placement of the sandbox selected on `stage`."""
+    from superlearner.views.panels.series import SeriesPanel  # it imports this package
+
+    charts = SeriesPanel(subject, sandboxes=only, owner="dashboard")
+
+    def follow(_change: Any = None) -> None:
+        charts.show_placement(stage.selected.partition("/")[0])
+
+    stage.observe(follow, "selected")
+    follow()
+    return charts
+
+
+def _linked(*widgets: ipywidgets.Widget) -> ipywidgets.Widget:
+    """Return a box in which charts follow the time cursor of the stage."""
+    return ipywidgets.VBox(widgets).add_class("sl-board")
+
+
+class RecordedDashboard(StageWidget):
+    """The stage and the charts of a recorded run."""
+
+    _box = None
+
+    def __init__(self, history: History) -> None:
+        super().__init__(recorded(record_of(history), real=True))
+        self.charts = _charts_of(self, history)
+        self._box = _linked(self, self.charts.widget)
+
+    @property
+    def figure(self) -> Any:
+        """The Bokeh model of `charts`."""
+        return self.charts.figure
+
+    def close(self) -> None:
+        """Close the stage and the charts. Safe to call twice."""
+        box, self._box = self._box, None
+        if box is not None:
+            close_widget(box)
+        super().close()
+
+    def _repr_mimebundle_(self, **kwargs: Any) -> tuple[dict[str, Any], dict[str, Any]] | None:
+        bundle = super()._repr_mimebundle_(**kwargs)
+        if bundle is not None and self._box is not None:
+            bundle[0]["application/vnd.jupyter.widget-view+json"]["model_id"] = self._box.model_id
+        return bundle
+
+
 class StageBoard(Board):
     """A live stage. `only` is the id of the only sandbox to show; None shows the whole cluster."""
 
@@ -97,6 +156,10 @@ class StageBoard(Board):
         self._longer: Record | None = None
         #: A connection that the board has opened itself, after the one that it was given was lost.
         self._own: Any = None
+        self._charts: SeriesPanel | None = None
+        #: Samples from before the board was opened, until the charts take them.
+        self._earlier: list[Short] = []
+        self._parts: dict[str, Part] = {}
         traits = recorded(self._record.as_dict(), real=self.real)
         traits["view"] |= {"live": True}
         self.stage = StageWidget(traits | {"selected": only or ""}, self._pressed, self._ask)
@@ -110,19 +173,91 @@ class StageBoard(Board):
 
     def arrange(self) -> ipywidgets.Widget:
         """Put the stage into a box."""
-        return ipywidgets.VBox([self.stage])
+        return _linked(self.stage)
+
+    @property
+    def charts(self) -> SeriesPanel:
+        """The Bokeh charts, which open when the board is first displayed or they are first used."""
+        if self._charts is None:
+            self._charts = _charts_of(self.stage, self._cluster, self._only)
+            self._backfill()
+            if self.closed:
+                self._charts.close()
+            elif not self.stage.part:
+                self.widget.children += (self._charts.widget,)
+        return self._charts
+
+    @property
+    def figure(self) -> Any:
+        """The Bokeh model of `charts`."""
+        return self.charts.figure
+
+    @property
+    def tree(self) -> Part:
+        """The supervision tree of the selected sandbox."""
+        return self._part("tree", self._tree, lambda path: f"{self._selected_sandbox()}/{path}")
+
+    @property
+    def feed(self) -> Part:
+        """The newest events."""
+        title = f"What happened to {self._only}" if self._only else "What happened"
+        return self._part("feed", lambda _: feed(self._own_events(), real=self.real, title=title))
+
+    def _part(
+        self, name: str, view: Callable[[ClusterSnapshot], Any], key: Callable[[str], str] | None = None
+    ) -> Part:
+        """Return a part, opening it on first use. `key` translates its selection into that of the stage."""
+        if name not in self._parts:
+            part = self._parts[name] = Part(lambda: view(self._cluster.picture.snapshot))
+            if key is not None:
+                part.observe(lambda change: setattr(self.stage, "selected", key(change["new"])), "selected")
+            if self.closed:
+                close_widget(part)
+        return self._parts[name]
+
+    def _selected_sandbox(self) -> str:
+        known, chosen = self._cluster.picture.snapshot.sandbox_rows, self.stage.selected.partition("/")[0]
+        return str(self._only or (chosen if chosen in known else min(known, default="")))
+
+    def _tree(self, snapshot: ClusterSnapshot) -> TreeView:
+        id = self._selected_sandbox()
+        root = snapshot.tree(id) if id in snapshot.sandbox_rows else None
+        return tree(root, real=self.real, title=id, note=self._note(snapshot))
+
+    def _own_events(self) -> list[Event]:
+        return [event for event in self.events if self._only in {None, event.sandbox}]
+
+    def _repr_mimebundle_(self, **kwargs: Any) -> dict[str, Any]:
+        if not self.stage.part:
+            _ = self.charts
+        return super()._repr_mimebundle_(**kwargs)
+
+    def watch(self, cluster: Any) -> None:
+        """Follow another cluster, with the charts."""
+        super().watch(cluster)
+        if self._charts is not None:
+            self._charts.watch(cluster)
+
+    def retire(self, note: str) -> None:
+        """Stop being live, with the charts."""
+        super().retire(note)
+        if self._charts is not None:
+            self._charts.retire(note)
 
     def text(self) -> str:
         """Return everything that is shown, as text."""
-        told = [event for event in self.events if self._only in {None, event.sandbox}]
         scores = self._record.scores(self._only)
         placed = f"Why it is there:\n{placement.text(scores)}" if scores else ""
-        happened = feed(told, real=self.real, limit=20).text()
+        happened = feed(self._own_events(), real=self.real, limit=20).text()
         return "\n\n".join(filter(None, (self.stage.text(), placed, happened)))
 
     def close(self) -> None:
         """End the threads, the subscription and the widgets, and a connection of its own. Safe to call twice."""
+        if self._charts is not None:
+            self._charts.close()
         super().close()
+        for part in self._parts.values():
+            close_widget(part)
         if self._own is not None:
             self._own.close()
 
@@ -150,6 +285,8 @@ class StageBoard(Board):
         if not self._controls.selected:
             self.stage.selected = next(iter(self._record.state["sandboxes"]), "")
         self.stage.desk = self._controls.as_dict(snapshot, self.note, real=self.real)
+        for part in list(self._parts.values()):
+            part.update()
 
     def _note(self, snapshot: ClusterSnapshot) -> str:
         if not self.note and self._only and self._only not in snapshot.sandbox_rows:
@@ -158,9 +295,19 @@ class StageBoard(Board):
 
     def _remember(self) -> None:
         record = live_record(self._cluster.picture.snapshot, only=self._only)
+        earlier = [] if self.stage.part else record.as_dict()["samples"]
         with self._lock:
-            self._longer = record
+            self._longer, self._earlier = record, earlier
+        self._backfill()
         self._live.draw()
+
+    def _backfill(self) -> None:
+        """Let the charts reach as far back as the time axis."""
+        if self._charts is not None:
+            with self._lock:
+                earlier, self._earlier = self._earlier, []
+            if earlier:
+                self._charts.backfill(earlier)
 
     # -- Clicks: on whichever thread the kernel likes; nothing here may wait --------------------------------
 
@@ -205,6 +352,44 @@ class Dashboard(StageBoard):
         refuse_async(cluster, "The dashboard")
         super().__init__(("cluster", cluster.address), cluster, None)
 
+    @property
+    def nodes(self) -> Part:
+        """The nodes, with their state and load."""
+
+        def view(now: ClusterSnapshot) -> Any:
+            return nodes(
+                now.nodes(),
+                real=self.real,
+                now=now.at,
+                status=now.status(),
+                faults=now.faults,
+                note=self.note,
+            )
+
+        return self._part("nodes", view, "@{}".format)
+
+    @property
+    def sandboxes(self) -> Part:
+        """The table of sandboxes."""
+        return self._part(
+            "sandboxes", lambda now: sandboxes(now.sandboxes(), real=self.real, now=now.at), str
+        )
+
+    @property
+    def faults(self) -> Part:
+        """The active faults."""
+        return self._part("faults", lambda now: faults(now.faults, real=self.real))
+
+    @property
+    def alerts(self) -> Part:
+        """The health score and the active alerts."""
+        return self._part("alerts", lambda now: alerts(now.alerts, now.health, real=self.real))
+
+    @property
+    def actions(self) -> Part:
+        """The available actions and the status line."""
+        return self._part("actions", lambda _: self.stage.desk)
+
 
 class SandboxPanel(StageBoard):
     """The same for one sandbox: where it is, its processes, and what happens to it.
@@ -243,7 +428,7 @@ def watch(sandbox: Any) -> StageBoard:
     return panel
 
 
-def dashboard(subject: Any) -> Dashboard | StageWidget:
+def dashboard(subject: Any) -> Dashboard | RecordedDashboard:
     """Return the dashboard of a cluster, or of a recorded run from its last moment back to its first.
 
     Parameters
@@ -252,5 +437,5 @@ def dashboard(subject: Any) -> Dashboard | StageWidget:
         A cluster, or what `superlearner.open_history` returned.
     """
     if isinstance(subject, History):
-        return StageWidget(recorded(record_of(subject), real=True))
+        return RecordedDashboard(subject)
     return Dashboard(subject)

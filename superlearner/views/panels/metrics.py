@@ -1,0 +1,136 @@
+"""The metrics of a cluster that can be charted, and the plot of each."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from superlearner.errors import InvalidSpec
+from superlearner.immutable import immutable
+from superlearner.views.format import shorten
+from superlearner.views.marks import origin
+from superlearner.views.panels.plot import PALETTE, Band, Plot, Series, Style
+from superlearner.views.panels.timeline import Point, Timeline
+
+
+@immutable
+class Metric:
+    """How a metric is labelled and drawn."""
+
+    title: str
+    unit: str
+    #: The quantities of a `Timeline` to draw, each with its style.
+    lines: dict[str, Style]
+    #: Converts a sample's value to `unit`.
+    factor: float = 1.0
+    #: Whether it is a resource of a node, which a simulated cluster does not model.
+    physical: bool = False
+
+
+METRICS = {
+    "calls": Metric("Call rate", "calls/s", {"calls": "line"}),
+    "latency": Metric("Latency", "ms", {"p50": "line", "p99": "dashed"}, 1000),
+    "mailbox": Metric("Mailbox length", "messages", {"mailbox": "line"}),
+    "cpu": Metric("Node CPU", "% of machine", {"cpu": "line"}, physical=True),
+    "memory": Metric("Node memory", "MiB", {"memory": "line"}, 2**-20, physical=True),
+    "restarts": Metric("Restarts", "total", {"restarts": "step"}),
+    "network": Metric("Network", "KiB/s", {"network": "line"}, 2**-10, physical=True),
+    "delay": Metric("Event loop delay", "ms", {"delay": "line"}, 1000, physical=True),
+    "placement": Metric("Placement", "score", {}),
+}
+#: Stands in for percentiles in runs recorded by version 0.1.
+_SLOWEST = Metric("Slowest call", "ms", {"latency": "line"}, 1000)
+_NAME_LENGTH = 24
+
+
+def choose_metrics(names: Iterable[str] | None, *, physical: bool) -> tuple[str, ...]:
+    """Validate names of metrics. None chooses all; those of nodes only if `physical`."""
+    if names is None:
+        return tuple(name for name, metric in METRICS.items() if physical or not metric.physical)
+    chosen = (names,) if isinstance(names, str) else tuple(names)
+    if not chosen or not all(name in METRICS for name in chosen):
+        raise InvalidSpec(f"Cannot chart metrics={names!r}: choose one or more of {', '.join(METRICS)}.")
+    return chosen
+
+
+def metric_plots(
+    timeline: Timeline, names: Sequence[str], *, real: bool, window: float | None = None, placed: str = ""
+) -> list[Plot]:
+    """Return the plot of each metric.
+
+    Parameters
+    ----------
+    timeline
+        The data.
+    names
+        Keys of `METRICS`.
+    real
+        Whether real processes were measured.
+    window
+        The seconds that the time axis shows; None for the whole run.
+    placed
+        The sandbox whose placement is shown; by default the one that was placed last.
+    """
+    start = timeline.start if window is None else max(timeline.start, timeline.end - window)
+    x_range = start, max(timeline.end, start + (window or 1))
+    bands = timeline.bands()
+    measured = {
+        key for key in ("latency", "p99") if any(_peak(line, 0) >= 0 for line in timeline.lines[key].values())
+    }
+    metrics = METRICS | {"latency": _SLOWEST} if measured == {"latency"} else METRICS
+    return [
+        _placement(timeline, placed, real=real)
+        if name == "placement"
+        else _over_time(timeline, metrics[name], bands, x_range, real=real)
+        for name in names
+    ]
+
+
+def _over_time(
+    timeline: Timeline, metric: Metric, bands: list[Band], x_range: tuple[float, float], *, real: bool
+) -> Plot:
+    if metric.physical and not real:
+        return Plot(f"{metric.title}: only on a real cluster", (), "", metric.unit, (), "time", x_range)
+    lines = timeline.lines[list(metric.lines)[-1]]
+    peaks = {name: (_peak(points, x_range[0]), _peak(points, 0)) for name, points in lines.items()}
+    ranked = sorted((name for name in peaks if peaks[name][1] >= 0), key=peaks.__getitem__, reverse=True)
+    shown = sorted(ranked[: len(PALETTE) // len(metric.lines)])
+    # A name has the same colour in every plot, as long as there are enough colours.
+    known = list(timeline.lines["cpu"] if metric.physical else timeline.lines["calls"] | lines)
+    order = known if len(known) <= len(PALETTE) else shown
+    series = []
+    for name in shown:
+        for quantity, style in metric.lines.items():
+            points = timeline.lines[quantity][name]
+            if style == "step":
+                points = [*points, (timeline.end, points[-1][1])]
+            label = f"{name} {quantity}" if len(metric.lines) > 1 else name
+            values = [None if value is None else round(value * metric.factor, 3) for _, value in points]
+            series.append(Series(label, [at for at, _ in points], values, style, order.index(name)))
+    top = f", top {len(shown)} of {len(ranked)}" if len(shown) < len(ranked) else ""
+    return Plot(f"{metric.title}{top} ({origin(real)})", series, "", metric.unit, bands, "time", x_range)
+
+
+def _peak(points: list[Point], since: float) -> float:
+    return max((value for at, value in points if value is not None and at >= since), default=-1)
+
+
+def _placement(timeline: Timeline, sandbox: str, *, real: bool) -> Plot:
+    if sandbox not in timeline.placements:
+        sandbox = next(reversed(timeline.placements), "")
+    scores = timeline.placements.get(sandbox, [])[: len(PALETTE)]  # the best first
+    kinds = [
+        "excluded" if score is None else "candidate" if rank else "chosen"
+        for rank, (_, score, _) in enumerate(scores)
+    ]
+    styles: dict[str, tuple[Style, int]] = {
+        "chosen": ("bars", 0),
+        "candidate": ("bars", 7),
+        "excluded": ("points", 4),
+    }
+    series = []
+    for kind, (style, color) in styles.items():
+        if rows := [row for row, its_kind in zip(scores, kinds, strict=True) if its_kind == kind]:
+            nodes, values, reasons = zip(*rows, strict=True)
+            series.append(Series(kind, nodes, [value or 0 for value in values], style, color, notes=reasons))
+    title = f"Last placement of {shorten(sandbox, _NAME_LENGTH)}" if sandbox else "Placement"
+    return Plot(f"{title} ({origin(real)})", series, y_label="score", x_scale="category")

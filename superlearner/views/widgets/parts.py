@@ -1,0 +1,39 @@
+"""Single parts of a dashboard, such as ``dashboard.nodes``, as live text."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from importlib.resources import files
+from typing import Any
+
+from superlearner.views.svg import tree_svg
+from superlearner.views.tree import TreeView
+from superlearner.views.widgets.base import Picture
+
+
+class Part(Picture):
+    """Shows the view that `read` returns: a dict, or an object with ``as_dict()``."""
+
+    _esm = (files("superlearner.views") / "static/part.js").read_text("utf-8")
+
+    def __init__(self, read: Callable[[], Any]) -> None:
+        super().__init__()
+        self._read = read
+        self.update()
+
+    def update(self) -> None:
+        """Show the current view."""
+        self.view = self._current()
+
+    def text(self) -> str:
+        """Return the current view as text."""
+        return str(self._current().get("text", ""))
+
+    def svg(self) -> str | None:
+        """Return a supervision tree as a still picture; None for other parts."""
+        view = self._read()
+        return tree_svg(view) if isinstance(view, TreeView) else None
+
+    def _current(self) -> dict[str, Any]:
+        view = self._read()
+        return view if isinstance(view, dict) else dict(view.as_dict())
