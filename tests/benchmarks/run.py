@@ -126,6 +126,16 @@ FIGURES = {
         {"dask": Source("peers_dask", "import_time")},
         note="Processor time of `superlearner status`, and of `import distributed`.",
     ),
+    **{
+        f"sweep_point_{part}": Figure(
+            "s",
+            Source("sweep_points", "lesson_point", part=part),
+            {"dask": Source("peers_dask", "import_time")},
+            runs=3,
+            note=f"CPU time of a point in the {part} lesson sweep, and of `import distributed`. Target: ratio <= 2.",
+        )
+        for part in ("median", "slowest")
+    },
     "start_from_nothing": Figure(
         "s",
         _own("start_from_nothing"),
