@@ -114,7 +114,8 @@ def test_other_controls_select_the_curve():
         click(panel, "Run all")
         assert curves(panel) == {"sign=up": {1: 11, 2: 12}, "sign=down": {1: 9, 2: 8}}
         assert curves(panel, 1)["high, sign=down"] == {1: 1, 2: 2}
-        assert curves(panel, 2)["x=2, sign=down"] == {0: 2, 1: None, 2: -1}
+        assert curves(panel, 2)["x=1, sign=down"] == {0: 1, 1: None, 2: -1}
+        assert "x=2, sign=down" not in curves(panel, 2)
 
 
 def test_an_async_function_runs_in_virtual_time():

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import threading
+from collections.abc import Iterator
 from contextlib import suppress
 from html import escape
 from itertools import groupby
@@ -17,7 +18,7 @@ from superlearner.views.live import live
 from superlearner.views.panels.chart import Chart
 from superlearner.views.panels.load import LoadGenerator, Sample
 from superlearner.views.panels.panel import Panel, row
-from superlearner.views.panels.plot import Band, Plot, Series
+from superlearner.views.panels.plot import PALETTE, Band, Plot, Series
 from superlearner.views.widgets.board import refuse_async
 
 
@@ -136,8 +137,7 @@ class ControlPanel(Panel):
 
 def _plots(samples: list[Sample]) -> list[Plot]:
     times = [round(sample.end, 1) for sample in samples]
-    periods = [(label, list(group)) for label, group in groupby(samples, _faults) if label]
-    bands = [Band(group[0].start, group[-1].end, label) for label, group in periods]
+    bands = [*_bands(samples, "delay"), *_bands(samples, "drop")]
     rates = [
         Series("replies", times, [s.rate(len(s.latencies)) for s in samples], style="line"),
         Series("failures", times, [s.rate(s.failures) for s in samples], style="line", color=4),
@@ -149,8 +149,10 @@ def _plots(samples: list[Sample]) -> list[Plot]:
     ]
 
 
-def _faults(sample: Sample) -> str:
-    return ", ".join(
-        f"delay {value * 1000:g} ms" if kind == "delay" else f"loss {value:.0%}"
-        for kind, value in sorted(sample.faults.items())
-    )
+def _bands(samples: list[Sample], kind: str) -> Iterator[Band]:
+    for strength, group in groupby(samples, lambda sample: sample.faults.get(kind)):
+        period = list(group)
+        if strength and kind == "delay":
+            yield Band(period[0].start, period[-1].end, "delay", f"delay {strength * 1000:g} ms")
+        elif strength:
+            yield Band(period[0].start, period[-1].end, "loss", f"loss {strength:.0%}", PALETTE[4])

@@ -105,7 +105,7 @@ class LoadGenerator:
             await self._sandbox.call(self._process, self._request, TIMEOUT)
         except Exception as error:
             self._sample.failures += 1
-            self._sample.error = explain(error)
+            self._sample.error = error.what() if isinstance(error, SuperlearnerError) else explain(error)
         else:
             self._sample.latencies.append(self._cluster.time() - began)
 

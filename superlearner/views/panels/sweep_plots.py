@@ -12,6 +12,8 @@ from superlearner.views.panels.sweep_point import Point, Value, plottable
 
 #: The grey of the palette.
 _RING_COLOR = 7
+#: More lines over time than this are hard to read.
+_MAX_LINES = 3
 
 
 class _Mark(NamedTuple):
@@ -70,6 +72,12 @@ def plots(points: Mapping[str, Point], chosen: str | None, controls: Controls, t
         )
 
     def against_time(metric: str, values: Mapping[str, Value]) -> Plot:
+        if len(values) > _MAX_LINES and chosen is not None:
+            point = points[chosen]
+            if not all(
+                _is_series(plottable(value)) for value in point.metrics.values()
+            ):  # another plot has all points
+                values = {key: value for key, value in values.items() if x_of(points[key]) == x_of(point)}
         curves: dict[str, list[_Mark]] = defaultdict(list)
         for key, value in values.items():
             if isinstance(value, dict) and _is_series(value):
