@@ -19,6 +19,7 @@ from superlearner.teaching.notebook import interruptible
 from superlearner.teaching.record import MAIN, Record
 from superlearner.teaching.replay import LiveStage
 from superlearner.teaching.show import Shown
+from superlearner.views.predicted import MARKS
 from superlearner.views.sentences import told
 
 
@@ -38,7 +39,8 @@ class Experiment:
         self._record.left_over = {info.id for info in self._cluster.sandboxes()}
         with ExitStack() as cleanup:
             cleanup.enter_context(self._record)
-            cleanup.callback(LiveStage(self._prediction.id, self._record.run).finish)
+            self._stage = LiveStage(self._prediction.id, self._record.run)
+            cleanup.callback(self._stage.finish)
             self._cleanup = cleanup.pop_all()
         return self
 
@@ -69,6 +71,7 @@ class Experiment:
         if expected:
             # Half a record could show another end of the story.
             show(self._compare(self._seen() if complete else Observation()))
+            self._stage.mark(MARKS.get(self._record.run.id))
         return expected
 
     def begin_again(self, sandbox: str) -> None:

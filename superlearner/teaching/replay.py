@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import sys
+import time
 from typing import Any
 
 from superlearner.core.history import Event
 from superlearner.core.operations import Operation
 from superlearner.immutable import immutable
-from superlearner.teaching.record import Run
+from superlearner.teaching.record import MAIN, Run
 from superlearner.views.live import live
 from superlearner.views.replay.storyboard import Storyboard
 
+#: The share of the kernel's time that updating a live stage may take.
+DRAW_SHARE = 0.2
 #: The widget in each cell's output, by cell and purpose. Running the cell again closes it.
 _widgets: dict[tuple[str | None, str], Any] = {}
 
@@ -80,6 +83,7 @@ class LiveStage:
 
     def __init__(self, about: str, run: Run) -> None:
         self._widget = None
+        self._next_draw = 0.0
         if getattr(_shell(), "kernel", None) is None:
             return
         from IPython.display import display
@@ -95,15 +99,25 @@ class LiveStage:
         self._updater.start()
 
     def _view(self, *, running: bool) -> dict[str, Any]:
-        return self._storyboard.view() | {"live": running, "follow": True}
+        return self._storyboard.view(live=running) | {"follow": True}
 
-    def _draw(self, *, running: bool = True) -> None:
+    def _draw(self) -> None:
         assert self._widget is not None
-        self._widget.view = self._view(running=running)
+        began = time.monotonic()
+        if began < self._next_draw:
+            self._updater.draw()
+            return
+        self._widget.view = self._view(running=True)
+        self._next_draw = began + (time.monotonic() - began) / DRAW_SHARE
+
+    def mark(self, predicted: dict[str, str] | None) -> None:
+        """Show the outcome of the prediction beside its process, at the last step."""
+        if self._widget is not None and predicted:
+            self._widget.view = self._widget.view | {"predicted": {MAIN: predicted}}
 
     def finish(self) -> None:
         """Stop the updates, and leave a replay with its text version in the output."""
         if self._widget is not None:
             self._updater.close()
-            self._draw(running=False)
+            self._widget.view = self._view(running=False)
             self._output.update(self._widget)

@@ -107,7 +107,7 @@ def _origin(candidates: Iterable[Call], delivery: Seen, reply: Seen | None) -> C
         report = delivery.report
         return (
             call.request.text == report.text,
-            call.target == report.target,
+            call.request.target == report.target,
             consistent,
             is_open(call),
             undelivered(call),
@@ -120,7 +120,9 @@ def _origin(candidates: Iterable[Call], delivery: Seen, reply: Seen | None) -> C
     return max(filter(possible, candidates), key=fit, default=None)
 
 
-def call_steps(calls: Iterable[Call], name: Callable[[str], str], traced: Container[str]) -> Iterator[Step]:
+def call_steps(
+    calls: Iterable[Call], name: Callable[[str], str], traced: Container[str], *, live: bool
+) -> Iterator[Step]:
     """Yield the steps of all calls; `traced` has the sandboxes that report every delivery."""
     earlier: dict[tuple[object, ...], Call] = {}
     for call in calls:
@@ -130,7 +132,8 @@ def call_steps(calls: Iterable[Call], name: Callable[[str], str], traced: Contai
         for attempt in call.attempts:
             retried = attempt is not call.attempts[-1]
             unanswered = retried or _failed(call)
-            lost = unanswered and attempt.delivery is None and sandbox_of(call.target) in traced
+            over = unanswered if call.request.verb == "call" else not live
+            lost = over and attempt.delivery is None and sandbox_of(call.target) in traced
             yield _request(call, attempt, name, again=again, lost=lost)
             answer = attempt.delivery if _is_duplicate(attempt) else attempt.reply
             if unanswered and answer is not None:
@@ -153,6 +156,8 @@ def _request(call: Call, attempt: Attempt, name: Callable[[str], str], *, again:
     request, source, target = call.request, name(call.source), name(call.target)
     label, resent = fmt.shorten(request.text, 60), attempt is not call.attempts[0]
     id = f" (request id {request.request_id!r})" if request.request_id else ""
+    if request.target.endswith(">"):
+        target = f"{target} by pid"
     if request.verb == "signal":
         summary, text = f"{target} is notified", f"{target} receives {label} about {source}"
     elif request.verb != "call":

@@ -48,12 +48,15 @@ def notable(events: Sequence[Event]) -> Iterator[tuple[Event, Event | None]]:
         for event in events
         if event.kind == "sandbox_restarted" and (version := event.detail.get("restored"))
     }
+    drained: set[str | None] = set()
     starting: set[str | None] = set()
     for event, restart in sentences.joined(events):
         if event.kind in {"sandbox_created", "sandbox_restarting", "sandbox_moving", "host_exited"}:
             starting.add(event.sandbox)
         elif event.kind in {"sandbox_started", "sandbox_restarted", "sandbox_moved", "move_rolled_back"}:
             starting.discard(event.sandbox)
+        elif event.kind == "node_drained":
+            drained.add(event.node)
         match event.kind:
             case "checkpoint_stored":  # only one that is used later
                 version = (event.sandbox, event.epoch, event.detail.get("seq"))
@@ -65,6 +68,9 @@ def notable(events: Sequence[Event]) -> Iterator[tuple[Event, Event | None]]:
                 wanted = bool(event.detail.get("path", True)) and not str(event.reason).startswith(
                     "moved to "
                 )
+            case "node_lost":  # a drained node is meant to exit
+                wanted = event.node not in drained
+                drained.discard(event.node)
             case "alert_firing":
                 wanted = event.sandbox is not None
             case kind:
@@ -86,7 +92,14 @@ def event_step(event: Event, restart: Event | None, order: Order, name: Callable
     elif event.kind in {"sandbox_started", "sandbox_restarted"}:
         label = f"{label} on {event.node}"
     summary = f"{name(lane)} {label}"
-    mark = Mark("event", lane, label, symbol=said.symbol, bad=said.tone == "bad", summary=summary)
+    mark = Mark(
+        "event",
+        lane,
+        label,
+        symbol="◆" if event.kind == "checkpoint_stored" else said.symbol,
+        bad=said.tone == "bad",
+        summary=summary,
+    )
     text = narrate(event, restart, name(lane)) or said.text
     return Step(order, order, text.replace("superlearner.errors.", ""), (mark,), event.seq)
 

@@ -30,6 +30,10 @@ def narrate(event: Event, restart: Event | None, who: str) -> str | None:
         case "sandbox_restarted" if detail.get("restored") and detail.get("restored_at"):
             age = fmt.seconds(max(0.0, event.at - detail["restored_at"]))
             return f"{who} restarts on {node} (epoch {event.epoch}) from a checkpoint that is {age} old."
+        case "sandbox_moving":
+            return f"{who} starts migrating from {node} to {detail.get('target')}."
+        case "sandbox_copying":
+            return f"{who} is paused while {fmt.size(detail.get('bytes'))} of state go to {detail.get('target')}."
         case "node_suspected":
             return f"The scheduler gets no heartbeats from {node}, but must wait until its lease expires."
         case "node_recovered":

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Literal, NamedTuple
 
@@ -16,6 +16,7 @@ CLIENT, OUTSIDE, CLUSTER = "@client", "@outside", "@cluster"
 MIN_FOLDED = 3
 #: A folded step draws and names at most this many kinds of marks.
 MAX_KINDS = 4
+_NUMBER = re.compile(r"(\d+)")
 
 
 class Order(NamedTuple):
@@ -51,7 +52,7 @@ class Mark:
     @property
     def pattern(self) -> tuple[object, ...]:
         """What repetitions of this mark have in common: everything but numbers."""
-        texts = (re.sub(r"\d+", "", text) for text in (self.lane, self.to, self.label))
+        texts = map(without_numbers, (self.lane, self.to, self.label))
         return self.kind, self.bad, self.repeated, *texts
 
 
@@ -65,6 +66,27 @@ class Step:
     marks: tuple[Mark, ...]
     #: The sequence number of its event; 0 for a message.
     seq: int = 0
+
+
+def without_numbers(text: str) -> str:
+    """Replace numbers by a wildcard.
+
+    >>> without_numbers("task-27")
+    'task-*'
+    """
+    return _NUMBER.sub("*", text)
+
+
+def generalise(texts: Iterable[str]) -> str:
+    """Return what texts have in common that differ only in their numbers.
+
+    >>> generalise(["task-1 calls db-1", "task-27 calls db-1"])
+    'task-* calls db-1'
+    """
+    columns = zip(*map(_NUMBER.split, dict.fromkeys(texts)), strict=False)
+    return "".join(
+        "*" if place % 2 and len(set(parts)) > 1 else parts[0] for place, parts in enumerate(columns)
+    )
 
 
 def fold(steps: Sequence[Step], keep: Step | None = None) -> Iterator[Step]:
@@ -89,15 +111,20 @@ def _folded(run: list[Step]) -> list[Step]:
     repeats = max(Counter(step.marks[0].pattern for step in run).values(), default=0)
     if repeats < MIN_FOLDED:
         return run
-    last = {mark.pattern: mark for mark in marks}
     common = dict(counts.most_common(MAX_KINDS))
-    drawn, parts = [], []
+    drawn = []
+    summaries: dict[int, list[str]] = {}
     for pattern in (pattern for pattern in counts if pattern in common):
-        mark, count = last[pattern], counts[pattern]
-        drawn.append(replace(mark, count=count, call=""))
-        if mark.summary:
-            alike = any(other.summary != mark.summary for other in marks if other.pattern == pattern)
-            parts.append(f"{mark.summary}{' (or similar)' if alike else ''} {fmt.count(count, 'more time')}")
+        alike = [mark for mark in marks if mark.pattern == pattern]
+        last = alike[-1]
+        label = last.label if last.kind == "reply" else generalise(mark.label for mark in alike)
+        drawn.append(replace(last, label=label, count=len(alike), call=""))
+        if last.summary:
+            summaries.setdefault(len(alike), []).append(generalise(mark.summary for mark in alike))
+    parts = [
+        f"{' and '.join(texts)}{', each' if len(texts) > 1 else ''} {fmt.count(count, 'more time')}"
+        for count, texts in summaries.items()
+    ]
     if len(counts) > MAX_KINDS:
         parts.append("and other steps repeat")
     replies = [mark.label for mark in marks if mark.kind == "reply" and not mark.bad]

@@ -19,7 +19,17 @@ from superlearner.views.recording import Recording
 from superlearner.views.replay.calls import Call, call_steps, join, join_round_trips, sandbox_of
 from superlearner.views.replay.events import event_step, lane_of, notable
 from superlearner.views.replay.states import States
-from superlearner.views.replay.steps import CLIENT, CLUSTER, OUTSIDE, Mark, Order, Step, fold
+from superlearner.views.replay.steps import (
+    CLIENT,
+    CLUSTER,
+    OUTSIDE,
+    Mark,
+    Order,
+    Step,
+    fold,
+    generalise,
+    without_numbers,
+)
 from superlearner.views.stage import State
 
 #: Maximum steps of a replay, and maximum lanes for processes.
@@ -61,9 +71,12 @@ class Storyboard:
         #: When each idle sandbox from before the recording is replaced.
         self._hidden_until: dict[str, float] = {}
 
-    def view(self, focus: Event | Operation | None = None) -> dict[str, Any]:
-        """Return the replay as plain data, opened at the step of `focus`, or else at the first one."""
-        steps, notes = self._steps()
+    def view(self, focus: Event | Operation | None = None, *, live: bool = False) -> dict[str, Any]:
+        """Return the replay as plain data, opened at the step of `focus`, or else at the first one.
+
+        `live`: the recording continues, so messages may still be in flight.
+        """
+        steps, notes = self._steps(live=live)
         focused = _step_of(focus, steps)
         steps = list(fold(steps, focused))
         opened = steps.index(focused) if focused else 0
@@ -80,6 +93,7 @@ class Storyboard:
         view = {
             "title": self._title,
             "real": self._recording.real,
+            "live": live,
             "note": " ".join(notes),
             "start": states[0],
             "lanes": lanes,
@@ -97,7 +111,7 @@ class Storyboard:
         }
         return dict(json.loads(self._shorten(json.dumps(view))))
 
-    def _steps(self) -> tuple[list[Step], list[str]]:
+    def _steps(self, *, live: bool) -> tuple[list[Step], list[str]]:
         """Return all steps in the order of time, and notes about what is missing."""
         recorded = list(self._recording.events)
         orders = {id(event): Order(event.at, number) for number, event in enumerate(recorded)}
@@ -128,7 +142,7 @@ class Storyboard:
         }
         complete = set() if self._recording.truncated else traced - busy
         steps = [event_step(event, restart, orders[id(event)], name) for event, restart in chosen]
-        steps += call_steps(calls, name, complete)
+        steps += call_steps(calls, name, complete, live=live)
         notes = [f"Too many messages in {', '.join(sorted(busy))}: some are not shown."] if busy else []
         if self._recording.truncated:
             notes.append("The recording reached its size limit, so its end is incomplete.")
@@ -203,6 +217,12 @@ class Storyboard:
             own = [lane for lane in inside if sandbox_of(lane) == sandbox and lane not in whole]
             # A sandbox shares the row of its only process.
             rows |= {lane: own[0] if len(own) == 1 else whole[0] for lane in whole if lane in rows}
+        families: dict[str, set[str]] = {}
+        for row in rows.values():
+            families.setdefault(without_numbers(row), set()).add(row)
+        # So do numbered siblings, such as task-1 to task-50.
+        shared = {pattern: generalise(family) for pattern, family in families.items() if len(family) > 2}
+        rows = {lane: shared.get(without_numbers(row), row) for lane, row in rows.items()}
         traffic = Counter(rows[lane] for mark in marks for lane in (mark.lane, mark.to) if lane in inside)
         if len(traffic) > MAX_LANES + 1:
             busiest = dict(traffic.most_common(MAX_LANES))

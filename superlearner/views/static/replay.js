@@ -210,7 +210,7 @@ class Replay {
     const state = this.states[index] ?? view.start;
     const waiting = view.live && view.real && mode === "follow" && index === this.last;
     const now = (step?.at ?? 0) + (waiting ? (performance.now() - this.grewAt) / 1000 : 0);
-    const marks = index >= view.opened ? view.predicted : undefined;
+    const marks = index >= (view.follow ? this.last : view.opened) ? view.predicted : undefined;
     this.scene.draw(state, {
       width,
       now,

@@ -15,7 +15,7 @@ export const SCHEDULER_HEIGHT = 42;
  * @param {number} width
  */
 export function drawScheduler({ nodes, reach: [reachable, known] }, places, width) {
-  const count = `reaches ${reachable} of ${known} nodes${2 * reachable > known ? "" : ": no majority"}`;
+  const count = `considers ${reachable} of ${known} nodes reachable${2 * reachable > known ? "" : ": no majority"}`;
   const drawn = svg(
     "g",
     {},
