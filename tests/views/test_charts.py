@@ -53,7 +53,7 @@ def test_a_figure_follows_the_data_and_keeps_what_the_user_added(tmp_path):
     )
     assert made.select_one({"name": "points"}).data["y"] == [1, 77.125], "isolated values need markers"
     assert chart.content[0]["properties"]["title"] == {"text": "Mine"}
-    assert '"target"' in json.dumps([chart.templates, chart.content], allow_nan=False)
+    assert "target" in json.dumps([chart.templates, chart.content], allow_nan=False)
     templates = chart.templates
     chart.refresh()
     assert chart.templates == templates, "new data alone must not rebuild the figure in the page"

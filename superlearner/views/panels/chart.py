@@ -118,7 +118,7 @@ class Chart(anywidget.AnyWidget):  # type: ignore[misc]
     _esm = (_STATIC / "chart.js").read_text("utf-8")
     _css = (_STATIC / "chart.css").read_text("utf-8")
     library = traitlets.Instance(_BokehJS).tag(sync=True, **ipywidgets.widget_serialization)
-    #: Serialised figures by name.
+    #: Figures by name, as JSON text: Pyodide's comms drop the keys whose value is None.
     templates = traitlets.Dict().tag(sync=True)
     #: For each plot: the name of its template, its properties and its text version.
     content = traitlets.List().tag(sync=True)

@@ -6,6 +6,7 @@ A figure starts empty, with named models. `Plot.properties` fills them by name: 
 
 from __future__ import annotations
 
+import json
 import math
 from collections.abc import Sequence
 from importlib.resources import files
@@ -153,9 +154,10 @@ class _WithoutData(Serializer):  # type: ignore[misc]
         return encoded
 
 
-def serialise(made: Any) -> dict[str, Any]:
+def serialise(made: Any) -> str:
     """Return a figure as the JSON of a document, without binding it to one: users may put it into their own."""
-    return {"version": bokeh.__version__, "title": "", "roots": [_WithoutData(deferred=False).encode(made)]}
+    roots = [_WithoutData(deferred=False).encode(made)]
+    return json.dumps({"version": bokeh.__version__, "title": "", "roots": roots})
 
 
 def grid(figures: Sequence[Any], existing: Any = None) -> Any:

@@ -111,11 +111,10 @@ class Figure {
   /**
    * Create the models of a serialised figure, unless they exist.
    * @param {Model} Bokeh
-   * @param {object} serialised
+   * @param {string} template
    * @param {string} theme A new theme needs a new canvas: the edge of the old one keeps its colour.
    */
-  load(Bokeh, serialised, theme) {
-    const template = JSON.stringify(serialised);
+  load(Bokeh, template, theme) {
     if (template + theme === this.loaded) return;
     const doc = Bokeh.require("document").Document.from_json(JSON.parse(template));
     const [plot] = doc.roots();
@@ -217,6 +216,7 @@ class Figure {
 
   /** @param {{x: number, sx: number, sy: number}} event */
   onTap({ x, sx, sy }) {
+    if (!this.view) return; // it is being rebuilt
     const { x_scale, y_scale, bbox } = this.view.frame;
     let [nearest, reach] = ["", REACH];
     for (const { source, row, data } of this.targets()) {
