@@ -6,8 +6,10 @@ import shutil
 from pathlib import Path
 
 import pytest
-from releases import RELEASES, read
+from click.testing import CliRunner
+from releases import HERE, RELEASES, read
 
+from superlearner.cli import main
 from superlearner.teaching import Progress
 
 
@@ -57,3 +59,14 @@ def test_the_learner_goes_on_and_loses_nothing(recorded: Path, progress: Progres
     assert again.entry(lesson, about) == passed
     assert entries(again, lessons) == lessons, "the others are as they were"
     assert not [path for path in progress.path.parent.iterdir() if "unreadable" in path.name]
+
+
+@pytest.mark.parametrize("export", sorted(HERE.glob("*/progress.csv")), ids=lambda path: path.parent.name)
+def test_export_gives_the_same_class_report_as_its_progress_file(export: Path, tmp_path: Path):
+    def report(file: Path) -> str:
+        done = CliRunner().invoke(main, ["lessons", "class", str(shutil.copy(file, tmp_path)), "--json"])
+        assert done.exit_code == 0, done.output
+        return done.stdout
+
+    assert "board" in report(export)
+    assert report(export) == report(export.with_suffix(".json"))

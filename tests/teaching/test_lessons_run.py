@@ -1,4 +1,4 @@
-"""Every lesson runs from top to bottom on a real cluster: solved, and as the learner gets it."""
+"""Lessons on a real cluster: untouched, with typical mistakes, and with cells out of order."""
 
 from __future__ import annotations
 
@@ -51,16 +51,8 @@ def play(sources: list[str], **options) -> list[tuple[str, str]]:
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("running_cluster")
-@pytest.mark.parametrize("lesson", COURSE, ids=lambda lesson: lesson.name)
-def test_a_solved_lesson_passes_all_its_checks(lesson):
-    played = play(cells_of(lesson, solution=True))
-    said = "\n".join(text for _, text in played if "[passed]" not in text and "[as you said]" not in text)
-    assert verdicts(played) == [(id, "passed") for id in to_try(lesson)], said
-
-
-@pytest.mark.slow
-@pytest.mark.usefixtures("running_cluster")
 @pytest.mark.parametrize("lesson", LESSONS, ids=lambda lesson: lesson.name)
+@pytest.mark.rotating
 def test_an_untouched_lesson_runs_to_its_end_and_says_not_tried(lesson):
     assert verdicts(play(cells_of(lesson, solution=False))) == [(id, "not tried") for id in to_try(lesson)]
 
@@ -68,6 +60,7 @@ def test_an_untouched_lesson_runs_to_its_end_and_says_not_tried(lesson):
 @pytest.mark.slow
 @pytest.mark.usefixtures("running_cluster")
 @pytest.mark.parametrize("lesson", ON_A_CLUSTER, ids=lambda lesson: lesson.name)
+@pytest.mark.rotating
 def test_a_lesson_proves_itself_on_a_cluster(lesson):
     import superlearner as sl
 
@@ -126,6 +119,7 @@ def test_a_check_says_that_the_cell_above_it_failed_instead_of_judging_what_was_
 @pytest.mark.slow
 @pytest.mark.usefixtures("running_cluster")
 @pytest.mark.parametrize("lesson", COURSE, ids=lambda lesson: lesson.name)
+@pytest.mark.rotating
 def test_no_verdict_is_false_in_any_order_of_the_cells(lesson):
     rng = random.Random(lesson.name)
     cells, deserved = guessing(lesson, rng)

@@ -1,0 +1,44 @@
+"""Each solved lesson runs under nbval on a real cluster, with its proof cells and compared output."""
+
+from __future__ import annotations
+
+import nbformat
+import pytest
+from lesson_kit import to_try, verdicts
+from nbval_kit import run_nbval
+from solved_lessons import COURSE, labelled_cells, with_expected_output
+
+pytestmark = pytest.mark.timeout(300)
+FIRST, *OTHERS = COURSE
+
+
+def validate(notebook, folder):
+    nbformat.write(notebook, folder / "solved.ipynb")
+    return run_nbval("--nbval", folder / "solved.ipynb")
+
+
+@pytest.mark.parametrize("name", [FIRST, *(pytest.param(name, marks=pytest.mark.slow) for name in OTHERS)])
+def test_solved_lesson_produces_the_expected_output(name, tmp_path):
+    done = validate(with_expected_output(name), tmp_path)
+    assert done.returncode == 0, done.stdout
+
+
+@pytest.mark.parametrize("name", COURSE)
+def test_expected_output_passes_every_question(name):
+    cells = [(cell.source, cell.outputs[0].text) for _, cell in labelled_cells(with_expected_output(name))]
+    assert verdicts(cells) == [(id, "passed") for id in to_try(COURSE[name])]
+
+
+@pytest.mark.slow
+def test_nbval_fails_on_a_wrong_verdict_and_on_a_changed_result(tmp_path):
+    notebook = with_expected_output("06_memory_that_survives")
+    for old, new in {
+        "request_id=order)": "request_id=None)",
+        'print("Fay has", ': 'print("Fay has", "no", ',
+    }.items():
+        (cell,) = (cell for cell in notebook.cells if old in cell.source)
+        cell.source = cell.source.replace(old, new)
+    done = validate(notebook, tmp_path)
+    assert done.returncode == pytest.ExitCode.TESTS_FAILED, done.stdout
+    assert "- [wrong] " in done.stdout
+    assert "- Fay has no seat 4" in done.stdout
