@@ -7,7 +7,6 @@ import gc
 import os
 import shutil
 import signal
-import sys
 import tempfile
 import threading
 import time
@@ -45,10 +44,6 @@ _OWNER = os.getpid()
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
-# With this package jsonschema would build grammars for a second and more as it is imported, to check addresses in other
-# alphabets; no test has it check any.
-sys.modules.setdefault("rfc3987_syntax", None)  # type: ignore[arg-type]
-
 # An example takes as long as a shared machine lets it: how fast it is drawn and tried says nothing of what it shows.
 settings.register_profile(
     "quick", max_examples=50, deadline=None, suppress_health_check=[HealthCheck.too_slow]
@@ -72,18 +67,16 @@ def _remove_directories() -> None:
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """Add the option that is explained in `minutes.py`."""
-    parser.addoption(
-        "--minutes", type=float, help="run the most telling tests that end within so many minutes"
-    )
+    """Add the option that is explained in `rotation.py`."""
+    parser.addoption("--minutes", type=float, help="use today's order, and start no test after this time")
 
 
 def pytest_configure(config: pytest.Config) -> None:
     """Read the clock from now on, where there is one."""
     if config.option.minutes is not None:
-        from minutes import Minutes
+        from rotation import Rotation
 
-        config.pluginmanager.register(Minutes(config.option.minutes), "minutes")
+        config.pluginmanager.register(Rotation(config.option.minutes), "rotation")
 
 
 @pytest.hookimpl(optionalhook=True)  # pytest runs without pytest-xdist, too
@@ -100,13 +93,10 @@ def pytest_report_header() -> str:
 
 @pytest.hookimpl(optionalhook=True)  # pytest runs without pytest-timeout, too
 def pytest_timeout_set_timer(item: pytest.Item, settings: Any) -> bool:
-    """Scale the time limit of each test, whether it is the project's or the test's own; `--minutes` ends them all."""
+    """Scale the time limit of each test, whether it is the project's or the test's own."""
     import pytest_timeout
 
-    limit = scaled(settings.timeout)
-    if clock := item.config.pluginmanager.get_plugin("minutes"):
-        limit = min(limit, max(1.0, clock.left))
-    pytest_timeout.pytest_timeout_set_timer(item, settings._replace(timeout=limit))
+    pytest_timeout.pytest_timeout_set_timer(item, settings._replace(timeout=scaled(settings.timeout)))
     return True
 
 
