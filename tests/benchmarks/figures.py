@@ -170,6 +170,21 @@ def call_latency() -> Iterator[dict[str, float]]:
     yield asyncio.run(run())
 
 
+def actor_latency() -> Iterator[dict[str, float]]:
+    class Tally:
+        n = 0
+
+        def increment(self) -> int:
+            self.n += 1
+            return self.n
+
+    async def run() -> dict[str, float]:
+        async with sl.Cluster(nodes=3, asynchronous=True) as cluster:
+            return await latency((await cluster.actor(Tally)).increment, 2000)
+
+    yield asyncio.run(run())
+
+
 def call_latency_sync() -> Iterator[float]:
     """The mean of a thousand calls from a plain cell, after as many that are not measured."""
     with sl.Cluster(nodes=3) as cluster:

@@ -1,11 +1,10 @@
 """How cost grows on one machine with the number of sandboxes, and with the number of nodes.
 
-    python tests/benchmarks/growth.py [--sandboxes N ...] [--nodes N ...] [--plot FILE.svg] [--page]
+    python tests/benchmarks/growth.py [--sandboxes N ...] [--nodes N ...] [--plot FILE.svg]
 
 Measures the given numbers of sandboxes on three nodes, a tenth of them busy, and the given numbers of nodes with 30
 sandboxes. Each is measured in a process of its own, and stored in ``growth.json`` at once: so each can be a run of its
-own, when the machine has nothing else to do. Then all that is stored is printed; ``--plot`` draws it, and ``--page``
-writes it into the manual.
+own, when the machine has nothing else to do. Then all that is stored is printed; ``--plot`` draws it.
 
 A measurement that would leave too little memory free ends before that.
 """
@@ -28,14 +27,12 @@ import psutil
 from curves import Panel, drawn
 from figures import app, fresh
 from measuring import latency, proportional
-from page import hardware, within
+from page import hardware
 
 import superlearner as sl
 
 STORED = Path(__file__).with_suffix(".json")
-PAGE = Path(__file__).parents[2] / "docs" / "performance.md"
-PICTURE = PAGE.with_name("growth.svg")
-TITLE = "What it costs, on logarithmic scales; dashed: if it grew linearly"
+TITLE = "Cost by cluster size, on logarithmic scales; dashed lines show linear growth"
 #: What does not change while the other number grows.
 NODES, SANDBOXES = 3, 30
 #: The share of the machine's memory that is left free.
@@ -51,23 +48,23 @@ BUSY = 10
 #: By what grows: what is measured at each size, in words and with its unit.
 STEPS = {
     "sandboxes": {
-        "start": ("start of all", "s"),
-        "event": ("an event in the scheduler", "us"),
-        "stop": ("end of all", "s"),
+        "start": ("create all", "s"),
+        "event": ("scheduler time per event", "us"),
+        "stop": ("destroy all", "s"),
         "memory": ("memory", "MB"),
-        "idle": ("processor, all quiet", "% of a core"),
-        "busy": ("processor, a tenth busy", "% of a core"),
-        "call": ("a call, a tenth busy", "us"),
-        "call p99": ("99th percentile of calls", "us"),
-        "list": ("a list of all", "ms"),
+        "idle": ("CPU, idle", "% of a core"),
+        "busy": ("CPU, 10 % active", "% of a core"),
+        "call": ("p50 latency, 10 % active", "us"),
+        "call p99": ("p99 latency", "us"),
+        "list": ("list sandboxes", "ms"),
     },
     "nodes": {
-        "ready": ("start of the cluster", "s"),
-        "cluster": ("memory of the cluster", "MB"),
-        "start": (f"start of {SANDBOXES} sandboxes", "s"),
-        "idle": ("processor, all quiet", "% of a core"),
-        "call": ("a call", "us"),
-        "nodes": ("a list of the nodes", "ms"),
+        "ready": ("cluster start", "s"),
+        "cluster": ("cluster memory", "MB"),
+        "start": (f"create {SANDBOXES} sandboxes", "s"),
+        "idle": ("CPU, idle", "% of a core"),
+        "call": ("p50 latency", "us"),
+        "nodes": ("list nodes", "ms"),
     },
 }
 
@@ -238,7 +235,7 @@ def panels(what: str, sizes: Mapping[int, Found]) -> list[Panel]:
 
 
 def page(measured: Mapping[str, Any]) -> str:
-    """Return what the manual shows."""
+    """Return the results as tables."""
     tables = [table(what, sizes) for what, sizes in measured["sizes"].items() if sizes]
     others = [one["others"] for sizes in measured["sizes"].values() for one in sizes.values()]
     return "\n".join(tables) + (
@@ -287,7 +284,6 @@ def main() -> None:
     for what in STEPS:
         parser.add_argument(f"--{what}", type=int, nargs="+", default=[], metavar="N")
     parser.add_argument("--plot", type=Path, metavar="FILE.svg")
-    parser.add_argument("--page", action="store_true")
     asked = parser.parse_args()
     for what, arguments in (("sandboxes", lambda n: (NODES, n)), ("nodes", lambda n: (n, SANDBOXES))):
         for n in getattr(asked, what):
@@ -297,10 +293,6 @@ def main() -> None:
     print(page(measured))
     if asked.plot:
         asked.plot.write_text(plot(measured), encoding="utf-8")
-    if asked.page:
-        PICTURE.write_text(plot(measured), encoding="utf-8")
-        section = f"## How cost grows\n\n![{TITLE}]({PICTURE.name})\n\n{page(measured)}"
-        PAGE.write_text(within(PAGE.read_text("utf-8"), section), encoding="utf-8")
 
 
 if __name__ == "__main__":

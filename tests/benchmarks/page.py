@@ -1,7 +1,6 @@
-"""Measures the figures of the manual and writes them there: ``python tests/benchmarks/page.py``.
+"""Runs the benchmarks that the manual quotes and rewrites its table: ``python tests/benchmarks/page.py``.
 
-``docs/development.md`` has the table, with the hardware; the README repeats a few of them. Run it when the machine has
-nothing else to do: the page says how busy it was.
+The table is in ``docs/performance.md``, and the README repeats its headlines. Run this on an idle machine.
 """
 
 from __future__ import annotations
@@ -19,26 +18,37 @@ import psutil
 from run import Measurements
 
 ROOT = Path(__file__).parents[2]
-PAGE, README = ROOT / "docs" / "development.md", ROOT / "README.md"
+PAGE, README = ROOT / "docs" / "performance.md", ROOT / "README.md"
 BEGIN, END = "<!-- begin of the figures -->\n", "<!-- end of the figures -->\n"
 #: What the page shows.
 SHOWN = {
-    "start_three_nodes": "a cluster of three nodes starts",
-    "create_100_sandboxes": "100 sandboxes start, each an OS process",
-    "memory_per_sandbox": "a sandbox takes",
-    "idle_processor": "30 quiet sandboxes on three nodes use",
-    "call_latency": "a call takes",
-    "calls_in_flight_ten": "calls to ten sandboxes that are answered",
-    "durable_call": 'a call with `durability="reply"` takes',
-    "restart_after_process_crash": "a killed process answers again after",
-    "restart_after_host_kill": "a killed OS process answers again, with its state, after",
-    "failover_30_last": "all 30 sandboxes of a killed node answer again, with their states, after",
-    "failover_30_lost": "states lost with that node",
-    "scheduler_killed_30_last": "all 30 sandboxes answer again after the kill of the scheduler, after",
-    "migration_pause": "callers wait while a sandbox moves for",
+    "start_from_nothing": "Start Python and three nodes",
+    "create_100_sandboxes": "Create 100 sandboxes",
+    "memory_per_sandbox": "Memory per sandbox",
+    "idle_processor": "Idle CPU, 30 sandboxes",
+    "call_latency": "Latency of `sandbox.call`",
+    "actor_latency": "Latency of a `cluster.actor` method",
+    "calls_in_flight_one": "Throughput of `sandbox.call`, one sandbox",
+    "calls_in_flight_ten": "Throughput of `sandbox.call`, ten sandboxes",
+    "durable_call": 'Latency with `durability="reply"`',
+    "restart_after_process_crash": "Restart of a killed process",
+    "restart_after_host_kill": "Recovery of a killed sandbox, with its state",
+    "failover_30_last": "Failover of 30 sandboxes from a killed node",
+    "failover_30_lost": "States lost in that failover",
+    "scheduler_killed_30_last": "Recovery of 30 sandboxes after a scheduler kill",
+    "migration_pause": "Migration pause, 1 MB of state",
 }
 #: What the README repeats.
-HEADLINES = ("memory_per_sandbox", "call_latency", "restart_after_host_kill", "failover_30_last")
+HEADLINES = (
+    "call_latency",
+    "actor_latency",
+    "memory_per_sandbox",
+    "restart_after_host_kill",
+    "failover_30_last",
+)
+HEADING = (
+    "| Benchmark | Median | Range | Dask | Dask, direct | Ratio | Name |\n|---|---|---|---|---|---|---|\n"
+)
 
 
 def shown(value: float, unit: str) -> str:
@@ -47,31 +57,35 @@ def shown(value: float, unit: str) -> str:
         if unit == small and value >= 1000:
             value, unit = value / 1000, large
     number = f"{value:,.0f}" if value >= 10 or value == 0 else f"{value:.1f}"
-    return f"{number} {unit.removesuffix(' PSS')}".replace(" 1/s", " in a second").removesuffix(" sandboxes")
+    return (
+        f"{number} {unit.removesuffix(' PSS')}".replace(" 1/s", " calls/s")
+        .replace(" us", " µs")
+        .removesuffix(" sandboxes")
+    )
 
 
 def row(name: str, figure: dict[str, Any]) -> str:
     """Return one line of the table."""
     median, lowest, highest = (shown(figure[key], figure["unit"]) for key in ("median", "minimum", "maximum"))
-    peer = figure["peers"].get("dask") or figure["peers"].get("dask actor")
-    dask = "–" if peer is None else shown(peer["median"], figure["unit"])
+    peers = figure["peers"]
+    routes = peers.get("dask") or peers.get("dask actor"), peers.get("dask actor, direct")
+    dask, direct = (shown(peer["median"], figure["unit"]) if peer else "–" for peer in routes)
+    least_flattering = min if figure["unit"] == "1/s" else max
+    ratio = f"{least_flattering(peer['ratio'] for peer in routes if peer):.2f}×" if any(routes) else "–"
     between = lowest if lowest == highest else f"{lowest} to {highest}"
-    return f"| {SHOWN[name]} | {median} | {between} | {dask} | `{name}` |\n"
+    return f"| {SHOWN[name]} | {median} | {between} | {dask} | {direct} | {ratio} | `{name}` |\n"
 
 
 def headlines(page: str) -> str:
     """Return what the README repeats of the table on the page."""
-    medians = {
-        name: median
-        for median, name in re.findall(r"^\| .+? \| (.+?) \| .+ \| `(\w+)` \|$", page, re.MULTILINE)
+    rows = re.findall(r"^\| .+? \| (.+?) \| .+ \| (\S+) \| `(\w+)` \|$", page, re.MULTILINE)
+    results = {
+        name: median if ratio == "–" else f"{median}, {ratio} that of a Dask actor"
+        for median, ratio, name in rows
     }
-    busy = re.search(r"Other work used (\d+) %", page)
-    caveat = (
-        ""
-        if busy is None or int(busy[1]) < 10
-        else f"\nOther work used {busy[1]} % of the processors meanwhile.\n"
-    )
-    return "".join(f"- {SHOWN[name]} {medians[name]}\n" for name in HEADLINES) + caveat
+    busy = re.search(r"Background CPU load: (\d+) %\.", page)
+    caveat = f"\n{busy[0]}\n" if busy and int(busy[1]) >= 10 else ""
+    return "".join(f"- {SHOWN[name]}: {results[name]}\n" for name in HEADLINES) + caveat
 
 
 def within(text: str, new: str) -> str:
@@ -93,17 +107,17 @@ def hardware() -> str:
 def machine(busy: float) -> str:
     """Say on what was measured, and what else the processors did."""
     return (
-        f"Medians of {dt.datetime.now(dt.UTC):%Y-%m-%d}, with `.venv/bin/python tests/benchmarks/page.py`: "
-        f"{hardware()}. Other work used {busy:.0f} % of the processors.\n"
+        f"Measured on {dt.datetime.now(dt.UTC):%Y-%m-%d} with `.venv/bin/python tests/benchmarks/page.py`: "
+        f"{hardware()}. Background CPU load: {busy:.0f} %.\n"
     )
 
 
 def main() -> None:
     """Measure, and write both pages."""
     measurements, busy = Measurements(None), []
-    table = "| | median | lowest to highest | plain Dask | name |\n|---|---|---|---|---|\n"
+    table = HEADING
     for name in SHOWN:
-        busy.append(psutil.cpu_percent(interval=3))
+        busy.append(psutil.cpu_percent(interval=1))
         table += row(name, measurements.figure(name))
         print(table.splitlines()[-1], flush=True)
     page = within(PAGE.read_text("utf-8"), f"{machine(statistics.mean(busy))}\n{table}")

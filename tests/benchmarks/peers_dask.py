@@ -20,6 +20,7 @@ from measuring import IN_FLIGHT, idle_share, latency, processor_time, proportion
 def _cluster(**options: Any) -> LocalCluster:
     """Three raw Dask workers with TLS, as ours have."""
     return LocalCluster(
+        host="127.0.0.1",
         n_workers=3,
         threads_per_worker=1,
         security=Security.temporary(),
@@ -114,21 +115,24 @@ class Counter:
         return self.n
 
 
-def actor() -> Iterator[dict[str, float]]:
+def actor(direct: bool) -> Iterator[dict[str, float]]:
     async def run() -> dict[str, float]:
-        async with _cluster(asynchronous=True) as cluster, Client(cluster, asynchronous=True) as client:
+        async with (
+            _cluster(asynchronous=True) as cluster,
+            Client(cluster, asynchronous=True, direct_to_workers=direct) as client,
+        ):
             one = await client.submit(Counter, actor=True)
             return await latency(one.increment, 500)
 
     yield asyncio.run(run())
 
 
-def in_flight(actors: int) -> Iterator[float]:
+def in_flight(actors: int, direct: bool) -> Iterator[float]:
     """A thousand calls sent before the first answer is read, three times; their order is not kept.
 
     Dask opens a connection for each call that waits; a first round, not measured, opens them.
     """
-    with _cluster() as cluster, Client(cluster) as client:
+    with _cluster() as cluster, Client(cluster, direct_to_workers=direct) as client:
         made = [client.submit(Counter, actor=True, pure=False).result() for _ in range(actors)]
 
         def burst() -> None:

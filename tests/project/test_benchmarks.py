@@ -100,7 +100,7 @@ def test_costs_by_size_are_shown_as_tables_and_curves(monkeypatch, tmp_path):
     measured = growth.load()
     heading, _, first, *_ = growth.page(measured).splitlines()
     assert heading == "| sandboxes | 30 | 300 | 300 to 30 |"
-    assert first == "| start of all | 3 s | 30 s | 10 times |"
+    assert first == "| create all | 3 s | 30 s | 10 times |"
     picture = ET.fromstring(growth.plot(measured))
     curves = picture.findall(".//{*}path[@class='curve']")
     assert len(curves) == len(growth.STEPS["sandboxes"])
