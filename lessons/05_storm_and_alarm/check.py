@@ -149,7 +149,7 @@ CARDS = Exercise(
 
 CHART = ChartQuestion(
     id="peak",
-    question="The bank cannot handle twelve retries at the same moment. What lowers that peak?",
+    question="The bank cannot handle twelve retries at the same moment. Which change alone lowers that peak?",
     choices={"jitter": "Jitter.", "backoff": "A larger backoff factor.", "either": "Either of the two."},
     right="jitter",
     why="Backoff cuts the total by more than half, but the shops still retry in step, so the peak stays at 12. "
