@@ -131,6 +131,9 @@ for number, wait in enumerate((time.sleep, abs), 1):
 PATIENCE = 400_000
 #: The notebook has a text. JupyterLab draws cells while others run already, so the last one drawn may not be the last.
 SAYS = "text => RegExp(text).test(document.querySelector('.jp-Notebook').textContent)"
+#: BokehJS has drawn the points of a sweep.
+HAS_POINTS = """[...document.querySelectorAll('.sl-plot')].some(
+    plot => plot.bokeh?.model.document.get_model_by_name('points').data.x.length)"""
 #: What the last cell of a lesson says, and that of the last lesson here.
 ALL_DONE, ALL_TRIED = r"\d+ of \d+ done", r"The handler ended: (True|False)"
 
@@ -185,6 +188,8 @@ def test_the_lessons_run_in_a_browser_that_reaches_no_other_host(served):
             done = re.search(r"(\d+) of \d+ done", said)
             assert done, said
             assert int(done[1]) == len(to_try(lesson)), said
+            page.locator(".sl-chart").first.scroll_into_view_if_needed()
+            page.wait_for_function(HAS_POINTS, timeout=PATIENCE)
         assert f"{len(LESSONS)} lessons, wrong verdicts: []" in said
         assert "The handler ended: True" in said
         for number in (1, 2):

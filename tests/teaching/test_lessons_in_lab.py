@@ -1,0 +1,202 @@
+"""`superlearner lab` on a real cluster, played with Shift + Enter in a laptop's browser window.
+
+With ``--basetemp DIR``, screenshots of each experiment and chart stay in that directory.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import socket
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from superlearner.teaching.lesson import find_lesson
+from superlearner.teaching.progress import PROGRESS_VARIABLE
+
+sys.path.insert(0, str(Path(__file__).parents[1] / "views"))
+
+import lab
+
+pytestmark = lab.marks()
+
+#: For each experiment, the failure that the learner must see without scrolling or clicking.
+FAILURES = {
+    "01": {
+        "process": "counter is killed",
+        "program": "SIGKILL",
+        "node": r"Node \w+ is sent SIGKILL|declares \w+ lost",
+    },
+    "05": {"beside": "gives up|gave up", "patience": "gives up|gave up", "alarm": "Alert"},
+    "06": {"next": "SIGKILL", "lost": "never reaches|NoConnection", "twice": "SIGKILL"},
+    "10": {
+        "short": "freezes|no heartbeats",
+        "long": "freezes|no heartbeats",
+        "late": "freezes|no heartbeats",
+    },
+}
+NOTEBOOK = "jupyterapp.shell.currentWidget.content"
+IN_VIEW = """element => {
+    const box = element.getBoundingClientRect();
+    const window = element.closest(".jp-WindowedPanel-outer").getBoundingClientRect();
+    return box.height > 0 && box.top >= window.top - 2 && box.bottom <= window.bottom + 2;
+}"""
+#: Collects each sentence that a cell's stage shows while the whole stage is in view, and whether it was live.
+WATCH = f"""cell => {{
+    window.seen = {{}};
+    clearInterval(window.watching);
+    window.watching = setInterval(() => {{
+        const stage = cell.querySelector(".sl-replay");
+        if (stage && ({IN_VIEW})(stage)) seen[stage.querySelector(".sentence").textContent] ??= stage.dataset.mode;
+    }}, 20);
+}}"""
+#: The y values that BokehJS draws in a cell, by the key of their point.
+PLOTTED = """cell => {
+    const points = {};
+    for (const plot of cell.querySelectorAll(".sl-plot[data-ready]")) {
+        const {key, y} = plot.bokeh.model.document.get_model_by_name("points").data;
+        key.forEach((one, row) => one && (points[one] ??= []).push(y[row]));
+    }
+    return points;
+}"""
+
+
+@pytest.fixture(scope="module")
+def served(tmp_path_factory):
+    """The URL that `superlearner lab` prints, and the new folder with its copies of the notebooks."""
+    home = tmp_path_factory.mktemp("lab")
+    (home / "jupyter_server_config.json").write_text(json.dumps({"LabApp": {"expose_app_in_browser": True}}))
+    environment = os.environ | dict.fromkeys(
+        ("JUPYTER_CONFIG_DIR", "JUPYTER_DATA_DIR", "IPYTHONDIR"), str(home)
+    )
+    environment |= {
+        PROGRESS_VARIABLE: str(home / "progress.json"),
+        "SUPERLEARNER_STATE_DIR": str(home / "state"),
+    }
+    with socket.create_server(("127.0.0.1", 0)) as probe:
+        port = probe.getsockname()[1]
+    command = [sys.executable, "-m", "superlearner", "lab", "--no-browser", f"--port={port}", home / "course"]
+    with subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, text=True) as server:
+        try:
+            yield (
+                next(line.split()[1] for line in server.stdout if line.startswith("JupyterLab: ")),
+                home / "course",
+            )
+        finally:
+            server.terminate()
+            server.communicate(timeout=60)
+
+
+@pytest.fixture
+def page():
+    with lab.browser_page(1366, 850) as page:
+        page.set_default_timeout(60_000)
+        yield page
+        page.evaluate("window.jupyterapp?.serviceManager.sessions.shutdownAll()")
+
+
+def play(page, url: str, name: str):
+    """Open a notebook and press Shift + Enter on each cell; yield each code cell and its source once it has run."""
+    page.goto(f"{url.replace('00_start_here', name)}&reset")
+    lab.wait_for_kernel(page, 60_000)
+    page.locator(".jp-Notebook h1").click()
+    for index in range(page.evaluate(f"{NOTEBOOK}.widgets.length")):
+        widget = f"{NOTEBOOK}.widgets[{index}]"
+        content = page.evaluate(f"{widget}.model.toJSON()")
+        page.evaluate(f"{NOTEBOOK}.activeCellIndex = {index}; {widget}.node.dataset.index = {index}")
+        cell = page.locator(f'.jp-Cell[data-index="{index}"]')
+        cell.evaluate(WATCH)
+        cell.press("Shift+Enter")
+        if content["cell_type"] == "code":
+            page.wait_for_function(f"{widget}.model.executionCount")
+            outputs = page.evaluate(f"{widget}.model.outputs.toJSON()")
+            assert not [
+                one for one in outputs if one["output_type"] == "error" or one.get("name") == "stderr"
+            ]
+            yield cell, content["source"]
+
+
+def wait_until_in_view(locator) -> None:
+    locator.page.wait_for_function(IN_VIEW, arg=locator.element_handle(), timeout=10_000)
+
+
+def measured(cell, count: int) -> dict[str, list]:
+    """Wait until the panel is idle and its chart has at least `count` points."""
+    cell.page.wait_for_function(
+        f"cell => Object.keys(({PLOTTED})(cell)).length >= {count}", arg=cell.element_handle()
+    )
+    cell.get_by_role("button", name="Cancel", disabled=True).wait_for()
+    return cell.evaluate(PLOTTED)
+
+
+def use_sliders(cell) -> None:
+    """Move each slider to its end, which must plot a different result; then fill in the curve."""
+    points = measured(cell, 1)
+    [previous] = points.values()
+    sliders = cell.get_by_role("slider").all()
+    assert sliders
+    for slider in sliders:
+        slider.press("End")
+        before, points = points, measured(cell, len(points) + 1)
+        [new] = points.keys() - before.keys()
+        assert set(points[new]) != set(previous), new
+        previous = points[new]
+    cell.get_by_role("button", name="Run all").click()
+    measured(cell, len(points) + 3)
+
+
+@pytest.mark.parametrize("number", FAILURES)
+def test_failures_are_visible_and_sliders_drive_the_chart(number, served, page, tmp_path):
+    (url, folder), lesson = served, find_lesson(number, lab.ROOT)
+    questions, played = lesson.questions(), []
+    for cell, source in play(page, url, lesson.name):
+        match re.findall(r'q\.(predict|experiment|ask)\("(\w+)"', source):
+            case [("predict", id)]:
+                cell.get_by_role("button", name=questions[id].choices[lesson.usual_choice(id)]).click()
+                cell.get_by_text("You predict:").wait_for()
+            case [("experiment", id)]:
+                cell.locator('.sl-replay[data-mode="pause"]').wait_for()
+                page.screenshot(path=tmp_path / f"{id}.png")
+                seen = page.evaluate("seen")
+                modes = [mode for sentence, mode in seen.items() if re.search(FAILURES[number][id], sentence)]
+                assert modes, seen
+                if id in ("long", "late"):  # these cells block for a whole lease; the others may finish first
+                    assert "live" in modes, seen
+                wait_until_in_view(cell.locator(".jp-InputArea"))
+                wait_until_in_view(cell.locator(".sl-replay"))
+                cell.get_by_text("As you predicted.").wait_for()
+                played.append(id)
+            case [("ask", id)]:
+                cell.get_by_role("button", name=questions[id].choices[questions[id].right]).click()
+                cell.get_by_text(f"Right. {questions[id].why}").wait_for()
+                page.screenshot(path=tmp_path / "chart.png")
+                played.append("question")
+            case _ if "sweep(" in source:
+                use_sliders(cell)
+                played.append("sliders")
+    assert played == [*FAILURES[number], "sliders", "question"]
+    page.evaluate("jupyterapp.shell.currentWidget.context.save()")
+    saved = (folder / f"{lesson.name}.ipynb").read_bytes()
+    assert b"application/vnd.jupyter.widget-view+json" in saved
+    assert len(saved) < 2_000_000
+
+
+def test_the_tour_and_the_first_quiz_question_need_no_scrolling(served, page, tmp_path):
+    cells = play(page, served[0], "00_start_here")
+    tour, _ = next(cells)
+    tour.locator(".sl-stage").get_by_text("hall", exact=True).first.wait_for()
+    page.screenshot(path=tmp_path / "tour.png")
+    wait_until_in_view(tour.locator("ol", has_text="Buy two or three tickets."))
+    wait_until_in_view(tour.get_by_role("button", name="Kill its node"))
+
+    quiz, _ = next(cells)
+    quiz.get_by_text("Question 1 of 10").wait_for()
+    page.screenshot(path=tmp_path / "quiz.png")
+    wait_until_in_view(quiz.get_by_text("A hall has sold 5 seats."))
+    quiz.get_by_role("button", name="Next question").click()
+    quiz.get_by_text("The process of a visitor").wait_for()
+    list(cells)
