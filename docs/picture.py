@@ -16,8 +16,8 @@ from typing import Any
 
 import superlearner as sl
 from superlearner.otp import GenServer, NoReply, Reply, child, supervisor
-from superlearner.views.page import page, recorded
-from superlearner.views.record import Record
+from superlearner.views.stage.playback import Record
+from superlearner.views.web.page import page, recorded
 
 PICTURE = Path(__file__).with_name("dashboard.png")
 WIDTH, HEIGHT = 1000, 560

@@ -10,7 +10,12 @@ import importlib
 import sys
 from typing import TYPE_CHECKING, Any
 
+from superlearner._util.moved_modules import MovedModules
+
 __version__ = "0.2.0"
+
+# First, because the standard finder would load a second copy of a module whose package has moved.
+sys.meta_path.insert(0, MovedModules())
 
 if TYPE_CHECKING:
     from superlearner.cluster.client.cluster import Cluster, connect
@@ -19,7 +24,7 @@ if TYPE_CHECKING:
     from superlearner.cluster.local.dual_manager import DualSandboxManager
     from superlearner.cluster.local.manager import LocalSandboxManager
     from superlearner.core.history import Event
-    from superlearner.core.picture.snapshot import ClusterSnapshot
+    from superlearner.core.snapshot.cluster import ClusterSnapshot
     from superlearner.core.spec import Checkpoint, Resources
     from superlearner.errors import (
         CallTimeout,
@@ -43,8 +48,8 @@ if TYPE_CHECKING:
         UnknownNode,
     )
     from superlearner.otp import GenServer, Reply, child, supervisor
-    from superlearner.teaching.course_map import progress
-    from superlearner.teaching.exercise import lesson
+    from superlearner.teaching.questions import lesson
+    from superlearner.teaching.ui.course_map import progress
     from superlearner.views.widgets.stage import dashboard
 
 _WHERE = {
@@ -53,7 +58,7 @@ _WHERE = {
     "Cluster": "cluster.client.cluster",
     "ClusterClosed": "errors",
     "ClusterNotFound": "errors",
-    "ClusterSnapshot": "core.picture.snapshot",
+    "ClusterSnapshot": "core.snapshot.cluster",
     "DualSandboxManager": "cluster.local.dual_manager",
     "Event": "core.history",
     "GenServer": "otp",
@@ -80,15 +85,15 @@ _WHERE = {
     "child": "otp",
     "connect": "cluster.client.cluster",
     "dashboard": "views",
-    "lesson": "teaching.exercise",
+    "lesson": "teaching.questions",
     "open_history": "cluster.client.history",
-    "progress": "teaching.course_map",
+    "progress": "teaching.ui.course_map",
     "supervisor": "otp",
 }
 
 if sys.platform == "emscripten":
     # A browser has neither OS processes nor sockets.
-    _WHERE |= {"Cluster": "testing.hosted.browser", "connect": "testing.hosted.browser"}
+    _WHERE |= {"Cluster": "testing.virtual.browser", "connect": "testing.virtual.browser"}
 
 __all__ = [
     "CallTimeout",

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from superlearner.folders import runtime_dir, state_dir, write_private
+from superlearner._util.paths import runtime_dir, state_dir, write_private
 from superlearner.setting import everything, get
 
 __all__ = ["everything", "get", "runtime_dir", "state_dir", "write_private"]

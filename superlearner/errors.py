@@ -20,7 +20,7 @@ from collections.abc import Iterable
 from difflib import get_close_matches
 from typing import Any, TypeVar, dataclass_transform
 
-from superlearner.greek import GREEK
+from superlearner._util.node_names import GREEK
 
 
 def did_you_mean(word: Any, known: Iterable[str]) -> str:

@@ -14,7 +14,7 @@ from pathlib import Path
 import nbformat
 from nbval_plugin import as_outputs, private_cluster, transcript
 
-from superlearner.teaching import build
+from superlearner.teaching.authoring import build
 from superlearner.teaching.lesson import find_lessons
 
 TESTS = Path(__file__).parent

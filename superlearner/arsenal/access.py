@@ -7,7 +7,7 @@ from collections import OrderedDict
 from collections.abc import Hashable, Iterable
 from typing import Literal, get_args
 
-from superlearner.immutable import immutable
+from superlearner._util.immutable import immutable
 
 Access = Literal["read", "operate", "admin"]
 #: From the lowest to the highest; each includes the lower ones.

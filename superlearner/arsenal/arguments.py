@@ -11,8 +11,8 @@ from typing import Any
 import pydantic_core
 from pydantic import BaseModel, ValidationError
 
+from superlearner.arsenal.errors import BadRequest, InvalidParameters
 from superlearner.arsenal.operation import Operation
-from superlearner.arsenal.refusals import BadRequest, InvalidParameters
 
 Schema = Mapping[str, Any]
 

@@ -9,9 +9,9 @@ from typing import Any
 
 from pydantic import BaseModel, SecretBytes, SecretStr
 
+from superlearner._util.immutable import immutable
 from superlearner.arsenal.access import MOST_CALLERS, Caller, RateLimit
 from superlearner.arsenal.operation import Operation
-from superlearner.immutable import immutable
 
 #: The kind of these events.
 KIND = "operation_called"

@@ -6,8 +6,8 @@ import math
 from dataclasses import field
 from typing import Any
 
-from superlearner.arsenal.failures import clean_text
-from superlearner.immutable import immutable
+from superlearner._util.immutable import immutable
+from superlearner.arsenal.error_responses import clean_text
 from superlearner.otp.messages import one_line
 
 #: The only key of an object that stands for a tuple.

@@ -12,14 +12,14 @@ from jupyter_server.base.handlers import APIHandler
 from jupyter_server.utils import url_path_join
 from tornado.web import authenticated
 
-from superlearner.arsenal import refusals as r
+from superlearner.arsenal import errors as r
 from superlearner.arsenal.access import Caller
 from superlearner.arsenal.http.context import ClusterConnection, ServerContext
 from superlearner.arsenal.http.dashboard import DashboardPage, DashboardSocket
 from superlearner.arsenal.http.handlers import BaseHandler, OpenAPI, Operations
 from superlearner.arsenal.http.server import Reference
 from superlearner.arsenal.http.streams import Events
-from superlearner.arsenal.openapi import API_ROOT
+from superlearner.arsenal.reference.openapi import API_ROOT
 from superlearner.arsenal.registry import shared
 
 #: The path between the server's base URL and ``/api/v1``; Jupyter has an ``/api`` of its own.

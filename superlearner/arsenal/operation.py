@@ -23,8 +23,8 @@ from typing import Any, Literal, NoReturn, get_args, get_type_hints
 from pydantic import BaseModel, ConfigDict, Field, PydanticUserError
 
 from superlearner.arsenal.access import LEVELS, Access
-from superlearner.arsenal.failures import STATUSES, status_of
-from superlearner.arsenal.refusals import InvalidOperation
+from superlearner.arsenal.error_responses import STATUSES, status_of
+from superlearner.arsenal.errors import InvalidOperation
 from superlearner.arsenal.routes import InvalidPath, Route
 from superlearner.errors import SuperlearnerError
 

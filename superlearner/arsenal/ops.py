@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Any
 
 from superlearner.arsenal import registry as registries
 from superlearner.arsenal.access import Caller
+from superlearner.arsenal.errors import InvalidParameters, NoOperation
 from superlearner.arsenal.operation import Operation
 from superlearner.arsenal.pipeline import run_operation
-from superlearner.arsenal.refusals import InvalidParameters, NoOperation
 from superlearner.arsenal.remote_operations import OperationTable, answer, to_offer
 
 if TYPE_CHECKING:

@@ -17,9 +17,9 @@ from pydantic import BaseModel, ValidationError
 from superlearner.arsenal import audit
 from superlearner.arsenal.access import Caller, allows
 from superlearner.arsenal.arguments import validated
-from superlearner.arsenal.failures import known_error
+from superlearner.arsenal.error_responses import known_error
+from superlearner.arsenal.errors import Forbidden, NotConfirmed, OperationTimeout
 from superlearner.arsenal.operation import AwaitedCluster, Operation
-from superlearner.arsenal.refusals import Forbidden, NotConfirmed, OperationTimeout
 from superlearner.core.history import Event
 from superlearner.errors import ClusterClosed, SuperlearnerError
 

@@ -12,8 +12,8 @@ from itertools import groupby
 from types import ModuleType
 from typing import Any
 
+from superlearner.arsenal.errors import InvalidOperation, NoOperation
 from superlearner.arsenal.operation import METHODS, Operation
-from superlearner.arsenal.refusals import InvalidOperation, NoOperation
 from superlearner.arsenal.routes import Match, find, split
 
 logger = logging.getLogger(__name__)

@@ -19,11 +19,11 @@ from pydantic.fields import FieldInfo
 from pydantic_core import PydanticSerializationError
 
 from superlearner.arsenal.audit import Hidden
-from superlearner.arsenal.failures import known_error, status_of, to_failure
+from superlearner.arsenal.error_responses import known_error, status_of, to_failure
+from superlearner.arsenal.errors import InvalidParameters, RemoteFailure
 from superlearner.arsenal.json_output import to_json
 from superlearner.arsenal.operation import AwaitedCluster, Operation, Params
 from superlearner.arsenal.pipeline import run_for_offer
-from superlearner.arsenal.refusals import InvalidParameters, RemoteFailure
 from superlearner.arsenal.registry import Registry
 from superlearner.arsenal.routes import Route
 from superlearner.cluster.wire.offers import Offer

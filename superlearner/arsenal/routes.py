@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from typing import Generic, TypeVar
 from urllib.parse import quote, unquote_to_bytes
 
-from superlearner.immutable import immutable
+from superlearner._util.immutable import immutable
 
 T = TypeVar("T")
 _PART = re.compile(r"[a-z][a-z0-9_.-]*|\{[a-z][a-z0-9_]*\}")

@@ -9,15 +9,15 @@ from typing import Any
 
 import click
 
+from superlearner._util.install_command import install_command
 from superlearner.cli.output import print_json
 from superlearner.errors import SuperlearnerError
-from superlearner.installed import install_command
 from superlearner.setting import malformed_file
 
 #: Where each command lives: its module, and its line in the overview. The module is imported when it is needed.
 COMMANDS = {
     "demo": (
-        "superlearner.cli.demo",
+        "superlearner.cli.demo.recovery",
         "Three nodes, a sandbox, three kills: the state is back. With --chaos: every other fault.",
     ),
     "doctor": ("superlearner.cli.doctor", "Tell what is missing on this machine."),
@@ -109,8 +109,8 @@ def failure(error: Exception) -> dict[str, Any]:
     >>> failure(ClusterNotFound("No local cluster is running."))["error"]["code"]
     'cluster_not_found'
     """
-    from superlearner.arsenal.failures import to_failure
-    from superlearner.arsenal.refusals import InvalidParameters, Unexpected
+    from superlearner.arsenal.error_responses import to_failure
+    from superlearner.arsenal.errors import InvalidParameters, Unexpected
 
     if isinstance(error, SuperlearnerError):
         # The server's texts name no paths, which here are the reader's own.

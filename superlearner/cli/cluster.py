@@ -18,8 +18,8 @@ from superlearner.cli.restore_report import RestoreReport, state_ages, unreadabl
 from superlearner.errors import SuperlearnerError
 
 if TYPE_CHECKING:
-    from superlearner.cluster.wire.connection_file import ConnectionInfo
-    from superlearner.core.picture.snapshot import ClusterSnapshot
+    from superlearner.cluster.storage.connection_file import ConnectionInfo
+    from superlearner.core.snapshot.cluster import ClusterSnapshot
 
 
 def _names(_ctx: click.Context, _param: click.Parameter, number: int | None) -> list[str] | None:
@@ -39,11 +39,11 @@ nodes_option = click.option(
 
 def found() -> ConnectionInfo:
     """Return the running local cluster, or raise `ClusterNotFound`."""
-    from superlearner.cluster.wire.connection_file import find_connection
+    from superlearner.cluster.storage.connection_file import find_connection
 
     connection = find_connection()
     if connection is None:
-        from superlearner.cluster.local.unfound import not_found
+        from superlearner.cluster.local.not_found import not_found
 
         raise not_found(_waiting())
     return connection
@@ -51,7 +51,7 @@ def found() -> ConnectionInfo:
 
 def _waiting() -> str:
     """Say how many sandboxes of a cluster that was killed are there for the next one; nothing if there are none."""
-    from superlearner.cluster.wire.connection_file import state_path
+    from superlearner.cluster.storage.connection_file import state_path
 
     if not state_path().exists():  # no cluster has run yet
         return ""
@@ -65,7 +65,7 @@ def _waiting() -> str:
     count = sum(one.down is None for one in kept)
     if not count:
         return ""
-    from superlearner.views import format as fmt
+    from superlearner.views.text import numbers as fmt
 
     return f" {fmt.count(count, 'sandbox waits', 'sandboxes wait')} in {directory.path} to be started again."
 
@@ -87,7 +87,7 @@ def stored_states(path: str | Path) -> dict[str, float | None]:
 
 def look() -> ClusterSnapshot:
     """Return the picture of the running local cluster, if possible without the time that it takes to import Dask."""
-    from superlearner.cluster.local.picture_socket import read_picture
+    from superlearner.cluster.local.snapshot_socket import read_picture
 
     picture = read_picture()
     if picture is not None:
@@ -114,7 +114,7 @@ def say_other_size(wanted: list[str] | None) -> None:
     """Say so if the cluster that runs already has more or fewer nodes than were asked for."""
     if wanted is None or (there := len(look().nodes(time.time()))) == len(wanted):
         return
-    from superlearner.views import format as fmt
+    from superlearner.views.text import numbers as fmt
 
     click.echo(
         f"The running cluster has {fmt.count(there, 'node', 'nodes')}, not {len(wanted)}; nothing was changed. "
@@ -132,7 +132,7 @@ def start(nodes: list[str] | None, *, as_json: bool) -> None:
     One that runs already is left as it is. The sandboxes of one that was killed, or kept them, start again.
     """
     from superlearner.cluster.local.launch import AlreadyRuns, start_daemon
-    from superlearner.cluster.wire.connection_file import find_connection
+    from superlearner.cluster.storage.connection_file import find_connection
 
     running = find_connection()
     report = RestoreReport()
@@ -171,7 +171,7 @@ def _named(sandboxes: list[str]) -> str:
     >>> _named(["hall", "shop"])
     '2 sandboxes (hall, shop)'
     """
-    from superlearner.views import format as fmt
+    from superlearner.views.text import numbers as fmt
 
     more = ", ..." if len(sandboxes) > 5 else ""
     return f"{fmt.count(len(sandboxes), 'sandbox', 'sandboxes')} ({', '.join(sandboxes[:5])}{more})"
@@ -179,8 +179,8 @@ def _named(sandboxes: list[str]) -> str:
 
 def _unsaved() -> list[str]:
     """Say which states cannot be stored, as far as the running cluster knows."""
-    from superlearner.cluster.local.picture_socket import read_picture
-    from superlearner.views.alerts import active
+    from superlearner.cluster.local.snapshot_socket import read_picture
+    from superlearner.views.text.alerts import active
 
     picture = read_picture()
     known = [] if picture is None else active(picture.alerts)
@@ -200,9 +200,9 @@ def _end(connection: ConnectionInfo, *, keep: bool) -> dict[str, float | None]:
 
 def _not_whole(connection: ConnectionInfo, sandboxes: list[str]) -> dict[str, str]:
     """Return what the newest states of a stopped cluster lack, by sandbox."""
-    from superlearner.cluster.wire.connection_file import journal_path
-    from superlearner.cluster.wire.journal import read_newest_run
-    from superlearner.core.alert_rules import STATE_KINDS, UnsavedStates
+    from superlearner.cluster.storage.connection_file import journal_path
+    from superlearner.cluster.storage.journal import read_newest_run
+    from superlearner.core.health.alert_rules import STATE_KINDS, UnsavedStates
 
     known = UnsavedStates()
     if connection.state is not None:
@@ -286,14 +286,14 @@ def stop(*, keep: bool, yes: bool, as_json: bool) -> None:
 @json_option
 def status(*, as_json: bool) -> None:
     """Show the cluster, its nodes and its open alerts."""
-    from superlearner.views.alerts import active, alerts
+    from superlearner.views.text.alerts import active, alerts
 
     picture, now = look(), time.time()
     state, nodes = picture.status(now), picture.nodes(now)
     if as_json:
         print_json({"cluster": state, "nodes": nodes, "alerts": active(picture.alerts)})
         return
-    from superlearner.views.nodes import nodes as cards
+    from superlearner.views.text.nodes import nodes as cards
 
     click.echo(cards(nodes, real=True, now=now, status=state, faults=picture.faults).text())
     if active(picture.alerts):
@@ -308,6 +308,6 @@ def ls(*, as_json: bool) -> None:
     if as_json:
         print_json(infos)
         return
-    from superlearner.views.sandboxes import sandboxes
+    from superlearner.views.text.sandboxes import sandboxes
 
     click.echo(sandboxes(infos, real=True, now=time.time()).text())

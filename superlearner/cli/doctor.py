@@ -15,12 +15,12 @@ from pathlib import Path
 
 import click
 
+from superlearner._util.immutable import immutable
+from superlearner._util.install_command import install_command
+from superlearner._util.paths import used_dirs
 from superlearner.cli.output import json_option, print_json
-from superlearner.core.health import FULL, ROOM
-from superlearner.folders import used_dirs
-from superlearner.immutable import immutable
-from superlearner.installed import install_command
-from superlearner.views.format import size
+from superlearner.core.health.thresholds import FULL, ROOM
+from superlearner.views.text.numbers import size
 
 #: The request of prctl(2) that asks without changing anything.
 PR_GET_CHILD_SUBREAPER = 37
@@ -137,8 +137,8 @@ def kernel() -> Iterator[Check]:
 
 def runtime() -> Iterator[Check]:
     """Look whether connection files, which hold keys, are safe where they would be written."""
+    from superlearner._util.paths import runtime_dir
     from superlearner.errors import SuperlearnerError
-    from superlearner.folders import runtime_dir
 
     advice = "set SUPERLEARNER_RUNTIME_DIR to a directory of your own"
     try:

@@ -11,8 +11,8 @@ from superlearner.cli.output import json_option, print_json
 from superlearner.cli.page import page_options, write_page
 from superlearner.core.history import Event
 from superlearner.errors import did_you_mean
-from superlearner.views import format as fmt
-from superlearner.views.sentences import told
+from superlearner.views.text import numbers as fmt
+from superlearner.views.text.sentences import told
 
 
 @click.command()
@@ -30,13 +30,13 @@ def history(
     """
     if show or save is not None:
         from superlearner.cluster.client.history import open_history
-        from superlearner.views.record import record_of
+        from superlearner.views.stage.playback import record_of
 
         page = write_page(record_of(open_history()), real=True, title="A recorded run", save=save, show=show)
         print_json({"written": str(page)}) if as_json else click.echo(f"Written: {page}")
         return
     from superlearner.cluster.client.history import History
-    from superlearner.cluster.wire.connection_file import journal_path
+    from superlearner.cluster.storage.connection_file import journal_path
 
     log = History(journal_path())
     events = log.events(since, kind, sandbox)

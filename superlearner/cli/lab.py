@@ -14,14 +14,14 @@ from pathlib import Path
 
 import click
 
+from superlearner._util.install_command import install_command
+from superlearner._util.paths import local_path
 from superlearner.cli import cluster
 from superlearner.cli.cluster import end_and_keep, nodes_option, say_other_size
 from superlearner.cli.restore_report import RestoreReport
 from superlearner.cli.server import LISTENS
 from superlearner.cli.signals import stops_cleanly
 from superlearner.errors import SuperlearnerError
-from superlearner.folders import local_path
-from superlearner.installed import install_command
 
 #: Seconds that JupyterLab has to end its kernels before it is killed.
 SHUTDOWN = 15.0
@@ -73,7 +73,7 @@ def notebooks(folder: Path | None) -> Path:
     """Return the folder to serve: `folder` as it is if it exists, else one with copies of the notebooks."""
     if folder is not None and folder.is_dir():
         return folder.resolve()
-    from superlearner.teaching.copies import copy_notebooks, home_folder
+    from superlearner.teaching.notebook_copies import copy_notebooks, home_folder
 
     root = local_path(folder or home_folder(), "DIR").resolve()
     new = ", ".join(path.name for path in copy_notebooks(root))
@@ -85,7 +85,7 @@ def notebooks(folder: Path | None) -> Path:
 def local_cluster(nodes: list[str] | None, *, quiet: bool = False) -> Iterator[None]:
     """Make sure that the shared local cluster runs; one that was started here ends, and keeps its sandboxes on disk."""
     from superlearner.cluster.local.launch import start_daemon
-    from superlearner.cluster.wire.connection_file import find_connection
+    from superlearner.cluster.storage.connection_file import find_connection
 
     running = find_connection()
     if running is not None:

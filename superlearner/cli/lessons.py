@@ -6,10 +6,10 @@ from pathlib import Path
 
 import click
 
+from superlearner._util.paths import local_path
 from superlearner.cli.output import json_option, print_json, write_file
 from superlearner.errors import SuperlearnerError
-from superlearner.folders import local_path
-from superlearner.views import format as fmt
+from superlearner.views.text import numbers as fmt
 
 
 class LessonsBroken(SuperlearnerError):
@@ -42,7 +42,7 @@ def list_lessons(*, as_json: bool) -> None:
 @json_option
 def new_lesson(topic: str, *, as_json: bool) -> None:
     """Write a small lesson that runs, for you to change: superlearner lessons new "A queue that is full"."""
-    from superlearner.teaching.new_lesson import create_lesson
+    from superlearner.teaching.authoring.new_lesson import create_lesson
 
     path = create_lesson(topic)
     report([str(path / "lesson.md"), str(path / "check.py")], as_json=as_json, key="written")
@@ -54,8 +54,8 @@ def new_lesson(topic: str, *, as_json: bool) -> None:
 @json_option
 def preview_lesson(lesson: str, *, show: bool, as_json: bool) -> None:
     """Show the learner's notebook beside the lesson's text, as a web page."""
+    from superlearner.teaching.authoring.preview import write_preview
     from superlearner.teaching.lesson import find_lesson
-    from superlearner.teaching.preview import write_preview
 
     page = write_preview(find_lesson(lesson))
     report([str(page)], as_json=as_json, key="written")
@@ -71,7 +71,7 @@ def preview_lesson(lesson: str, *, show: bool, as_json: bool) -> None:
 @json_option
 def build_lessons(folder: Path | None, *, only_check: bool, as_json: bool) -> None:
     """Write the learner's notebooks, with the solutions cut out, into the folder notebooks beside the lessons."""
-    from superlearner.teaching import build
+    from superlearner.teaching.authoring import build
     from superlearner.teaching.lesson import find_lessons, lessons_folder
 
     found = find_lessons(folder or lessons_folder())
@@ -95,9 +95,9 @@ def build_lessons(folder: Path | None, *, only_check: bool, as_json: bool) -> No
 @json_option
 def check_lessons(folder: Path | None, *, run: bool, as_json: bool) -> None:
     """Look for what is wrong with the lessons: code, ids, tags, hints, notebooks that are not up to date."""
-    from superlearner.teaching import build
+    from superlearner.teaching.authoring import build
+    from superlearner.teaching.authoring.selftest import simulated_complaints
     from superlearner.teaching.lesson import lessons_folder
-    from superlearner.teaching.prove import simulated_complaints
 
     folder = folder or lessons_folder()
     problems = build.check(folder)
@@ -119,8 +119,8 @@ def check_lessons(folder: Path | None, *, run: bool, as_json: bool) -> None:
 @json_option
 def build_site(folder: Path, runtime: Path | None, *, as_json: bool) -> None:
     """Write a static web site in which the first lessons run without any server, on a simulated cluster."""
-    from superlearner.teaching import site
     from superlearner.teaching.lesson import find_lessons, lessons_folder
+    from superlearner.teaching.site import build as site
 
     local_path(folder, "FOLDER")
     slow = site.build_site(folder, site.first_lessons(find_lessons(lessons_folder())), runtime)

@@ -12,13 +12,13 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from superlearner._util.paths import state_dir
 from superlearner.cli.output import json_option, print_json
-from superlearner.core.verdicts import median_and_worst, together
-from superlearner.folders import state_dir
-from superlearner.views import format as fmt
+from superlearner.core.checking.verdicts import median_and_worst, together
+from superlearner.views.text import numbers as fmt
 
 if TYPE_CHECKING:
-    from superlearner.testing.nemesis_report import NemesisReport
+    from superlearner.testing.nemesis.report import NemesisReport
 
 #: The exit code of a run that could not be judged.
 UNKNOWN = 3
@@ -38,9 +38,9 @@ class Plan:
 
     def play(self, seed: int) -> NemesisReport:
         """Play one seed."""
-        from superlearner.testing.fault_schedule import DISK, FaultSchedule
-        from superlearner.testing.nemesis import run_nemesis
-        from superlearner.testing.strain import SmallDisk
+        from superlearner.testing.nemesis.fault_schedule import DISK, FaultSchedule
+        from superlearner.testing.nemesis.runner import run_nemesis
+        from superlearner.testing.nemesis.stressors import SmallDisk
 
         faults = self.faults if self.disk is None else (*self.faults, *DISK)
         schedule = FaultSchedule.generate(seed, self.seconds, faults)
@@ -49,7 +49,7 @@ class Plan:
 
     def command(self, seed: int) -> str:
         """Return the command that plays one seed again."""
-        from superlearner.testing.fault_schedule import FAULTS
+        from superlearner.testing.nemesis.fault_schedule import FAULTS
 
         words = [f"superlearner nemesis --seed {seed} --seconds {self.seconds:g}"]
         words += [] if self.faults == FAULTS else [f"--faults {','.join(self.faults)}"]
@@ -60,7 +60,7 @@ class Plan:
 
 def _faults(_ctx: click.Context, _param: click.Parameter, value: str | None) -> tuple[str, ...]:
     """Read names with commas between them."""
-    from superlearner.testing.fault_schedule import FAULTS
+    from superlearner.testing.nemesis.fault_schedule import FAULTS
 
     names = tuple(filter(None, (value or "").split(",")))
     for name in names:
@@ -157,7 +157,7 @@ def _told(trial: NemesisReport, plan: Plan) -> str:
 
 
 def _figures(trials: list[NemesisReport]) -> dict[str, Any]:
-    from superlearner.core.verdicts import NOTHING_LOST, ONCE, ONE_OWNER
+    from superlearner.core.checking.verdicts import NOTHING_LOST, ONCE, ONE_OWNER
 
     broken = [verdict.promise for trial in trials for verdict in trial.verdicts if verdict.holds is False]
     typical, worst = median_and_worst(r.seconds for trial in trials for r in trial.recoveries)

@@ -12,7 +12,7 @@ import click
 
 from superlearner.cli.output import print_json
 from superlearner.errors import SuperlearnerError
-from superlearner.views import format as fmt
+from superlearner.views.text import numbers as fmt
 
 if TYPE_CHECKING:
     from superlearner.arsenal.operation import Operation
@@ -54,7 +54,7 @@ class OperationCommands(click.Group):
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
         """Find the command; one that does not exist is told with the nearest that does."""
-        from superlearner.arsenal.refusals import NoOperation
+        from superlearner.arsenal.errors import NoOperation
 
         name = args[0] if args else ""
         if name and not name.startswith("-") and self.get_command(ctx, name) is None:
@@ -97,7 +97,7 @@ async def _learned() -> Registry:
     from superlearner.arsenal.local import connect
     from superlearner.arsenal.registry import shared
     from superlearner.arsenal.remote_operations import OFFERS_TIMEOUT, OperationTable
-    from superlearner.cluster.wire.connection_file import find_connection
+    from superlearner.cluster.storage.connection_file import find_connection
 
     table = OperationTable(shared())
     try:
@@ -126,7 +126,7 @@ def listed() -> list[str]:
 
 def described(operation: Operation) -> dict[str, Any]:
     """Return what a program wants to know of an operation."""
-    from superlearner.arsenal.openapi import API_ROOT
+    from superlearner.arsenal.reference.openapi import API_ROOT
 
     return {
         "name": operation.name,
@@ -145,7 +145,7 @@ def described(operation: Operation) -> dict[str, Any]:
 
 def command_of(operation: Operation) -> click.Command:
     """Return an operation as a command: what is in its path as arguments, the others as options."""
-    from superlearner.arsenal.examples import as_command, example
+    from superlearner.arsenal.reference.examples import as_command, example
 
     parameters: list[click.Parameter] = [click.Argument([name], required=True) for name in operation.in_path]
     parameters += sorted(
@@ -195,7 +195,7 @@ def command_of(operation: Operation) -> click.Command:
 
 def option(operation: Operation, name: str) -> click.Option:
     """Return a parameter as an option; one that is a list may be given more than once."""
-    from superlearner.arsenal.schema_text import metavar, object_names
+    from superlearner.arsenal.reference.schema_text import metavar, object_names
 
     given = operation.params.model_fields[name]
     schema = operation.params.model_json_schema()
@@ -265,6 +265,6 @@ async def on_local_cluster(operation: Operation, given: dict[str, Any], *, confi
 @click.option("--server", default="/", show_default=True, help="The URL at which the operations are served.")
 def openapi(server: str) -> None:
     """Print the OpenAPI document of all operations."""
-    from superlearner.arsenal.openapi import document
+    from superlearner.arsenal.reference.openapi import document
 
     click.echo(json.dumps(document(everything(), server=server), indent=2))

@@ -25,7 +25,7 @@ def page_options(command: F) -> F:
 
 def write_page(record: Mapping[str, Any], *, real: bool, title: str, save: Path | None, show: bool) -> Path:
     """Write the page, open it if wanted, and return its file: a private one, unless a name is given."""
-    from superlearner.views.page import page, recorded
+    from superlearner.views.web.page import page, recorded
 
     if save is None:
         save = Path(tempfile.mkdtemp(prefix="superlearner-")) / "run.html"

@@ -13,8 +13,8 @@ import click
 from superlearner.errors import SuperlearnerError, in_words
 
 if TYPE_CHECKING:
-    from superlearner.core.picture.snapshot import ClusterSnapshot
-    from superlearner.core.snapshots import SandboxInfo
+    from superlearner.core.info import SandboxInfo
+    from superlearner.core.snapshot.cluster import ClusterSnapshot
 
 #: How many states are listed with their age.
 _SHOWN = 20
@@ -41,8 +41,8 @@ class RestoreReport:
 
     def collect(self, look: Callable[[], ClusterSnapshot]) -> None:
         """Wait until the sandboxes have started or failed, and find out with which state."""
-        from superlearner.cluster.wire.connection_file import journal_path, state_path
-        from superlearner.cluster.wire.journal import read_newest_run
+        from superlearner.cluster.storage.connection_file import journal_path, state_path
+        from superlearner.cluster.storage.journal import read_newest_run
 
         self.not_restored = unreadable(state_path())
         self.damaged_journals = sorted(_damaged_journals() - self._earlier_journals)
@@ -87,7 +87,7 @@ class RestoreReport:
     def show(self) -> None:
         """Print the report."""
         if self.restored:
-            from superlearner.views import format as fmt
+            from superlearner.views.text import numbers as fmt
 
             click.echo(
                 f"Brought back {fmt.count(len(self.restored), 'sandbox', 'sandboxes')} of the run before."
@@ -134,15 +134,15 @@ def unreadable(path: str | Path) -> dict[str, str]:
 
 def _damaged_journals() -> set[str]:
     """Return the damaged journals that starts have set aside."""
-    from superlearner.cluster.wire.connection_file import DAMAGED, journal_path
+    from superlearner.cluster.storage.connection_file import DAMAGED, journal_path
 
     return set(map(str, journal_path().parent.glob(f"{journal_path().name}{DAMAGED}*[0-9]")))
 
 
 def _before_crash(stored: dict[str, float | None]) -> dict[str, float | None]:
     """Return how many seconds before the crash of the last run each state was stored; nothing if it was stopped."""
-    from superlearner.cluster.wire.connection_file import journal_path
-    from superlearner.cluster.wire.journal import read_broken_off
+    from superlearner.cluster.storage.connection_file import journal_path
+    from superlearner.cluster.storage.journal import read_broken_off
 
     ended = None
     with suppress(SuperlearnerError):  # without a journal this is not known
@@ -160,7 +160,7 @@ def state_ages(before_end: dict[str, float | None], end: str = "crash") -> list[
     ['till: no state was stored; it begins anew', 'shop: state stored 4.2 s before the crash', \
 'hall: state stored at the last sign of life before the crash']
     """
-    from superlearner.views import format as fmt
+    from superlearner.views.text import numbers as fmt
 
     def said(id: str, age: float | None) -> str:
         if age is None:

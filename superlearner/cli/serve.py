@@ -89,7 +89,7 @@ async def _serve(
     from superlearner.arsenal.http.server import Server
     from superlearner.arsenal.http.tokens import token_path
     from superlearner.arsenal.local import connect
-    from superlearner.arsenal.openapi import API_ROOT
+    from superlearner.arsenal.reference.openapi import API_ROOT
 
     try:
         served = Server(connect, token_file or token_path(), host=host, port=port, names=names, limits=limits)

@@ -11,7 +11,7 @@ import click
 
 from superlearner.cli.output import json_option, print_json
 from superlearner.cli.page import page_options, write_page
-from superlearner.views import format as fmt
+from superlearner.views.text import numbers as fmt
 
 if TYPE_CHECKING:
     from superlearner.testing import Report, Schedule
@@ -67,7 +67,7 @@ def simulate(
     else:
         report = _play_one(seed, size, steps, trace=trace, as_json=as_json)
         if show or save is not None:
-            from superlearner.views.record import record_from, told_by
+            from superlearner.views.stage.playback import record_from, told_by
 
             record = record_from(told_by(report.recorded))
             page = write_page(record, real=False, title=f"Simulated run {seed}", save=save, show=show)
@@ -146,7 +146,7 @@ def _play_many(seeds: range, size: Size, *, as_json: bool) -> None:
 def _shrunk(report: Report) -> Report:
     from superlearner.testing import shrink
     from superlearner.testing import simulate as play
-    from superlearner.testing.schedule import MAX_SHOWN
+    from superlearner.testing.model.schedule import MAX_SHOWN
 
     if len(report.schedule.steps) > MAX_SHOWN:
         return report  # each try would take long, and thousands would be needed

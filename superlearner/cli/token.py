@@ -10,7 +10,7 @@ import click
 
 from superlearner.cli.output import json_option, print_json
 from superlearner.errors import SuperlearnerError
-from superlearner.views import format as fmt
+from superlearner.views.text import numbers as fmt
 
 if TYPE_CHECKING:
     from superlearner.arsenal.access import Token

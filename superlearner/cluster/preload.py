@@ -19,7 +19,7 @@ from superlearner.cluster.control.plane import ControlPlane, starting
 from superlearner.cluster.node.agent import node_name
 from superlearner.cluster.wire import faulty
 from superlearner.cluster.wire.link_faults import LOCAL_ENDPOINT
-from superlearner.core.faults import SCHEDULER
+from superlearner.core.link_faults import SCHEDULER
 
 logger = logging.getLogger(__name__)
 

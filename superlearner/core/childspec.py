@@ -14,10 +14,10 @@ from dataclasses import field, fields
 from difflib import get_close_matches
 from typing import Any, Literal, TypeAlias, TypeVar, get_args
 
+from superlearner._util.immutable import immutable
 from superlearner.core.supervision.restart import Restart
-from superlearner.core.times import is_seconds
+from superlearner.core.timeouts import is_seconds
 from superlearner.errors import InvalidSpec
-from superlearner.immutable import immutable
 
 ChildType = Literal["worker", "supervisor"]
 Strategy = Literal["one_for_one", "one_for_all", "rest_for_one"]

@@ -8,7 +8,7 @@ from dataclasses import field, replace
 from itertools import islice
 from typing import Any
 
-from superlearner.immutable import immutable
+from superlearner._util.immutable import immutable
 
 
 @immutable

@@ -7,11 +7,11 @@ from collections.abc import Mapping
 from dataclasses import field, replace
 from typing import Any, Literal, get_args
 
+from superlearner._util.immutable import immutable
 from superlearner.core.childspec import Strategy, SupervisorSpec, choice, refusing_unknown
 from superlearner.core.supervision.restart import Restart
-from superlearner.core.times import is_seconds
+from superlearner.core.timeouts import is_seconds
 from superlearner.errors import InvalidSpec
-from superlearner.immutable import immutable
 
 _ID = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_-]{0,62}")
 _UNITS = {"": 1, "B": 1, "KB": 10**3, "MB": 10**6, "GB": 10**9, "KIB": 2**10, "MIB": 2**20, "GIB": 2**30}

@@ -20,7 +20,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from superlearner.clocks import unix_time
+from superlearner._util.clocks import unix_time
 from superlearner.examples import Start
 from superlearner.examples.hall import Hall
 from superlearner.otp import GenServer, Reply, call, child, self_, send_after, supervisor

@@ -9,8 +9,8 @@ from typing import Any
 
 from superlearner.core.childspec import SupervisorSpec
 from superlearner.core.history import EventLog
-from superlearner.core.snapshots import ProcessInfo
-from superlearner.core.times import seconds
+from superlearner.core.info import ProcessInfo
+from superlearner.core.timeouts import seconds
 from superlearner.errors import NoProcess, NotEnded, StartFailed, Unsupported
 from superlearner.otp import _snapshot
 from superlearner.otp._blocking import Blocking, Interrupted

@@ -17,7 +17,7 @@ from dataclasses import field
 from types import FrameType
 from typing import Any, TypeGuard
 
-from superlearner.immutable import immutable
+from superlearner._util.immutable import immutable
 from superlearner.otp._kernel import label
 from superlearner.otp._process import Process
 from superlearner.otp._server import ServerProcess

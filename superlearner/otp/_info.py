@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from superlearner.core.snapshots import ProcessInfo
+from superlearner.core.info import ProcessInfo
 from superlearner.otp._process import Process
 from superlearner.otp._server import ServerProcess
 from superlearner.otp._supervision import SupervisorProcess

@@ -11,10 +11,10 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from superlearner.clocks import unix_time
+from superlearner._util.clocks import unix_time
 from superlearner.core.childspec import validate_name
 from superlearner.core.history import Event, EventLog
-from superlearner.core.times import seconds
+from superlearner.core.timeouts import seconds
 from superlearner.errors import CallsItself, CallTimeout, InvalidSpec, NameTaken, NoProcess
 from superlearner.otp._deadlines import DEFAULT_TIMEOUT, Deadlines
 from superlearner.otp._gateway import (

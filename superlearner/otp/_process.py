@@ -15,7 +15,7 @@ from types import CoroutineType
 from typing import TYPE_CHECKING, Any, ClassVar, TypeAlias
 
 from superlearner.core.history import Event
-from superlearner.core.times import seconds
+from superlearner.core.timeouts import seconds
 from superlearner.errors import NotInProcess, ProcessDied
 from superlearner.otp._gateway import Watched, Watcher
 from superlearner.otp._pid import Awaitable, Pid, Ref, Timer

@@ -12,7 +12,7 @@ from typing import Any
 
 from superlearner.core.childspec import ChildSpec
 from superlearner.core.supervision.restart import is_normal, should_restart
-from superlearner.core.times import is_wait
+from superlearner.core.timeouts import is_wait
 from superlearner.errors import BadReturn
 from superlearner.otp._attribute_check import AttributeCheck
 from superlearner.otp._brief import brief, head

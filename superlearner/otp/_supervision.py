@@ -10,8 +10,9 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any, ClassVar, assert_never
 
+from superlearner._util.immutable import immutable
 from superlearner.core.childspec import AnySpec, ChildSpec, SupervisorSpec
-from superlearner.core.snapshots import ChildCounts, ChildInfo
+from superlearner.core.info import ChildCounts, ChildInfo
 from superlearner.core.supervision.events import (
     Begin,
     ChildExited,
@@ -53,7 +54,6 @@ from superlearner.errors import (
     StartFailed,
     Unsupported,
 )
-from superlearner.immutable import immutable
 from superlearner.otp._kernel import Kernel, label
 from superlearner.otp._pid import Pid
 from superlearner.otp._process import CALL, CAST, INFO, SYSTEM, Process, Sender, is_async

@@ -6,8 +6,8 @@ from asyncio import TimerHandle
 from collections.abc import Iterable
 from typing import Any
 
-from superlearner.clocks import unix_time
-from superlearner.core.times import seconds
+from superlearner._util.clocks import unix_time
+from superlearner.core.timeouts import seconds
 from superlearner.errors import InvalidSpec, NoTrace, TooManyTraces
 from superlearner.otp._kernel import Kernel
 from superlearner.otp.tracing import Collector, Trace, begin_collecting, end_collecting

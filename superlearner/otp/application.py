@@ -11,9 +11,9 @@ from collections.abc import Mapping
 from dataclasses import field
 from typing import Any
 
+from superlearner._util.immutable import immutable
 from superlearner.core.childspec import ChildSpec, SupervisorSpec
 from superlearner.errors import InvalidSpec, is_library
-from superlearner.immutable import immutable
 from superlearner.otp.genserver import GenServer
 from superlearner.otp.supervisor import Supervisor, child, is_behaviour, supervisor
 from superlearner.otp.task import Task

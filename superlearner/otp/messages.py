@@ -15,7 +15,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, Final
 
-from superlearner.immutable import immutable
+from superlearner._util.immutable import immutable
 from superlearner.otp._pid import Pid, Ref
 
 _OTP_FOLDER = str(Path(__file__).parent)

@@ -11,8 +11,8 @@ from typing import Any, Self
 
 from superlearner.core.childspec import Strategy
 from superlearner.core.history import Event, EventLog
-from superlearner.core.snapshots import ProcessInfo
-from superlearner.core.times import seconds
+from superlearner.core.info import ProcessInfo
+from superlearner.core.timeouts import seconds
 from superlearner.errors import AlreadyStarted, CallTimeout, NoProcess, StartFailed
 from superlearner.otp import _snapshot
 from superlearner.otp._async_runtime import AsyncRuntime, timed_out

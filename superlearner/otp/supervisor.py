@@ -7,12 +7,12 @@ import math
 from dataclasses import fields, replace
 from typing import Any
 
+from superlearner._util.signatures import Written, options_of, shows
 from superlearner.core.childspec import (
     ChildSpec,
     SupervisorSpec,
     refuse_unknown,
 )
-from superlearner.core.signatures import Written, options_of, shows
 from superlearner.errors import InvalidSpec
 from superlearner.otp.genserver import GenServer
 from superlearner.otp.task import Task

@@ -10,8 +10,8 @@ import asyncio
 from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any, Literal
 
-from superlearner.clocks import unix_time
-from superlearner.immutable import immutable
+from superlearner._util.clocks import unix_time
+from superlearner._util.immutable import immutable
 from superlearner.otp._pid import Pid
 from superlearner.otp._process import CALL, CAST, INFO, SYSTEM, TRACED, Entry, Process, Sender, current
 from superlearner.otp.messages import safe_repr
@@ -52,7 +52,7 @@ class Messages(list[TraceEvent]):
         self.names = dict(names or {})
 
     def _repr_mimebundle_(self, include: Any = None, exclude: Any = None) -> dict[str, str]:
-        from superlearner.views.messages import diagram, text
+        from superlearner.views.text.sequence_diagram import diagram, text
 
         return {"text/plain": text(self, self.names), "text/html": diagram(self, self.names)}
 

@@ -12,8 +12,8 @@ from contextlib import suppress
 from typing import Any
 
 from superlearner.core.childspec import refuse_unknown
-from superlearner.core.request_ids import validate_request_id
-from superlearner.core.snapshots import ChildCounts, ChildInfo
+from superlearner.core.durability.request_ids import validate_request_id
+from superlearner.core.info import ChildCounts, ChildInfo
 from superlearner.errors import NoProcess, NotInProcess, Unsupported
 from superlearner.otp._gateway import parse_address
 from superlearner.otp._pid import DONE, Done, Pid, Ref, SecondsLeft, Timer

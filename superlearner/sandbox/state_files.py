@@ -21,9 +21,9 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, Self
 
-from superlearner.core.checkpoints import LARGE
+from superlearner._util.paths import held
+from superlearner.core.durability.checkpoints import LARGE
 from superlearner.errors import CheckpointFailed
-from superlearner.folders import held
 
 #: Size in bytes from which a state is kept as a file: sending it from process to process takes longer.
 FILED = LARGE // 4
@@ -186,8 +186,8 @@ def host_file(folder: str, pid: int, number: int) -> str:
 def write_snapshot(path: str, snapshot: dict[str, Any]) -> list[Any]:
     """Write a snapshot to a `host_file`; return what `StateFolder.adopt` needs."""
     from superlearner.otp._snapshot import parts
-    from superlearner.sandbox.by_value import SamePython
-    from superlearner.sandbox.payload import has_local_code
+    from superlearner.sandbox.pickling.by_value import SamePython
+    from superlearner.sandbox.pickling.payload import has_local_code
 
     has_code = any(has_local_code(parts(state)[0]) for state in snapshot["states"].values())
     with StateWriter(path) as writer:
@@ -210,7 +210,7 @@ def read_snapshot(path: str, checksum: int) -> Any:
         if zlib.crc32(mapped) != checksum:
             raise CheckpointFailed(None, "its checksum is wrong")
         with memoryview(mapped) as content:
-            from superlearner.sandbox.payload import loads
+            from superlearner.sandbox.pickling.payload import loads
 
             return loads(content, "the checkpoint")
 

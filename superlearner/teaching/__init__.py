@@ -20,10 +20,10 @@ from superlearner.teaching.check import (
     compare,
     judge,
 )
-from superlearner.teaching.exercise import NoQuestion, Questions, lesson
+from superlearner.teaching.grading.trial import Trial
 from superlearner.teaching.lesson import InvalidLesson, Lesson, LessonNotFound
 from superlearner.teaching.progress import Progress
-from superlearner.teaching.trial import Trial
+from superlearner.teaching.questions import NoQuestion, Questions, lesson
 
 # Lessons lose state on purpose and show it on the stage. With a handler, logging does not fall back to stderr.
 logging.getLogger("superlearner.cluster.client.state_warnings").addHandler(logging.NullHandler())

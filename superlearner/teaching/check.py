@@ -21,13 +21,13 @@ from dataclasses import field, replace
 from math import inf
 from typing import TYPE_CHECKING, Any, Literal, TypeVar
 
+from superlearner._util.immutable import immutable
+from superlearner.core.checking.operations import Operation
 from superlearner.core.history import Event
-from superlearner.core.operations import Operation
-from superlearner.immutable import immutable
-from superlearner.teaching.values import short
+from superlearner.teaching.grading.comparable import short
 
 if TYPE_CHECKING:
-    from superlearner.teaching.record import Run
+    from superlearner.teaching.grading.recorder import Run
 
 T = TypeVar("T")
 Outcome = Literal["passed", "wrong", "crashed", "not tried"]

@@ -15,10 +15,9 @@ from html import escape
 from pathlib import Path
 from typing import Any
 
+from superlearner._util.immutable import immutable
 from superlearner.errors import SuperlearnerError
-from superlearner.immutable import immutable
 from superlearner.teaching.check import Exercise, Question
-from superlearner.teaching.course_map import CourseMap
 from superlearner.teaching.lesson import (
     InvalidLesson,
     LessonNotFound,
@@ -28,7 +27,8 @@ from superlearner.teaching.lesson import (
 )
 from superlearner.teaching.progress import Progress, is_whole
 from superlearner.teaching.quiz import ROUNDS, UNKNOWN, ten
-from superlearner.views import format as fmt
+from superlearner.teaching.ui.course_map import CourseMap
+from superlearner.views.text import numbers as fmt
 
 _NEEDED = {"lesson", "question", "done", "outcome", "first"}
 _STYLE = """

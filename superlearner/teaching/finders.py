@@ -7,8 +7,8 @@ from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
+from superlearner.core.checking.operations import Operation
 from superlearner.core.history import Event
-from superlearner.core.operations import Operation
 from superlearner.errors import NoConnection, NoQuorum
 from superlearner.teaching.check import Evidence, Observation
 

@@ -38,7 +38,7 @@ from typing import Any
 from superlearner.errors import SuperlearnerError
 from superlearner.teaching.check import Exercise, Prediction, Question
 from superlearner.teaching.course import course_folder
-from superlearner.teaching.text import Cell, UnreadableOptions, prose, read_cells
+from superlearner.teaching.lesson_text import Cell, UnreadableOptions, prose, read_cells
 
 #: Names the folder that holds the lessons, where it is neither above the working directory nor in the package.
 LESSONS_VARIABLE = "SUPERLEARNER_LESSONS"

@@ -17,8 +17,8 @@ from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Any, get_args
 
-from superlearner.folders import local_path, write_private
-from superlearner.immutable import immutable
+from superlearner._util.immutable import immutable
+from superlearner._util.paths import local_path, write_private
 from superlearner.teaching.check import ChartQuestion, Exercise, Outcome, Question
 
 #: Names the progress file, where it is not to lie among the user's data.

@@ -6,10 +6,10 @@ from collections.abc import Iterable, Iterator
 from typing import Any
 
 from superlearner.teaching.check import Recall
-from superlearner.teaching.choices import SURE, arranged, choice_buttons, paged, stacked
+from superlearner.teaching.grading.comparable import short
 from superlearner.teaching.progress import Entry, Progress
-from superlearner.teaching.show import Shown, show_note
-from superlearner.teaching.values import short
+from superlearner.teaching.ui.choices import SURE, arranged, choice_buttons, paged, stacked
+from superlearner.teaching.ui.feedback import Shown, show_note
 
 #: The choice of whoever has no idea. It is no mistake, and tells more than a guess.
 UNKNOWN = {"unknown": "I do not know."}

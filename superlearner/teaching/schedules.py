@@ -9,11 +9,11 @@ from functools import partial
 from itertools import pairwise
 from typing import Any
 
-from superlearner.immutable import immutable
-from superlearner.teaching.awaits import line_without_await, without_warnings
+from superlearner._util.immutable import immutable
 from superlearner.teaching.check import Exercise, Observation, judge
 from superlearner.teaching.finders import owner_at
-from superlearner.teaching.trial import STEP_TIMEOUT, Trial, observe, script_of
+from superlearner.teaching.grading.missing_await import line_without_await, without_warnings
+from superlearner.teaching.grading.trial import STEP_TIMEOUT, Trial, observe, script_of
 
 #: The faults that `schedule` chooses from, in words.
 FAULTS = {
@@ -148,8 +148,8 @@ def try_work(exercise: Exercise, given: Any, manager: Any = None, id: str = "che
 def play(exercise: Exercise, steps: tuple[Any, ...], given: Any, manager: Any, id: str) -> Observation:
     """Return the record of one schedule, on the learner's cluster or, without a `manager`, on a simulated one."""
     if manager is None:
-        from superlearner.testing.hosted.cluster import VirtualCluster
-        from superlearner.testing.hosted.endless import ending_endless_handlers
+        from superlearner.testing.virtual.cluster import VirtualCluster
+        from superlearner.testing.virtual.runaway_handlers import ending_endless_handlers
 
         with VirtualCluster() as cluster, ending_endless_handlers(STEP_TIMEOUT):
             return play(exercise, steps, given, cluster, id)

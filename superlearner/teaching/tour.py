@@ -11,10 +11,10 @@ from typing import Any
 from superlearner.core.spec import Checkpoint
 from superlearner.errors import NoSandbox, SuperlearnerError
 from superlearner.otp import child, supervisor
-from superlearner.teaching.lesson_nodes import restore_nodes
-from superlearner.teaching.notebook import own_name
+from superlearner.teaching.grading.kernel_history import own_name
+from superlearner.teaching.housekeeping.required_nodes import restore_nodes
 from superlearner.teaching.shop import Hall
-from superlearner.views.format import seconds
+from superlearner.views.text.numbers import seconds
 
 #: What can be broken, by the text of its button.
 BREAKS = {"Kill the process": "process", "Kill its program": "program", "Kill its node": "node"}

@@ -1,7 +1,7 @@
 """The test kit: a simulated cluster in virtual time, with schedules of faults that can be replayed and shrunk.
 
 `VirtualCluster` runs your code in a simulated cluster that has all methods of a real one. `simulate` plays schedules of
-faults. `superlearner.testing.nemesis` makes real faults on a real local cluster.
+faults. `superlearner.testing.nemesis.runner` makes real faults on a real local cluster.
 
 >>> from superlearner.testing import simulate
 >>> simulate(seed=1).ok
@@ -12,14 +12,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from superlearner.testing.checks import Violation
-from superlearner.testing.cluster import Parts, SimulatedCluster
-from superlearner.testing.manager import SimulatedManager
-from superlearner.testing.schedule import Schedule, Step
-from superlearner.testing.simulation import Report, shrink, simulate
+from superlearner.testing.model.cluster import Parts, SimulatedCluster
+from superlearner.testing.model.invariants import Violation
+from superlearner.testing.model.manager import SimulatedManager
+from superlearner.testing.model.schedule import Schedule, Step
+from superlearner.testing.model.simulation import Report, shrink, simulate
 
 if TYPE_CHECKING:
-    from superlearner.testing.hosted.cluster import VirtualCluster
+    from superlearner.testing.virtual.cluster import VirtualCluster
 
 __all__ = [
     "Parts",
@@ -39,6 +39,6 @@ def __getattr__(name: str) -> Any:
     """Load what hosts the code of a whole cluster when it is first used."""
     if name != "VirtualCluster":
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    from superlearner.testing.hosted.cluster import VirtualCluster
+    from superlearner.testing.virtual.cluster import VirtualCluster
 
     return VirtualCluster

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import psutil
 
-from superlearner.cluster.wire.connection_file import ConnectionInfo
+from superlearner.cluster.storage.connection_file import ConnectionInfo
 
 #: Number of descriptors that a process may have open in addition to those it had at first: pooled connections.
 POOLED = 24

@@ -13,21 +13,22 @@ from __future__ import annotations
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
-from superlearner.views.alerts import AlertsView, alerts
-from superlearner.views.faults import FaultsView, faults
-from superlearner.views.feed import FeedView, feed
-from superlearner.views.nodes import NodesView, nodes
-from superlearner.views.sandboxes import SandboxesView, sandboxes
-from superlearner.views.series import SeriesView, series
-from superlearner.views.story import story
-from superlearner.views.svg import tree_svg
-from superlearner.views.tree import TreeView, tree
+from superlearner._util.moved_modules import alias_loaded
+from superlearner.views.stage.tree_svg import tree_svg
+from superlearner.views.text.alerts import AlertsView, alerts
+from superlearner.views.text.faults import FaultsView, faults
+from superlearner.views.text.feed import FeedView, feed
+from superlearner.views.text.nodes import NodesView, nodes
+from superlearner.views.text.sandboxes import SandboxesView, sandboxes
+from superlearner.views.text.series import SeriesView, series
+from superlearner.views.text.story import story
+from superlearner.views.text.tree import TreeView, tree
 
 if TYPE_CHECKING:
     from superlearner.views.panels import series_panel
     from superlearner.views.panels.control import control_panel
     from superlearner.views.panels.sweep import sweep
-    from superlearner.views.recording import Recording
+    from superlearner.views.replay.recording import Recording
     from superlearner.views.widgets import Dashboard, SandboxPanel, dashboard, sandbox_panel, watch
 
 __all__ = [
@@ -58,10 +59,12 @@ __all__ = [
     "watch",
 ]
 
+alias_loaded(__name__)
+
 #: The module of each name that is imported on first use.
 _LAZY = {
     **dict.fromkeys(("Dashboard", "SandboxPanel", "dashboard", "sandbox_panel", "watch"), "widgets"),
-    "Recording": "recording",
+    "Recording": "replay.recording",
     "control_panel": "panels.control",
     "series_panel": "panels",
     "sweep": "panels.sweep",
@@ -75,8 +78,8 @@ def __getattr__(name: str) -> Any:
     try:
         module = import_module(f"{__name__}.{_LAZY[name]}")
     except ModuleNotFoundError as error:
+        from superlearner._util.install_command import install_command
         from superlearner.errors import Unsupported
-        from superlearner.installed import install_command
 
         raise Unsupported(f"{name} needs {error.name}: run `{install_command('lab')}`.") from error
     return getattr(module, name)

@@ -9,7 +9,7 @@ from arsenal_kit import Jupyter, Running, World, clear
 
 import superlearner as sl
 from superlearner.cluster.local.launch import start_daemon, stop_daemon
-from superlearner.cluster.wire.connection_file import find_connection
+from superlearner.cluster.storage.connection_file import find_connection
 from superlearner.cluster.wire.names import node_names
 
 #: What ends the shared cluster, while it runs.

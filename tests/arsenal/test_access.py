@@ -14,7 +14,7 @@ from pydantic import SecretStr
 
 from superlearner.arsenal import Hidden, Params, audit
 from superlearner.arsenal.access import LEVELS, RateLimit, Token, allows, find_token
-from superlearner.arsenal.failures import clean_text
+from superlearner.arsenal.error_responses import clean_text
 from superlearner.arsenal.routes import Route, find, split
 
 words = st.text(string.ascii_lowercase, min_size=1, max_size=4)

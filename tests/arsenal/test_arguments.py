@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from superlearner.arsenal import Field, Params, Result, operation
 from superlearner.arsenal.arguments import from_body, from_texts, validated
-from superlearner.arsenal.refusals import BadRequest, InvalidParameters
+from superlearner.arsenal.errors import BadRequest, InvalidParameters
 
 
 class Inner(Params):

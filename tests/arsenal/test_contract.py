@@ -13,7 +13,7 @@ import pytest
 from arsenal_kit import Example, by_command, by_python, by_rest, fetch
 
 from superlearner.arsenal import Operation, Registry
-from superlearner.arsenal.openapi import document
+from superlearner.arsenal.reference.openapi import document
 from superlearner.arsenal.registry import load
 
 REGISTRY = load(Registry())

@@ -24,8 +24,8 @@ import superlearner as sl
 from superlearner.arsenal import shared
 from superlearner.cluster.local.launch import stop_daemon
 from superlearner.errors import ClusterNotFound
-from superlearner.views.actions import ActionName
-from superlearner.views.broadcast import OPERATIONS
+from superlearner.views.controls.actions import ActionName
+from superlearner.views.web.broadcast import OPERATIONS
 
 
 class Page:

@@ -10,8 +10,8 @@ from pydantic import BaseModel, ConfigDict
 
 from superlearner.arsenal import Field, Params, Registry, Result, operation
 from superlearner.arsenal import registry as registries
-from superlearner.arsenal.openapi import document
-from superlearner.arsenal.refusals import InvalidOperation, NoOperation
+from superlearner.arsenal.errors import InvalidOperation, NoOperation
+from superlearner.arsenal.reference.openapi import document
 from superlearner.errors import NoSandbox
 
 

@@ -13,10 +13,11 @@ from urllib.parse import parse_qsl, urlsplit
 import pytest
 from arsenal_kit import fetch
 
-from superlearner.arsenal import Field, Params, Registry, Result, examples, operation, shared
+from superlearner.arsenal import Field, Params, Registry, Result, operation, shared
 from superlearner.arsenal.arguments import from_texts, validated
-from superlearner.arsenal.openapi import document
-from superlearner.arsenal.pages import POLICY, reference
+from superlearner.arsenal.reference import examples
+from superlearner.arsenal.reference.openapi import document
+from superlearner.arsenal.reference.pages import POLICY, reference
 from superlearner.arsenal.registry import load
 from superlearner.cli.op import command_of, from_words
 

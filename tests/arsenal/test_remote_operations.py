@@ -15,10 +15,10 @@ from click.testing import CliRunner
 from pydantic import RootModel
 
 from superlearner.arsenal import AwaitedCluster, Params, operation, shared
-from superlearner.arsenal.examples import example
-from superlearner.arsenal.openapi import document
-from superlearner.arsenal.pages import reference
-from superlearner.arsenal.refusals import InvalidOperation, InvalidParameters, NoOperation, RemoteFailure
+from superlearner.arsenal.errors import InvalidOperation, InvalidParameters, NoOperation, RemoteFailure
+from superlearner.arsenal.reference.examples import example
+from superlearner.arsenal.reference.openapi import document
+from superlearner.arsenal.reference.pages import reference
 from superlearner.arsenal.remote_operations import remote_operation, to_offer
 from superlearner.cli.app import main
 from superlearner.cluster.wire.offers import OfferTaken

@@ -10,7 +10,7 @@ import pytest
 from arsenal_kit import fetch
 
 import superlearner as sl
-from superlearner.arsenal.refusals import InvalidParameters, NotConfirmed
+from superlearner.arsenal.errors import InvalidParameters, NotConfirmed
 from superlearner.errors import CheckpointFailed
 from superlearner.otp import GenServer, child
 

@@ -19,7 +19,7 @@ from click.testing import CliRunner
 from superlearner.arsenal.http.server import serve_path
 from superlearner.arsenal.http.tokens import read, token_path
 from superlearner.cli.app import main
-from superlearner.cluster.wire.connection_file import find_connection
+from superlearner.cluster.storage.connection_file import find_connection
 
 
 @pytest.mark.slow

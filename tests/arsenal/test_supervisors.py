@@ -7,8 +7,8 @@ from examples_processes import opened
 from trees import after
 
 import superlearner as sl
-from superlearner.arsenal.refusals import InvalidParameters
-from superlearner.arsenal.restart_history import failures, restarts
+from superlearner.arsenal.errors import InvalidParameters
+from superlearner.arsenal.results.restart_history import failures, restarts
 from superlearner.core.history import Event
 from superlearner.errors import (
     AlreadyPresent,

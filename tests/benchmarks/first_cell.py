@@ -24,9 +24,10 @@ from typing import Any
 import psutil
 from jupyterlite_pyodide_kernel.constants import PYODIDE_VERSION
 
-from superlearner.teaching import build, site
+from superlearner.teaching.authoring import build
 from superlearner.teaching.lesson import find_lessons, lessons_folder
-from superlearner.teaching.site_packages import add_packages, unpack_runtime
+from superlearner.teaching.site import build as site
+from superlearner.teaching.site.packages import add_packages, unpack_runtime
 
 sys.path.insert(0, str(Path(__file__).parents[1] / "views"))
 

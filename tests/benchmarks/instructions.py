@@ -18,13 +18,13 @@ from typing import Any
 from control_figures import Machine
 
 from superlearner.arsenal.json_output import to_json
-from superlearner.arsenal.listing import node_summary
 from superlearner.arsenal.operations.sandboxes import ListedSandbox, SandboxList
-from superlearner.core.picture.rows import Rows
-from superlearner.core.picture.snapshot import ClusterSnapshot
-from superlearner.core.snapshots import CheckpointInfo, NodeInfo, SandboxInfo
+from superlearner.arsenal.results.listing import node_summary
+from superlearner.core.info import CheckpointInfo, NodeInfo, SandboxInfo
+from superlearner.core.snapshot.cluster import ClusterSnapshot
+from superlearner.core.snapshot.rows import Rows
 from superlearner.otp import GenServer, Reply, Runtime, child, supervisor
-from superlearner.sandbox import payload
+from superlearner.sandbox.pickling import payload
 
 STORED = Path(__file__).with_suffix(".json")
 VERSION = f"{sys.version_info.major}.{sys.version_info.minor}"

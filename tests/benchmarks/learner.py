@@ -39,7 +39,7 @@ import psutil
 from jupyter_client.blocking import BlockingKernelClient
 from measuring import proportional
 
-from superlearner.teaching.build import notebook
+from superlearner.teaching.authoring.build import notebook
 from superlearner.teaching.lesson import find_lesson
 
 NOTEBOOKS = Path(__file__).parents[2] / "notebooks"

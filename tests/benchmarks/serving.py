@@ -22,7 +22,7 @@ from measuring import percentiles
 
 import superlearner as sl
 from superlearner.arsenal.http.tokens import read
-from superlearner.cluster.wire.connection_file import connection_path
+from superlearner.cluster.storage.connection_file import connection_path
 
 LISTS = 200
 REQUESTS = 2000

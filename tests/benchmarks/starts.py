@@ -26,7 +26,7 @@ def ours(script: psutil.Process) -> Iterator[tuple[str, psutil.Process]]:
     (guardian,) = script.children()
     yield "guardian", guardian
     for child in guardian.children():
-        if "superlearner.sandbox.template" in child.cmdline():
+        if "superlearner.sandbox.spawn.template" in child.cmdline():
             named, below = "template", "fork servers of sandboxes"
         else:
             named, below = "scheduler", "nodes"

@@ -19,7 +19,7 @@ from distributed import Client, Nanny
 from pace import scaled
 
 import superlearner as sl
-from superlearner.cluster.wire.connection_file import ConnectionInfo
+from superlearner.cluster.storage.connection_file import ConnectionInfo
 
 
 @contextmanager

@@ -9,7 +9,7 @@ import pytest
 
 import superlearner as sl
 from superlearner.cluster.local.launch import start_daemon, stop_daemon
-from superlearner.cluster.wire.connection_file import ConnectionInfo
+from superlearner.cluster.storage.connection_file import ConnectionInfo
 from superlearner.cluster.wire.names import node_names
 
 #: Modules that leave a cluster as good as they found it, and so have one together: to start one takes seconds.

@@ -13,7 +13,7 @@ from plane_kit import Plane
 import superlearner as sl
 from superlearner.cluster.control.plane import ControlPlane
 from superlearner.core.control.events import DrainRequested
-from superlearner.core.health import ROOM
+from superlearner.core.health.thresholds import ROOM
 from superlearner.errors import NoAlert
 
 COUNTER = "superlearner.cli.demo_app:Counter"

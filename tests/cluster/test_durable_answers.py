@@ -14,7 +14,7 @@ from cluster_kit import awaiting, dask_by_hand, run, wait_for_nodes
 
 import superlearner as sl
 from superlearner.cluster.storage.checkpoint_files import CheckpointFiles
-from superlearner.core.durability import NEEDED
+from superlearner.core.durability.replies import NEEDED
 from superlearner.errors import NotDurable
 from superlearner.otp import GenServer, Reply, call, child, supervisor
 

@@ -19,8 +19,8 @@ from distributed import Client
 
 import superlearner as sl
 from superlearner.cluster.local.launch import AlreadyRuns, start_daemon, stop_daemon
-from superlearner.cluster.wire.connection_file import connection_path, find_connection, journal_path
-from superlearner.cluster.wire.journal import read_journal
+from superlearner.cluster.storage.connection_file import connection_path, find_connection, journal_path
+from superlearner.cluster.storage.journal import read_journal
 from superlearner.errors import ClusterSilent, Unsupported
 
 
@@ -131,7 +131,7 @@ threading.Timer(float(sys.argv[1]), interrupt).start()
 try:
     sl.{start}
 except KeyboardInterrupt:
-    from superlearner.cluster.wire.connection_file import find_connection
+    from superlearner.cluster.storage.connection_file import find_connection
     print(len(psutil.Process().children(recursive=True)), find_connection())
 """
 

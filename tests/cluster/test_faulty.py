@@ -18,7 +18,7 @@ from distributed.comm.registry import backends
 from superlearner.cluster.wire.addresses import EXEMPT, can_break
 from superlearner.cluster.wire.faulty import FaultyBackend, FaultyTLSBackend
 from superlearner.cluster.wire.link_faults import Endpoint, plain_rules
-from superlearner.core.faults import LinkRule
+from superlearner.core.link_faults import LinkRule
 
 CUT = LinkRule(cut=True)
 FORTH, BACK = ("alpha", "beta"), ("beta", "alpha")

@@ -9,7 +9,7 @@ from cluster_kit import awaiting
 
 import superlearner as sl
 from superlearner.errors import GroupExists, GroupFailed, NoGroup, NoPlacement
-from superlearner.views.sentences import told
+from superlearner.views.text.sentences import told
 
 LABELS = {"alpha": {"zone": "a"}, "beta": {"zone": "b"}, "gamma": {"zone": "b", "disk": "ssd"}}
 

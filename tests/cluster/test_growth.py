@@ -12,15 +12,15 @@ import pytest
 from cluster_kit import run
 from plane_kit import Plane
 
-from superlearner.cluster.control import picture
+from superlearner.cluster.control import snapshot_publisher
 from superlearner.cluster.node.agent import NodeAgent
-from superlearner.core.checkpoints import CheckpointStore, CheckpointVersion
 from superlearner.core.control.events import (
     CreateRequested,
     DrainRequested,
     GroupCreateRequested,
     InstanceExited,
 )
+from superlearner.core.durability.checkpoints import CheckpointStore, CheckpointVersion
 from superlearner.core.history import Event
 from superlearner.core.spec import GroupSpec, SandboxSpec
 
@@ -90,7 +90,7 @@ def test_checks_for_alerts_leave_most_of_the_time_to_events():
 
 
 def test_the_more_sandboxes_there_are_the_fewer_events_carry_them_all(monkeypatch):
-    monkeypatch.setattr(picture, "FULL_EVERY", 10)
+    monkeypatch.setattr(snapshot_publisher, "FULL_EVERY", 10)
 
     async def work():
         plane = Plane()

@@ -21,7 +21,7 @@ from power_cut import cut_power, wait_synced, wait_until
 import superlearner as sl
 from superlearner.cluster.storage.checkpoint_files import CheckpointFiles
 from superlearner.otp import GenServer, NoReply, Reply, child
-from superlearner.testing.workload import Poison
+from superlearner.testing.nemesis.workload import Poison
 
 LEVELS = {'`"interval"`': {}, '`"reply"`': {"durability": "reply"}, "`fsync=True`": {"fsync": True}}
 FAULTS = {}

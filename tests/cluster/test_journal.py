@@ -17,9 +17,9 @@ import superlearner as sl
 from superlearner.cluster.control import recorder as module
 from superlearner.cluster.control.recorder import Recorder
 from superlearner.cluster.local.launch import stop_daemon
-from superlearner.cluster.wire import journal as journals
-from superlearner.cluster.wire.connection_file import find_connection
-from superlearner.cluster.wire.journal import Journal, read_journal
+from superlearner.cluster.storage import journal as journals
+from superlearner.cluster.storage.connection_file import find_connection
+from superlearner.cluster.storage.journal import Journal, read_journal
 from superlearner.core.history import Event
 
 

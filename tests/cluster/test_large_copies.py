@@ -20,9 +20,9 @@ from superlearner.cluster.node.commands import NODE_OP, ChannelNodeClient, Comma
 from superlearner.cluster.node.state_copies import changed_block
 from superlearner.cluster.storage.checkpoint_files import CheckpointFiles
 from superlearner.cluster.storage.state_dir import StateDirectory
-from superlearner.core.checkpoints import CheckpointStore, CheckpointVersion
-from superlearner.core.control.kept import KeptSandbox
-from superlearner.core.durability import SilentPeers, why_not_durable
+from superlearner.core.control.saved_registry import KeptSandbox
+from superlearner.core.durability.checkpoints import CheckpointStore, CheckpointVersion
+from superlearner.core.durability.replies import SilentPeers, why_not_durable
 from superlearner.core.spec import SandboxSpec
 from superlearner.sandbox.state_files import BLOCK, LARGE, StateFolder, StateWriter
 

@@ -16,12 +16,12 @@ from pace import scaled
 from plane_kit import Plane
 
 import superlearner as sl
-from superlearner.core.faults import FaultRecord
 from superlearner.core.history import Event
-from superlearner.core.picture.rows import Rows, with_rows
-from superlearner.core.picture.snapshot import ClusterSnapshot
-from superlearner.core.plain import to_plain
-from superlearner.core.snapshots import ProcessInfo
+from superlearner.core.info import ProcessInfo
+from superlearner.core.link_faults import FaultRecord
+from superlearner.core.plain_data import to_plain
+from superlearner.core.snapshot.cluster import ClusterSnapshot
+from superlearner.core.snapshot.rows import Rows, with_rows
 from superlearner.otp import Task, child, register, start_child, supervisor, unregister
 
 

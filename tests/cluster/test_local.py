@@ -23,13 +23,13 @@ from superlearner.cluster.local.daemon import PROCESS_NAME
 from superlearner.cluster.local.guardian import listen_for_pages
 from superlearner.cluster.local.launch import stop_daemon
 from superlearner.cluster.local.locks import STARTING, LockHeld, locked
-from superlearner.cluster.wire.connection_file import (
+from superlearner.cluster.storage.connection_file import (
     ConnectionInfo,
     connection_path,
     find_connection,
     state_path,
 )
-from superlearner.cluster.wire.journal import Journal, read_journal
+from superlearner.cluster.storage.journal import Journal, read_journal
 from superlearner.cluster.wire.names import node_names
 from superlearner.cluster.wire.processes import identity
 from superlearner.core.history import Event
@@ -175,8 +175,8 @@ def test_a_missing_journal_is_said_in_a_sentence(tmp_path):
 
 def test_the_schema_describes_every_setting_and_no_other():
     package = files("superlearner")
-    defaults = yaml.safe_load((package / "superlearner.yaml").read_text())
-    schema = yaml.safe_load((package / "superlearner-schema.yaml").read_text())
+    defaults = yaml.safe_load((package / "setting" / "superlearner.yaml").read_text())
+    schema = yaml.safe_load((package / "setting" / "superlearner-schema.yaml").read_text())
     jsonschema.validate(defaults, schema)
 
     def keys(value, at=""):

@@ -16,7 +16,7 @@ from power_cut import wait_until
 import superlearner as sl
 from superlearner.cluster.storage.local_replicas import LocalReplicas
 from superlearner.cluster.storage.nanny_folder import replica_folder
-from superlearner.core.checkpoints import CheckpointVersion
+from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.sandbox.state_files import StateFolder
 
 

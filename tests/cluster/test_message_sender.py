@@ -19,7 +19,7 @@ from superlearner.cluster.node.message_sender import (
 )
 from superlearner.cluster.wire.channel import ChannelClosed
 from superlearner.errors import NoSandbox
-from superlearner.sandbox.payload import loads
+from superlearner.sandbox.pickling.payload import loads
 
 
 class Box:

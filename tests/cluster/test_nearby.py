@@ -13,8 +13,8 @@ from distributed.core import Server
 from superlearner.cluster.wire import faulty
 from superlearner.cluster.wire.channel import CHANNEL_OP, Channel, ChannelClosed, ServedChannel
 from superlearner.cluster.wire.link_faults import LOCAL_ENDPOINT, Endpoint
-from superlearner.cluster.wire.nearby import NearbyComm, NearbyListener
-from superlearner.sandbox.frames import pack
+from superlearner.cluster.wire.unix_socket import NearbyComm, NearbyListener
+from superlearner.sandbox.protocol.frames import pack
 
 faulty.register()
 

@@ -11,7 +11,7 @@ import pytest
 
 import superlearner as sl
 from superlearner.cluster.local.launch import stop_daemon
-from superlearner.cluster.wire.connection_file import find_connection
+from superlearner.cluster.storage.connection_file import find_connection
 from superlearner.otp import GenServer, Reply, child
 
 pytestmark = pytest.mark.slow

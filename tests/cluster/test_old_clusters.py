@@ -21,8 +21,8 @@ from pace import scaled
 import superlearner as sl
 from superlearner.cluster.wire.dask_streams import send_on
 from superlearner.cluster.wire.keys import new_keys
-from superlearner.testing.strain import SteppedClock
-from superlearner.views.samples import Counter
+from superlearner.testing.nemesis.stressors import SteppedClock
+from superlearner.views.controls.sample_app import Counter
 
 
 def test_no_clock_ends_the_keys():

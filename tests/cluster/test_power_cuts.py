@@ -21,10 +21,10 @@ from superlearner.cluster.control.registry_files import RegistryFiles
 from superlearner.cluster.node import checkpoint_writer
 from superlearner.cluster.storage import state_dir
 from superlearner.cluster.storage.checkpoint_files import CheckpointFiles
+from superlearner.cluster.storage.connection_file import find_connection
 from superlearner.cluster.storage.state_dir import StateDirectory
-from superlearner.cluster.wire.connection_file import find_connection
-from superlearner.core.checkpoints import CheckpointVersion, TornCheckpoint, choose
-from superlearner.core.control.kept import KeptGroup, KeptSandbox
+from superlearner.core.control.saved_registry import KeptGroup, KeptSandbox
+from superlearner.core.durability.checkpoints import CheckpointVersion, TornCheckpoint, choose
 from superlearner.core.spec import GroupSpec, SandboxSpec
 from superlearner.errors import NotDurable, Unsupported
 

@@ -9,9 +9,9 @@ import pytest
 from distributed import Client
 
 from superlearner.cluster.control.prometheus import Collector
-from superlearner.core.alerts import Alert
-from superlearner.core.picture.rows import Rows
-from superlearner.core.picture.snapshot import ClusterSnapshot
+from superlearner.core.health.alerts import Alert
+from superlearner.core.snapshot.cluster import ClusterSnapshot
+from superlearner.core.snapshot.rows import Rows
 from superlearner.errors import NoProcess
 
 pytest.importorskip("prometheus_client")
@@ -20,7 +20,7 @@ pytest.importorskip("prometheus_client")
 def test_the_schedulers_own_page_has_nodes_and_sandboxes(cluster, fresh):
     from prometheus_client.parser import text_string_to_metric_families
 
-    cluster.create_sandbox(fresh, "superlearner.views.samples:Counter", node="beta")
+    cluster.create_sandbox(fresh, "superlearner.views.controls.sample_app:Counter", node="beta")
     while not all(samples := cluster.metrics().values()) or not any(
         one[-1]["sandboxes"].get(fresh, {}).get("errors") for one in samples
     ):

@@ -10,10 +10,10 @@ from apps import shop
 
 import superlearner as sl
 from superlearner.cluster.local.launch import start_daemon, stop_daemon
-from superlearner.cluster.wire.connection_file import journal_path
-from superlearner.cluster.wire.journal import Journal
+from superlearner.cluster.storage.connection_file import journal_path
+from superlearner.cluster.storage.journal import Journal
 from superlearner.core.history import Event
-from superlearner.core.picture.rows import ClusterRow, Rows, with_rows
+from superlearner.core.snapshot.rows import ClusterRow, Rows, with_rows
 
 RELEASED = Path(__file__).parents[1] / "released"
 

@@ -22,7 +22,7 @@ from distributed import Client
 
 import superlearner as sl
 from superlearner.errors import ReloadFailed
-from superlearner.sandbox import template
+from superlearner.sandbox.spawn import template
 
 
 def test_a_cluster_of_three_nodes_is_healthy_and_names_its_nodes(cluster):

@@ -15,7 +15,7 @@ from cluster_kit import awaiting, children_of
 
 import superlearner as sl
 from superlearner.cluster.local.launch import stop_daemon
-from superlearner.cluster.wire.connection_file import find_connection, state_path
+from superlearner.cluster.storage.connection_file import find_connection, state_path
 from superlearner.errors import GroupFailed
 
 pytestmark = pytest.mark.slow

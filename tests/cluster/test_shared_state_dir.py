@@ -9,7 +9,7 @@ from distributed import Client
 from power_cut import wait_until
 
 import superlearner as sl
-from superlearner import folders
+from superlearner._util import paths
 from superlearner.cluster.client.history import open_history
 from superlearner.cluster.storage.probe import why_not_shared
 from superlearner.errors import Unsupported
@@ -32,8 +32,8 @@ def test_a_url_never_becomes_a_local_folder(url, tmp_path, monkeypatch):
             lambda: sl.LocalSandboxManager(url),
             lambda: sl.DualSandboxManager(state_dir=url),
             lambda: open_history(url),
-            folders.state_dir,
-            folders.runtime_dir,
+            paths.state_dir,
+            paths.runtime_dir,
         ):
             with pytest.raises(sl.InvalidSpec, match="is a URL") as caught:
                 use()
@@ -43,7 +43,7 @@ def test_a_url_never_becomes_a_local_folder(url, tmp_path, monkeypatch):
 
 @pytest.mark.parametrize("path", ["state", "run-12:30/state", "./s3:/bucket", "/data/s3://x"])
 def test_a_path_may_contain_a_colon(path):
-    assert folders.local_path(path, "state_dir") == Path(path)
+    assert paths.local_path(path, "state_dir") == Path(path)
 
 
 @pytest.mark.slow

@@ -50,7 +50,7 @@ def test_the_delay_of_the_event_loop_is_as_long_as_what_blocks_it():
 
 def test_calls_are_counted_with_the_time_that_they_took():
     with dask.config.set({"superlearner.telemetry.interval": 0.1}), sl.LocalSandboxManager() as manager:
-        shop = manager.create_sandbox("shop", "superlearner.views.samples:Counter")
+        shop = manager.create_sandbox("shop", "superlearner.views.controls.sample_app:Counter")
         busy: list[dict] = []
         while not busy:
             shop.call("Counter", "increment")

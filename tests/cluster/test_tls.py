@@ -11,7 +11,7 @@ from contextlib import ExitStack, suppress
 import pytest
 from distributed.security import Security
 
-from superlearner.cluster.wire.connection_file import security_from
+from superlearner.cluster.storage.connection_file import security_from
 from superlearner.cluster.wire.keys import new_keys
 from superlearner.cluster.wire.tls import keep_errors_apart
 

@@ -14,7 +14,7 @@ from superlearner.cluster.client.transport import ClusterTransport
 from superlearner.cluster.wire.channel import CONTROL_OP, ChannelClosed, ServedChannel
 from superlearner.core.history import Event
 from superlearner.errors import ClusterClosed, NoConnection, NoQuorum, SandboxDown
-from superlearner.sandbox import payload
+from superlearner.sandbox.pickling import payload
 
 
 def test_a_connection_that_breaks_while_missed_events_are_fetched_is_made_again_and_none_is_missed():

@@ -16,7 +16,7 @@ from cluster_kit import awaiting, run
 
 import superlearner as sl
 from superlearner.cluster.control import webhook
-from superlearner.core.alerts import Alert
+from superlearner.core.health.alerts import Alert
 from superlearner.errors import InvalidSpec
 
 COUNTER = "superlearner.cli.demo_app:Counter"

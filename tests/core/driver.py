@@ -54,8 +54,8 @@ from superlearner.core.control.instructions import (
     StartInstance,
     StopInstance,
 )
-from superlearner.core.control.kept import KeptGroup, KeptSandbox
 from superlearner.core.control.machine import ControlState
+from superlearner.core.control.saved_registry import KeptGroup, KeptSandbox
 from superlearner.core.spec import GroupSpec, SandboxSpec
 
 REQUESTS = (

@@ -9,8 +9,8 @@ from typing import Any
 
 from hypothesis import strategies as st
 
-from superlearner.core.linearizable import Counter, Model, Register
-from superlearner.core.operations import Operation
+from superlearner.core.checking.linearizability import Counter, Model, Register
+from superlearner.core.checking.operations import Operation
 
 VALUES = st.integers(0, 3)
 KINDS = {

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from superlearner.core.checkpoints import CheckpointStore, CheckpointVersion
 from superlearner.core.control.instructions import StartInstance
-from superlearner.core.durability import Copies
+from superlearner.core.durability.checkpoints import CheckpointStore, CheckpointVersion
+from superlearner.core.durability.replies import Copies
 from superlearner.core.instance import decisions as to_do
 from superlearner.core.instance.state import InstanceState
 from superlearner.core.spec import Checkpoint, SandboxSpec

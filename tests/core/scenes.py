@@ -6,12 +6,12 @@ from collections.abc import Callable
 
 from driver import Driver
 
-from superlearner.core.checkpoints import CheckpointVersion
 from superlearner.core.control.events import CreateRequested, InstanceStopped, NodeJoined, RunRemembered
-from superlearner.core.control.kept import KeptGroup, KeptSandbox
 from superlearner.core.control.machine import ControlState
 from superlearner.core.control.records import ControlPolicy
-from superlearner.core.rebalance import plan
+from superlearner.core.control.saved_registry import KeptGroup, KeptSandbox
+from superlearner.core.durability.checkpoints import CheckpointVersion
+from superlearner.core.scheduling.rebalance import plan
 from superlearner.core.spec import GroupSpec, Resources, SandboxSpec
 from superlearner.core.supervision.restart import Backoff
 

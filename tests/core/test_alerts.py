@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from superlearner.core.alert_rules import (
+from superlearner.core.health.alert_rules import (
     REPLACED_WITHIN,
     DiskFacts,
     Flaps,
@@ -18,12 +18,8 @@ from superlearner.core.alert_rules import (
     conditions,
     of_failed_nodes,
 )
-from superlearner.core.alert_state import risk_of
-from superlearner.core.alerts import AlertBook, Condition, Subject
-from superlearner.core.health import ROOM, Thresholds
-from superlearner.core.history import Event
-from superlearner.core.picture.snapshot import ClusterSnapshot
-from superlearner.core.scores import (
+from superlearner.core.health.alerts import AlertBook, Condition, Subject
+from superlearner.core.health.scores import (
     SAMPLES,
     Score,
     cluster_score,
@@ -32,6 +28,10 @@ from superlearner.core.scores import (
     sandbox_score,
     steady,
 )
+from superlearner.core.health.state_loss import risk_of
+from superlearner.core.health.thresholds import ROOM, Thresholds
+from superlearner.core.history import Event
+from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.supervision.restart import ASKED, LEFT, RESTART, RESTORED, RETIRED
 from superlearner.errors import NoAlert
 

@@ -7,11 +7,11 @@ import random
 from hypothesis import given
 from hypothesis import strategies as st
 
-from superlearner.core.alert_rules import NodeFacts, SandboxFacts
-from superlearner.core.anomalies import NEEDED, RECENT, anomalies, drift, jump
-from superlearner.core.bottlenecks import Bottlenecks, Resource, bottlenecks, of_node, of_sandbox
-from superlearner.core.health import Thresholds
-from superlearner.core.scores import SAMPLES
+from superlearner.core.health.alert_rules import NodeFacts, SandboxFacts
+from superlearner.core.health.anomalies import NEEDED, RECENT, anomalies, drift, jump
+from superlearner.core.health.bottlenecks import Bottlenecks, Resource, bottlenecks, of_node, of_sandbox
+from superlearner.core.health.scores import SAMPLES
+from superlearner.core.health.thresholds import Thresholds
 
 values = st.lists(st.floats(-1e6, 1e6), min_size=NEEDED, max_size=100)
 

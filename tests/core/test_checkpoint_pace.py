@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from superlearner.core.checkpoint_pace import LONGEST, LONGEST_REST, REST, CheckpointPace
+from superlearner.core.durability.checkpoint_pace import LONGEST, LONGEST_REST, REST, CheckpointPace
 
 
 @given(st.lists(st.tuples(st.integers(0, 100), st.booleans()), max_size=20), st.integers(1, 20))

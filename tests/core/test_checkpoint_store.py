@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from superlearner.core.checkpoints import CheckpointStore, CheckpointVersion, choose
+from superlearner.core.durability.checkpoints import CheckpointStore, CheckpointVersion, choose
 from superlearner.errors import CheckpointFailed, InvalidSpec, StaleEpoch
 
 

@@ -5,7 +5,6 @@ from dataclasses import replace
 import pytest
 from core_sim import Sim
 
-from superlearner.core.checkpoints import CheckpointVersion
 from superlearner.core.control.events import (
     ApplicationReplaced,
     CheckpointStored,
@@ -40,10 +39,11 @@ from superlearner.core.control.instructions import (
     StartInstance,
     StopInstance,
 )
-from superlearner.core.control.kept import KeptSandbox
 from superlearner.core.control.machine import ControlState
 from superlearner.core.control.records import ControlPolicy
-from superlearner.core.snapshots import CheckpointInfo, Migration, MoveInfo
+from superlearner.core.control.saved_registry import KeptSandbox
+from superlearner.core.durability.checkpoints import CheckpointVersion
+from superlearner.core.info import CheckpointInfo, Migration, MoveInfo
 from superlearner.core.spec import Checkpoint, Resources, SandboxSpec
 from superlearner.core.supervision.restart import Backoff
 from superlearner.errors import (

@@ -8,8 +8,8 @@ from superlearner.core.control.drains import TOGETHER, TRIES
 from superlearner.core.control.instructions import QuiesceInstance, StartInstance
 from superlearner.core.control.machine import ControlState
 from superlearner.core.control.records import ControlPolicy, SandboxRecord
-from superlearner.core.loads import NodeLoad
-from superlearner.core.rebalance import plan, pressure
+from superlearner.core.scheduling.node_loads import NodeLoad
+from superlearner.core.scheduling.rebalance import plan, pressure
 from superlearner.core.spec import Resources, SandboxSpec
 from superlearner.errors import DrainFailed, NoPlacement, UnknownNode
 

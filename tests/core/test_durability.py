@@ -7,7 +7,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 
-from superlearner.core.durability import (
+from superlearner.core.durability.replies import (
     Copies,
     GroupCommit,
     Holders,

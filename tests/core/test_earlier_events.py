@@ -5,8 +5,8 @@ from __future__ import annotations
 import itertools
 
 from superlearner.core.history import Event
-from superlearner.core.picture.earlier import rows_for
-from superlearner.core.picture.snapshot import ClusterSnapshot
+from superlearner.core.snapshot.cluster import ClusterSnapshot
+from superlearner.core.snapshot.legacy_journal import rows_for
 
 
 def picture_of(*events: Event) -> ClusterSnapshot:

@@ -6,7 +6,15 @@ import random
 
 import pytest
 
-from superlearner.core.faults import CLEAR, LinkRule, Shaper, between, link_fault, partition_links, rules_of
+from superlearner.core.link_faults import (
+    CLEAR,
+    LinkRule,
+    Shaper,
+    between,
+    link_fault,
+    partition_links,
+    rules_of,
+)
 from superlearner.errors import InvalidSpec, UnknownNode
 
 NODES = ["alpha", "beta", "gamma"]

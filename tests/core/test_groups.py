@@ -13,10 +13,10 @@ from superlearner.core.control.events import (
     RunRemembered,
 )
 from superlearner.core.control.instructions import Answer, Record, SetTimer, StartInstance, StopInstance
-from superlearner.core.control.kept import KeptGroup, KeptSandbox
 from superlearner.core.control.machine import ControlState
 from superlearner.core.control.records import ControlPolicy
-from superlearner.core.snapshots import GroupInfo
+from superlearner.core.control.saved_registry import KeptGroup, KeptSandbox
+from superlearner.core.info import GroupInfo
 from superlearner.core.spec import GroupSpec, Resources, SandboxSpec
 from superlearner.core.supervision.restart import Backoff
 from superlearner.errors import (

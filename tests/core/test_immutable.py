@@ -9,7 +9,7 @@ from typing import ClassVar
 
 import pytest
 
-from superlearner.immutable import immutable
+from superlearner._util.immutable import immutable
 
 
 def _classes(decorate):

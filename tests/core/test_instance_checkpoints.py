@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from instance_kit import DURABLE, PEERS, SAVED, Node, running, version
 
-from superlearner.core.durability import Copies
+from superlearner.core.durability.replies import Copies
 from superlearner.core.instance import decisions as to_do
-from superlearner.core.instance import moves
+from superlearner.core.instance import quiescing
 from superlearner.core.instance.decisions import Saved
 from superlearner.errors import CheckpointFailed
 
@@ -238,7 +238,7 @@ def test_a_new_peer_gets_the_newest_checkpoint():
 
 def test_an_instance_at_rest_has_its_checkpoint_on_the_node_that_it_moves_to_first():
     node = running()
-    stored = node.run(moves.quiesce(node.state, "gamma"))
+    stored = node.run(quiescing.quiesce(node.state, "gamma"))
     assert stored["nodes"] == ["alpha", "gamma"]
     names = [type(decision) for decision in node.done]
     order = [to_do.RefuseRequests, to_do.RequestsEnded, to_do.FreezeAnswers, to_do.SaveState]
@@ -248,7 +248,7 @@ def test_an_instance_at_rest_has_its_checkpoint_on_the_node_that_it_moves_to_fir
 
 def test_the_other_peers_get_their_copies_when_the_old_instance_stops():
     node = running()
-    node.run(moves.quiesce(node.state, "gamma"))
+    node.run(quiescing.quiesce(node.state, "gamma"))
     node.done.clear()
     node.run(node.state.stop("it has moved"))
     assert [copy.to for copy in node.of(to_do.CopyVersion)] == [(("beta", "tcp://b"),)]
@@ -264,9 +264,9 @@ def in_the_directory(copy):
 def test_the_state_directory_gets_the_checkpoint_of_a_move_when_callers_wait_no_longer(then):
     node = running(peers=PEERS[1:])
     node.outcomes[to_do.CopyVersion] = in_the_directory
-    node.run(moves.quiesce(node.state, "gamma"))
+    node.run(quiescing.quiesce(node.state, "gamma"))
     assert [copy.written for copy in node.of(to_do.CopyVersion)] == [False]
-    node.run(node.state.stop(then) if then == "it has moved" else moves.resume(node.state))
+    node.run(node.state.stop(then) if then == "it has moved" else quiescing.resume(node.state))
     node.run_begun()
     assert [(copy.to, copy.written) for copy in node.of(to_do.CopyVersion)[1:]] == [((), True)]
 
@@ -275,15 +275,15 @@ def test_the_state_directory_gets_the_checkpoint_of_a_move_when_callers_wait_no_
 def test_it_gets_that_at_once_where_answers_or_another_node_than_the_target_rely_on_it(options):
     node = running(**options)
     node.outcomes[to_do.CopyVersion] = in_the_directory
-    node.run(moves.quiesce(node.state, "gamma"))
+    node.run(quiescing.quiesce(node.state, "gamma"))
     assert all(copy.written for copy in node.of(to_do.CopyVersion))
 
 
 def test_a_move_that_is_rolled_back_lets_the_instance_serve_and_completes_the_copies():
     node = running()
-    node.run(moves.quiesce(node.state, "gamma"))
+    node.run(quiescing.quiesce(node.state, "gamma"))
     node.done.clear()
-    node.run(moves.resume(node.state))
+    node.run(quiescing.resume(node.state))
     assert node.done[:2] == [to_do.ThawAnswers(), to_do.PassRequests()]
     node.run_begun()
     assert node.state.checkpoints.stored["nodes"] == ["alpha", "gamma", "beta"]
@@ -299,11 +299,11 @@ def test_a_move_that_ends_before_its_checkpoint_has_nothing_to_complete():
 
 def test_an_instance_that_has_lost_its_host_during_a_move_serves_when_the_next_host_runs():
     node = running()
-    node.run(moves.quiesce(node.state, "gamma"))
+    node.run(quiescing.quiesce(node.state, "gamma"))
     node.run(node.state.host_ended("killed"))
     assert node.state.status == "migrating"
     node.done.clear()
-    node.run(moves.resume(node.state))
+    node.run(quiescing.resume(node.state))
     assert node.of(to_do.PassRequests) == [], "there is no host to pass them to"
     node.run_begun()
     assert (node.state.status, len(node.of(to_do.PassRequests))) == ("running", 1)
@@ -311,7 +311,7 @@ def test_an_instance_that_has_lost_its_host_during_a_move_serves_when_the_next_h
 
 def test_a_host_that_is_restarted_during_a_move_gets_no_requests():
     node = running()
-    node.run(moves.quiesce(node.state, "gamma"))
+    node.run(quiescing.quiesce(node.state, "gamma"))
     node.run(node.state.host_ended("killed"))
     node.run_begun()
     assert node.of(to_do.PassRequests) == []
@@ -322,22 +322,22 @@ def test_a_move_without_a_complete_checkpoint_is_refused_and_the_instance_serves
     node = running()
     node.outcomes[to_do.SaveState] = lambda _: (MISSING, node.run(node.state.keep(MISSING, at=3.0)))
     with pytest.raises(CheckpointFailed, match="the state of 'till' cannot be saved: it holds a socket"):
-        node.run(moves.quiesce(node.state))
+        node.run(quiescing.quiesce(node.state))
     assert (node.state.status, node.state.moving) == ("running", False)
 
 
 def test_a_move_that_is_given_up_while_requests_end_freezes_nothing():
     node = running()
-    node.outcomes[to_do.RequestsEnded] = lambda _: node.run(moves.resume(node.state))
+    node.outcomes[to_do.RequestsEnded] = lambda _: node.run(quiescing.resume(node.state))
     with pytest.raises(CheckpointFailed, match="the move was given up meanwhile"):
-        node.run(moves.quiesce(node.state))
+        node.run(quiescing.quiesce(node.state))
     assert node.of(to_do.FreezeAnswers) == []
 
 
 def test_a_move_waits_for_long_calls_before_it_holds_answers_back():
     node = running()
     node.outcomes[to_do.RequestsEnded] = lambda _: False
-    node.run(moves.quiesce(node.state))
+    node.run(quiescing.quiesce(node.state))
     order = [type(one) for one in node.done if isinstance(one, to_do.SaveState | to_do.FreezeAnswers)]
     assert order == [to_do.SaveState, to_do.FreezeAnswers, to_do.SaveState]
 
@@ -345,12 +345,12 @@ def test_a_move_waits_for_long_calls_before_it_holds_answers_back():
 def test_only_a_running_instance_moves():
     node = Node()
     with pytest.raises(CheckpointFailed, match="the sandbox is starting"):
-        node.run(moves.quiesce(node.state))
+        node.run(quiescing.quiesce(node.state))
 
 
 def test_a_move_whose_node_has_ended_decides_nothing_more():
     state = running().state
-    steps = moves.quiesce(state)
+    steps = quiescing.quiesce(state)
     next(steps)
     next(steps)
     steps.close()
@@ -359,7 +359,7 @@ def test_a_move_whose_node_has_ended_decides_nothing_more():
 
 def test_an_instance_whose_node_leaves_answers_what_it_has_and_takes_a_last_checkpoint():
     node = running()
-    node.run(moves.leave(node.state, uncopied=0))
+    node.run(quiescing.leave(node.state, uncopied=0))
     names = [type(decision) for decision in node.done]
     order = [
         to_do.RefuseRequests,
@@ -371,19 +371,19 @@ def test_an_instance_whose_node_leaves_answers_what_it_has_and_takes_a_last_chec
     assert [names.index(name) for name in order] == sorted(names.index(name) for name in order)
     assert [copy.to for copy in node.of(to_do.CopyVersion)] == [PEERS]
     node.done.clear()
-    node.run(moves.resume(node.state))
+    node.run(quiescing.resume(node.state))
     assert node.done == [], "it does not serve again"
 
 
 def test_a_small_last_checkpoint_needs_no_copies():
     node = running()
-    node.run(moves.leave(node.state, uncopied=len(SAVED.payload)))
+    node.run(quiescing.leave(node.state, uncopied=len(SAVED.payload)))
     assert (len(node.of(to_do.SaveState)), node.of(to_do.CopyVersion)) == (1, [])
 
 
 def test_an_instance_that_does_not_run_yet_leaves_without_a_checkpoint():
     node = Node()
-    node.run(moves.leave(node.state, uncopied=0))
+    node.run(quiescing.leave(node.state, uncopied=0))
     assert (len(node.of(to_do.RefuseRequests)), node.of(to_do.SaveState)) == (1, [])
 
 

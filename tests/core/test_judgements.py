@@ -8,9 +8,8 @@ from histories import REGISTER, correct
 from hypothesis import given
 from hypothesis import strategies as st
 
-from superlearner.core.history import Event
-from superlearner.core.operations import Operation
-from superlearner.core.verdicts import (
+from superlearner.core.checking.operations import Operation
+from superlearner.core.checking.verdicts import (
     Window,
     availability,
     effects,
@@ -20,6 +19,7 @@ from superlearner.core.verdicts import (
     recoveries,
     together,
 )
+from superlearner.core.history import Event
 
 
 def op(number: int, invoked: float, completed: float | None = None, **fields: object) -> Operation:

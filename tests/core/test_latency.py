@@ -8,8 +8,8 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from superlearner.core.latency import LatencyHistogram
-from superlearner.core.samples import lengthen, shorten
+from superlearner.core.health.latency import LatencyHistogram
+from superlearner.core.health.samples import lengthen, shorten
 
 
 @given(st.lists(st.floats(0, 3600), min_size=1))

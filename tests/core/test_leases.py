@@ -31,8 +31,8 @@ from superlearner.core.control.instructions import (
 )
 from superlearner.core.control.machine import ControlState
 from superlearner.core.control.records import ControlPolicy
-from superlearner.core.lease import DRIFT, MARGIN, HeldLease
-from superlearner.core.snapshots import LeaseInfo
+from superlearner.core.info import LeaseInfo
+from superlearner.core.scheduling.lease import DRIFT, MARGIN, HeldLease
 from superlearner.core.spec import SandboxSpec
 from superlearner.errors import NoQuorum
 

@@ -9,8 +9,8 @@ from core_sim import Sim
 
 from superlearner.core.control import facts
 from superlearner.core.control.events import ControlEvent
-from superlearner.core.control.life import CHANGES, TABLE
 from superlearner.core.control.records import Phase
+from superlearner.core.control.transitions import CHANGES, TABLE
 from superlearner.errors import InvalidTransition
 
 

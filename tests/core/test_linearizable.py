@@ -9,8 +9,8 @@ from histories import COUNTER, MODELS, REGISTER, arbitrary, brute, changed, corr
 from hypothesis import given
 from hypothesis import strategies as st
 
-from superlearner.core.linearizable import Counter, Register, linearizable
-from superlearner.core.operations import Operation
+from superlearner.core.checking.linearizability import Counter, Register, linearizable
+from superlearner.core.checking.operations import Operation
 
 KINDS = st.sampled_from([REGISTER, COUNTER])
 

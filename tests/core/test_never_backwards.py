@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from superlearner.core.operations import Operation
-from superlearner.core.verdicts import never_backwards
+from superlearner.core.checking.operations import Operation
+from superlearner.core.checking.verdicts import never_backwards
 
 
 @pytest.mark.parametrize(

@@ -3,7 +3,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from superlearner.core.overdue_changes import OverdueChanges
+from superlearner.core.durability.overdue_changes import OverdueChanges
 
 
 @given(st.none() | st.integers(1, 100))

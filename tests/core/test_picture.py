@@ -9,15 +9,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from superlearner.core.checkpoints import CheckpointVersion
+from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.history import Event
-from superlearner.core.picture.plain import event_from_plain, event_to_plain
-from superlearner.core.picture.rows import ClusterRow, EventWithRows, Rows, without_rows
-from superlearner.core.picture.snapshot import ClusterSnapshot
-from superlearner.core.picture.table import Table
-from superlearner.core.picture.trees import TreeRows, after, changes, nested, rows_of
-from superlearner.core.plain import to_plain
-from superlearner.core.snapshots import (
+from superlearner.core.info import (
     CheckpointInfo,
     GroupInfo,
     LeaseInfo,
@@ -25,6 +19,12 @@ from superlearner.core.snapshots import (
     ProcessInfo,
     SandboxInfo,
 )
+from superlearner.core.plain_data import to_plain
+from superlearner.core.snapshot.cluster import ClusterSnapshot
+from superlearner.core.snapshot.rows import ClusterRow, EventWithRows, Rows, without_rows
+from superlearner.core.snapshot.serialization import event_from_plain, event_to_plain
+from superlearner.core.snapshot.table import Table
+from superlearner.core.snapshot.trees import TreeRows, after, changes, nested, rows_of
 from superlearner.errors import MissedEvents, NoGroup, NoSandbox
 
 KEYS = st.text("abc", max_size=3)

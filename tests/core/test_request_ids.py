@@ -9,7 +9,7 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
-from superlearner.core.request_ids import Kept, RequestMemory, validate_request_id
+from superlearner.core.durability.request_ids import Kept, RequestMemory, validate_request_id
 from superlearner.errors import InvalidSpec
 
 IDS = st.sampled_from(("a", "b", "c", "d"))

@@ -9,9 +9,9 @@ from hypothesis import strategies as st
 from instance_kit import DURABLE, SAVED, Node, damaged, running, version
 
 from superlearner import errors
-from superlearner.core.checkpoints import ANY_VERSION, TornCheckpoint
 from superlearner.core.control.events import CheckpointStored, InstanceStartFailed
 from superlearner.core.control.instructions import StartInstance
+from superlearner.core.durability.checkpoints import ANY_VERSION, TornCheckpoint
 from superlearner.core.instance import decisions
 from superlearner.errors import StartFailed
 

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from superlearner.core.retention import Retention
+from superlearner.core.durability.retention import Retention
 from superlearner.core.spec import Checkpoint
 from superlearner.errors import InvalidSpec
 

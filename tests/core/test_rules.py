@@ -6,10 +6,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from superlearner.core.health import Thresholds, cluster_health, node_health
+from superlearner.core.health.thresholds import Thresholds, cluster_health, node_health
 from superlearner.core.history import Event, EventLog, Story
-from superlearner.core.quorum import has_quorum
-from superlearner.core.snapshots import ProcessInfo
+from superlearner.core.info import ProcessInfo
+from superlearner.core.scheduling.quorum import has_quorum
 from superlearner.core.spec import Checkpoint, Resources, SandboxSpec, choice, parse_bytes, validate_id
 from superlearner.core.supervision.restart import Backoff, Intensity, is_normal, should_restart
 from superlearner.errors import InvalidSpec

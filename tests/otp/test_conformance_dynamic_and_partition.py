@@ -8,7 +8,7 @@ import pytest
 from conformance_kit import Doer, Member, Trapping, answer, both_flavours, member, running, settled, took
 from otp_kit import asynchronous, until
 
-from superlearner.core.snapshots import ChildCounts, ChildInfo
+from superlearner.core.info import ChildCounts, ChildInfo
 from superlearner.errors import (
     AlreadyStarted,
     ChildNotFound,

@@ -22,7 +22,7 @@ from conformance_kit import (
 )
 from otp_kit import asynchronous, until
 
-from superlearner.core.snapshots import ChildCounts, ChildInfo
+from superlearner.core.info import ChildCounts, ChildInfo
 from superlearner.errors import (
     AlreadyPresent,
     AlreadyStarted,

@@ -33,8 +33,8 @@ def rows(schema: dict[str, Any], defaults: Any, prefix: str = "") -> Iterator[tu
 def table() -> str:
     """Return all settings as a table."""
     package = ROOT / "superlearner"
-    schema = yaml.safe_load((package / "superlearner-schema.yaml").read_text(encoding="utf-8"))
-    defaults = yaml.safe_load((package / "superlearner.yaml").read_text(encoding="utf-8"))
+    schema = yaml.safe_load((package / "setting" / "superlearner-schema.yaml").read_text(encoding="utf-8"))
+    defaults = yaml.safe_load((package / "setting" / "superlearner.yaml").read_text(encoding="utf-8"))
     lines = ["| setting | default | unit | meaning |", "|---|---|---|---|"]
     for setting, default, unit, meaning in rows(
         schema["properties"]["superlearner"], defaults["superlearner"]

@@ -21,31 +21,31 @@ import psutil
 import pytest
 from click.testing import CliRunner, Result
 
+from superlearner._util.paths import full_disk, runtime_dir, state_dir
 from superlearner.cli import app, doctor, lab, server
 from superlearner.cli.app import COMMANDS, main
 from superlearner.cli.lab import follow
 from superlearner.cli.server import LISTENS
 from superlearner.cluster.control.webhook import Webhook
-from superlearner.cluster.local import daemon, picture_socket
+from superlearner.cluster.local import daemon, snapshot_socket
 from superlearner.cluster.local.launch import AlreadyRuns
 from superlearner.cluster.local.locks import STARTING, locked
-from superlearner.cluster.storage.state_dir import StateDirectory
-from superlearner.cluster.wire.connection_file import (
+from superlearner.cluster.storage.connection_file import (
     ConnectionInfo,
     connection_path,
     journal_path,
     state_path,
 )
-from superlearner.cluster.wire.journal import Journal, read_broken_off
-from superlearner.core.alerts import Alert
-from superlearner.core.control.kept import KeptSandbox
+from superlearner.cluster.storage.journal import Journal, read_broken_off
+from superlearner.cluster.storage.state_dir import StateDirectory
+from superlearner.core.control.saved_registry import KeptSandbox
+from superlearner.core.health.alerts import Alert
 from superlearner.core.history import Event
-from superlearner.core.picture.rows import Rows
-from superlearner.core.picture.snapshot import ClusterSnapshot
-from superlearner.core.snapshots import NodeInfo
+from superlearner.core.info import NodeInfo
+from superlearner.core.snapshot.cluster import ClusterSnapshot
+from superlearner.core.snapshot.rows import Rows
 from superlearner.core.spec import SandboxSpec
 from superlearner.errors import NoSandbox
-from superlearner.folders import full_disk, runtime_dir, state_dir
 
 
 @pytest.fixture
@@ -175,7 +175,7 @@ def test_looking_at_a_cluster_loads_nothing_heavy(command: str, said: str, own_f
     )
 
     async def look() -> tuple[str, set[str]]:
-        async with picture_socket.served(lambda: picture):
+        async with snapshot_socket.served(lambda: picture):
             return await asyncio.to_thread(loaded_by_command, command)
 
     text, modules = asyncio.run(look())
@@ -219,7 +219,7 @@ def test_a_cluster_that_cannot_save_a_state_is_not_stopped_to_go_on_later(own_fo
     picture = ClusterSnapshot().changed(Rows(alerts=(alert,)), 1)
 
     async def stop(*words: str) -> Result:
-        async with picture_socket.served(lambda: picture):
+        async with snapshot_socket.served(lambda: picture):
             return await asyncio.to_thread(CliRunner().invoke, main, ["stop", *words])
 
     with subprocess.Popen(["sleep", "1000"]) as cluster:
@@ -367,7 +367,7 @@ def test_the_debug_variable_lets_the_traceback_through(broken, monkeypatch):
 def test_start_uses_a_cluster_that_another_process_has_started_meanwhile(run, monkeypatch):
     other = ConnectionInfo("tls://x", os.getpid(), 0.0, ("alpha",), {})
     looks = iter([None, other])
-    monkeypatch.setattr("superlearner.cluster.wire.connection_file.find_connection", lambda: next(looks))
+    monkeypatch.setattr("superlearner.cluster.storage.connection_file.find_connection", lambda: next(looks))
 
     def refused(*nodes, **options):
         raise AlreadyRuns(other.pid)
@@ -382,7 +382,7 @@ def test_start_says_that_a_running_cluster_has_another_number_of_nodes(run, monk
     node = NodeInfo("alpha", "tls://x", 1, "up", "healthy")
     picture = ClusterSnapshot().changed(Rows(nodes={"alpha": node}), 1)
     running = ConnectionInfo("tls://x", os.getpid(), 0.0, ("alpha",), {})
-    monkeypatch.setattr("superlearner.cluster.wire.connection_file.find_connection", lambda: running)
+    monkeypatch.setattr("superlearner.cluster.storage.connection_file.find_connection", lambda: running)
     monkeypatch.setattr("superlearner.cli.cluster.look", lambda: picture)
     assert run("start", "--nodes", "1").stderr == ""
     assert (

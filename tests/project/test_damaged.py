@@ -21,12 +21,12 @@ import superlearner as sl
 from superlearner.arsenal.http import tokens
 from superlearner.cluster.control.recorder import Recorder
 from superlearner.cluster.storage.checkpoint_files import CheckpointFiles
+from superlearner.cluster.storage.connection_file import ConnectionInfo
 from superlearner.cluster.storage.state_dir import StateDirectory
-from superlearner.cluster.wire.connection_file import ConnectionInfo
-from superlearner.core.checkpoints import CheckpointVersion
+from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.history import Event
 from superlearner.errors import SuperlearnerError
-from superlearner.sandbox.frames import FrameError, FrameStream, pack
+from superlearner.sandbox.protocol.frames import FrameError, FrameStream, pack
 from superlearner.teaching import progress
 from superlearner.teaching.lesson import InvalidLesson, solved, starter
 
@@ -132,7 +132,7 @@ def test_a_connection_file(text):
 @pytest.fixture(scope="module")
 def journal(tmp_path_factory) -> Path:
     """The journal of a short run."""
-    from superlearner.cluster.wire.journal import Journal
+    from superlearner.cluster.storage.journal import Journal
 
     path = tmp_path_factory.mktemp("run") / "journal.sqlite"
     with closing(Journal(path)) as journal:

@@ -18,7 +18,7 @@ PACKAGE = ROOT / "superlearner"
 #: Each floor may import those before it. `superlearner` itself (the public names, resolved lazily) stands where
 #: the highest of its names lives.
 FLOORS = (
-    "immutable", "clocks", "greek", "errors", "durations", "folders", "installed", "schema", "setting", "config",
+    "_util.node_names", "errors", "_util", "setting", "config",
     "core", "otp", "sandbox", "cluster", "superlearner", "arsenal", "views", "testing", "examples", "teaching", "cli",
     "__main__",
 )  # fmt: skip
@@ -34,14 +34,19 @@ DOORS = {
     ),
     "superlearner.cluster.client.manager": (
         "superlearner.arsenal",  # cluster.ops
-        "superlearner.views.displayed",  # what a notebook shows of it
+        "superlearner.views.display",  # what a notebook shows of it
     ),
     "superlearner.arsenal.http.dashboard": ("superlearner.views",),  # the page that it serves
-    "superlearner.views.panels.sweep_point": ("superlearner.testing.hosted",),  # the cluster of each point
-    "superlearner.otp.tracing": ("superlearner.views.messages",),
-    "superlearner.cluster.client.sandbox": ("superlearner.views.displayed",),
-    "superlearner.cluster.client.history": ("superlearner.views.displayed",),
+    "superlearner.views.panels.sweep_point": ("superlearner.testing.virtual",),  # the cluster of each point
+    "superlearner.otp.tracing": ("superlearner.views.text.sequence_diagram",),
+    "superlearner.cluster.client.sandbox": ("superlearner.views.display",),
+    "superlearner.cluster.client.history": ("superlearner.views.display",),
 }
+
+#: The helpers that `core` may use.
+PURE_UTILITIES = tuple(
+    f"superlearner._util.{name}" for name in ("fast_dataclass", "immutable", "signatures", "stderr_tail")
+)
 
 MODULES = sorted(PACKAGE.rglob("*.py"))
 
@@ -49,7 +54,8 @@ MODULES = sorted(PACKAGE.rglob("*.py"))
 def floor(module: str) -> int:
     """Return the floor on which `module`, a dotted name below ``superlearner``, stands."""
     parts = module.split(".")
-    return FLOORS.index(parts[1] if len(parts) > 1 else "superlearner")
+    names = (".".join(parts[1:3]), parts[1]) if len(parts) > 1 else ("superlearner",)
+    return next(FLOORS.index(name) for name in names if name in FLOORS)
 
 
 def room(module: str) -> int:
@@ -130,7 +136,7 @@ def test_core_imports_only_the_standard_library_and_itself(path: Path):
     for name, line in imported(path):
         top = name.split(".")[0]
         allowed = top in sys.stdlib_module_names - effects or name.startswith(
-            ("superlearner.core", "superlearner.errors", "superlearner.immutable")
+            ("superlearner.core", "superlearner.errors", *PURE_UTILITIES)
         )
         assert allowed, f"core/{path.name}:{line} imports {name}: core decides, it does nothing"
 
@@ -179,7 +185,7 @@ def test_importing_otp_needs_neither_dask_nor_jupyter():
 @pytest.mark.parametrize(
     "module",
     [
-        "superlearner.core.picture.snapshot",
+        "superlearner.core.snapshot.cluster",
         "superlearner.otp",
         "superlearner.teaching",
         "superlearner.views.widgets",

@@ -18,11 +18,11 @@ from hypothesis import strategies as st
 from superlearner import config
 from superlearner.cli.app import sentence
 from superlearner.errors import InvalidSpec
-from superlearner.schema import wrong
+from superlearner.setting.schema import wrong
 
-SCHEMA = yaml.safe_load((files("superlearner") / "superlearner-schema.yaml").read_text())["properties"][
-    "superlearner"
-]
+SCHEMA = yaml.safe_load((files("superlearner.setting") / "superlearner-schema.yaml").read_text())[
+    "properties"
+]["superlearner"]
 
 
 def names(schema, prefix=""):

@@ -19,7 +19,7 @@ from stored import kill_everything, running
 from surface import read_surface
 
 from superlearner.core.history import Event
-from superlearner.views.sentences import told
+from superlearner.views.text.sentences import told
 
 HERE = Path(__file__).parent
 PYTHON = f"{sys.version_info.major}.{sys.version_info.minor}"

@@ -12,7 +12,7 @@ import pytest
 
 import superlearner as sl
 from superlearner.cluster.local.launch import start_daemon, stop_daemon
-from superlearner.cluster.wire.connection_file import find_connection
+from superlearner.cluster.storage.connection_file import find_connection
 from superlearner.cluster.wire.names import node_names
 
 

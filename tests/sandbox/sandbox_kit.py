@@ -10,15 +10,15 @@ from typing import Any
 
 from pace import scaled
 
-from superlearner.core.checkpoints import CheckpointStore, CheckpointVersion
 from superlearner.core.control.instructions import StartInstance
-from superlearner.core.durability import Copies
+from superlearner.core.durability.checkpoints import CheckpointStore, CheckpointVersion
+from superlearner.core.durability.replies import Copies
 from superlearner.core.spec import SandboxSpec
 from superlearner.errors import NoSandbox, SuperlearnerError
 from superlearner.otp import GenServer, Reply, Stop, child, supervisor
-from superlearner.sandbox.forkserver import ForkServer
-from superlearner.sandbox.instance import Instance, ResponseCallback
-from superlearner.sandbox.payload import dumps, dumps_error, loads
+from superlearner.sandbox.instance.lifecycle import Instance, ResponseCallback
+from superlearner.sandbox.pickling.payload import dumps, dumps_error, loads
+from superlearner.sandbox.spawn.forkserver import ForkServer
 from superlearner.sandbox.state_files import StateFolder
 
 #: Seconds that a neighbour may take for a call while two processors carry an abuse, a test and other work.

@@ -28,7 +28,7 @@ from sandbox_kit import PATIENCE, Counter, Refused, beside_a_neighbour, on_a_nod
 from superlearner.core.spec import Checkpoint, Resources
 from superlearner.errors import CallTimeout, CheckpointFailed, ProcessDied
 from superlearner.otp import Reply, child, spawn, supervisor
-from superlearner.sandbox.payload import loads
+from superlearner.sandbox.pickling.payload import loads
 
 MIB = 2**20
 

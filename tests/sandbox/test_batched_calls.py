@@ -11,8 +11,8 @@ from sandbox_kit import Counter, Refused, on_a_node
 from superlearner.core.spec import Checkpoint
 from superlearner.errors import CallTimeout, MessageTooLarge, NoProcess, NotSerializable, ProcessDied
 from superlearner.otp import GenServer, NoReply, Reply, child, reply, supervisor
-from superlearner.sandbox.batched_calls import MAX_BATCH, MAX_BATCHED_SIZE
-from superlearner.sandbox.payload import dumps, loads
+from superlearner.sandbox.host.batched_calls import MAX_BATCH, MAX_BATCHED_SIZE
+from superlearner.sandbox.pickling.payload import dumps, loads
 
 
 class Asked:

@@ -42,8 +42,8 @@ from superlearner.otp import (
     whereis,
 )
 from superlearner.otp._gateway import SandboxAddress
-from superlearner.sandbox.cluster_gateway import _dump_exit, _report_down, _set_pid
-from superlearner.sandbox.payload import dumps, dumps_error, loads
+from superlearner.sandbox.host.cluster_gateway import _dump_exit, _report_down, _set_pid
+from superlearner.sandbox.pickling.payload import dumps, dumps_error, loads
 
 
 class Talker(GenServer):

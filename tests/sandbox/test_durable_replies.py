@@ -10,13 +10,13 @@ import signal
 import pytest
 from sandbox_kit import Refused, on_a_node, open_answer
 
-from superlearner.core.durability import Copies
-from superlearner.core.instance import moves
+from superlearner.core.durability.replies import Copies
+from superlearner.core.instance import quiescing
 from superlearner.core.spec import Checkpoint
 from superlearner.core.supervision.restart import Intensity
 from superlearner.errors import InvalidSpec, NoProcess, ProcessDied, RequestIdTaken
 from superlearner.otp import GenServer, NoReply, Reply, call, child, reply, supervisor
-from superlearner.sandbox.payload import loads
+from superlearner.sandbox.pickling.payload import loads
 
 REPLY = Checkpoint(every=None, durability="reply")
 BY_HAND = Checkpoint(every=None)
@@ -278,8 +278,8 @@ async def test_a_host_that_dies_while_its_checkpoint_is_on_its_way_answers_nothi
 
 
 def test_what_is_answered_after_the_checkpoint_of_a_move_stays_back(monkeypatch):
-    monkeypatch.setattr(moves, "QUIESCE_TIMEOUT", 0.05)
-    monkeypatch.setattr(moves, "LONG_REQUESTS", 0.05)
+    monkeypatch.setattr(quiescing, "QUIESCE_TIMEOUT", 0.05)
+    monkeypatch.setattr(quiescing, "LONG_REQUESTS", 0.05)
     answers_late()
 
 

@@ -15,7 +15,7 @@ import psutil
 import pytest
 from sandbox_kit import descriptors, on_a_node
 
-from superlearner.sandbox.forkserver import ForkServer
+from superlearner.sandbox.spawn.forkserver import ForkServer
 
 
 def exists(folder: str) -> bool:

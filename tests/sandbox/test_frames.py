@@ -7,7 +7,7 @@ import socket
 
 import pytest
 
-from superlearner.sandbox.frames import HIGH_WATER, FrameError, FrameStream, pack
+from superlearner.sandbox.protocol.frames import HIGH_WATER, FrameError, FrameStream, pack
 
 
 async def pair(limit=10 * 2**20):

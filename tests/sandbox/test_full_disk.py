@@ -14,7 +14,7 @@ from sandbox_kit import on_a_node
 
 from superlearner.core.spec import Checkpoint
 from superlearner.errors import ProcessDied
-from superlearner.sandbox.forkserver import ForkServer
+from superlearner.sandbox.spawn.forkserver import ForkServer
 
 
 @pytest.fixture

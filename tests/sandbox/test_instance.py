@@ -15,14 +15,14 @@ import psutil
 import pytest
 from sandbox_kit import Counter, Refused, counter_app, on_a_node, open_answer
 
-from superlearner.core.checkpoints import CheckpointVersion
-from superlearner.core.durability import Copies
-from superlearner.core.instance import moves
+from superlearner.core.durability.checkpoints import CheckpointVersion
+from superlearner.core.durability.replies import Copies
+from superlearner.core.instance import quiescing as moves
 from superlearner.core.spec import Checkpoint
 from superlearner.errors import CheckpointFailed, NotSerializable, ProcessDied, StartFailed, Unsupported
 from superlearner.otp import GenServer, Reply, child, supervisor
-from superlearner.sandbox import forkserver
-from superlearner.sandbox.payload import LONGEST_TEXT, dumps, loads
+from superlearner.sandbox.pickling.payload import LONGEST_TEXT, dumps, loads
+from superlearner.sandbox.spawn import forkserver
 
 BY_HAND = Checkpoint(every=None)
 

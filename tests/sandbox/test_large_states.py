@@ -16,11 +16,11 @@ from pathlib import Path
 import pytest
 from sandbox_kit import on_a_node
 
-from superlearner.core import checkpoint_pace
-from superlearner.core.checkpoints import CheckpointVersion
+from superlearner.core.durability import checkpoint_pace
+from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.spec import Checkpoint, Resources
 from superlearner.errors import CheckpointFailed
-from superlearner.sandbox import checkpointer
+from superlearner.sandbox.host import checkpointer
 from superlearner.sandbox.state_files import FILED, LARGE, StateFile, StateFolder, read_snapshot
 
 BY_HAND = Checkpoint(every=None)

@@ -17,8 +17,8 @@ from sandbox_kit import Counter, Refused, on_a_node
 from superlearner.core.spec import Resources
 from superlearner.errors import ProcessDied, StartFailed
 from superlearner.otp import child, supervisor
-from superlearner.sandbox import usage
-from superlearner.sandbox.forkserver import ForkServer
+from superlearner.sandbox.spawn import usage
+from superlearner.sandbox.spawn.forkserver import ForkServer
 
 MIB = 2**20
 

@@ -11,7 +11,14 @@ import pytest
 from sandbox_kit import Refused, beside_a_neighbour, on_a_node
 
 from superlearner.core.spec import Checkpoint
-from superlearner.sandbox.output import BURST, OUTPUT_KEPT, PAST_KEPT, PAUSE, join_output, with_exit_line
+from superlearner.sandbox.instance.output import (
+    BURST,
+    OUTPUT_KEPT,
+    PAST_KEPT,
+    PAUSE,
+    join_output,
+    with_exit_line,
+)
 
 
 def flood(data, seconds):

@@ -14,8 +14,8 @@ import pytest
 from superlearner.core.spec import Resources
 from superlearner.errors import NoProcess, NotSerializable, ProcessDied, SuperlearnerError
 from superlearner.otp import Exit
-from superlearner.sandbox import by_value, payload
-from superlearner.sandbox.payload import LONGEST_TEXT, dumps, dumps_error, loads
+from superlearner.sandbox.pickling import by_value, payload
+from superlearner.sandbox.pickling.payload import LONGEST_TEXT, dumps, dumps_error, loads
 
 
 class Shelf:
@@ -140,7 +140,7 @@ def test_a_module_of_a_folder_that_was_put_on_the_path_travels_by_value(tmp_path
 def test_wrapped_functions_of_a_notebook_travel_with_their_wrapping():
     program = """
 import functools, sys
-from superlearner.sandbox.payload import dumps
+from superlearner.sandbox.pickling.payload import dumps
 
 @functools.lru_cache(maxsize=7)
 def fib(n):

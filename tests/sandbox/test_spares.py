@@ -13,8 +13,8 @@ from sandbox_kit import descriptors, on_a_node
 
 from superlearner.core.spec import Resources
 from superlearner.errors import StartFailed
-from superlearner.sandbox.forkserver import ForkServer
-from superlearner.sandbox.host_connection import load_frame
+from superlearner.sandbox.instance.host_connection import load_frame
+from superlearner.sandbox.spawn.forkserver import ForkServer
 
 
 def refuse():

@@ -9,8 +9,8 @@ import psutil
 import pytest
 from sandbox_kit import on_a_node
 
-from superlearner.sandbox import template
-from superlearner.sandbox.forkserver import ForkServer
+from superlearner.sandbox.spawn import template
+from superlearner.sandbox.spawn.forkserver import ForkServer
 
 
 @pytest.fixture

@@ -6,7 +6,7 @@ import threading
 
 import psutil
 
-from superlearner.sandbox.warmup import warm_up
+from superlearner.sandbox.spawn.warmup import warm_up
 
 
 def test_a_rehearsal_leaves_nothing_behind():

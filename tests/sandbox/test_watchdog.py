@@ -12,7 +12,7 @@ import pytest
 from sandbox_kit import Refused, on_a_node
 
 from superlearner.core.spec import Checkpoint, SandboxSpec
-from superlearner.sandbox.watchdog import Watchdog
+from superlearner.sandbox.instance.watchdog import Watchdog
 
 HASTY = {"on_unresponsive": "restart", "unresponsive_after": 0.5}
 BY_HAND = Checkpoint(every=None)

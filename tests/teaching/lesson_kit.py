@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from superlearner.teaching import build
+from superlearner.teaching.authoring import build
 from superlearner.teaching.check import Exercise, Prediction
 
 

@@ -12,12 +12,12 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from superlearner.core.checking.operations import Operation
 from superlearner.core.history import Event
-from superlearner.core.operations import Operation
-from superlearner.teaching import build
+from superlearner.teaching.authoring import build
+from superlearner.teaching.authoring.exercise_script import run_source
 from superlearner.teaching.check import Observation, Prediction
 from superlearner.teaching.lesson import Lesson, find_lessons
-from superlearner.teaching.program import run_source
 
 FOLDER = Path(__file__).parent / "recorded"
 LESSONS = Path(__file__).parents[2] / "lessons"

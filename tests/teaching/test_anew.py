@@ -8,9 +8,9 @@ import pytest
 
 pytest.importorskip("ipywidgets")
 
-from superlearner.teaching.anew import start_anew
-from superlearner.teaching.build import render
+from superlearner.teaching.authoring.build import render
 from superlearner.teaching.lesson import Lesson
+from superlearner.teaching.ui.reset_button import start_anew
 
 LESSON = Lesson(Path(__file__).parents[2] / "lessons" / "01_a_process_that_dies")
 NAME = f"{LESSON.name}.ipynb"

@@ -17,7 +17,7 @@ pytestmark = lab.marks()
 
 CELL = """\
 from superlearner.teaching import lesson
-from superlearner.teaching.anew import start_anew
+from superlearner.teaching.ui.reset_button import start_anew
 start_anew(lesson("01_a_process_that_dies").lesson)"""
 
 

@@ -8,10 +8,10 @@ import pytest
 from click.testing import CliRunner
 
 from superlearner.cli.app import main
+from superlearner.teaching.authoring.lint import problems
+from superlearner.teaching.authoring.new_lesson import create_lesson
+from superlearner.teaching.authoring.selftest import simulated_complaints
 from superlearner.teaching.lesson import Lesson, find_lesson
-from superlearner.teaching.lesson_problems import problems
-from superlearner.teaching.new_lesson import create_lesson
-from superlearner.teaching.prove import simulated_complaints
 
 LESSON = find_lesson("08")
 

@@ -9,15 +9,16 @@ from unittest.mock import Mock
 
 import pytest
 
-from superlearner.teaching import build, new_files
-from superlearner.teaching.copies import (
+from superlearner.teaching import new_files
+from superlearner.teaching.authoring import build
+from superlearner.teaching.lesson import Lesson
+from superlearner.teaching.notebook_copies import (
     CopyFailed,
     copy_anew,
     copy_notebooks,
     home_folder,
     notebook_folder,
 )
-from superlearner.teaching.lesson import Lesson
 
 ROOT = Path(__file__).parents[2]
 LESSON = Lesson(ROOT / "lessons" / "01_a_process_that_dies")

@@ -8,8 +8,8 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
+from superlearner.core.checking.operations import Operation
 from superlearner.core.history import Event
-from superlearner.core.operations import Operation
 from superlearner.teaching.check import Observation, compare
 from superlearner.teaching.lesson import Lesson
 

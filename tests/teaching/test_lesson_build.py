@@ -8,12 +8,12 @@ from pathlib import Path
 import nbformat
 import pytest
 
-from superlearner.teaching import build
+from superlearner.teaching.authoring import build
+from superlearner.teaching.authoring.lint import problems
+from superlearner.teaching.authoring.new_lesson import create_lesson
+from superlearner.teaching.authoring.preview import preview
+from superlearner.teaching.authoring.selftest import complaints
 from superlearner.teaching.lesson import Lesson, find_lessons
-from superlearner.teaching.lesson_problems import problems
-from superlearner.teaching.new_lesson import create_lesson
-from superlearner.teaching.preview import preview
-from superlearner.teaching.prove import complaints
 
 ROOT = Path(__file__).parents[2]
 LESSONS, NOTEBOOKS = ROOT / "lessons", ROOT / "notebooks"

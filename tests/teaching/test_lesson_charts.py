@@ -10,10 +10,10 @@ import pytest
 from lesson_kit import cells_of
 
 from superlearner.teaching import ChartQuestion, Progress, Questions
-from superlearner.teaching.course_map import CourseMap
-from superlearner.teaching.exercise import NoQuestion
+from superlearner.teaching.authoring.exercise_script import run_source, standalone
 from superlearner.teaching.lesson import find_lessons
-from superlearner.teaching.program import run_source, standalone
+from superlearner.teaching.questions import NoQuestion
+from superlearner.teaching.ui.course_map import CourseMap
 
 LESSONS = [
     lesson for lesson in find_lessons(Path(__file__).parents[2] / "lessons") if "01" < lesson.name < "13"

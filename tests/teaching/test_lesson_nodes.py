@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from superlearner.teaching import Progress, Questions
+from superlearner.teaching.housekeeping.required_nodes import NODES
 from superlearner.teaching.lesson import find_lesson
-from superlearner.teaching.lesson_nodes import NODES
 from superlearner.teaching.shop import Hall, Payments
 from superlearner.testing import VirtualCluster
 

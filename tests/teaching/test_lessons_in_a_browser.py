@@ -10,12 +10,12 @@ import pytest
 from lesson_kit import cells_of, to_try, verdicts
 
 import superlearner as sl
+from superlearner.teaching.authoring.selftest import cases
 from superlearner.teaching.check import judge
+from superlearner.teaching.grading.kernel_history import NOTEBOOK
 from superlearner.teaching.lesson import find_lessons
-from superlearner.teaching.notebook import NOTEBOOK
-from superlearner.teaching.prove import cases
 from superlearner.testing import VirtualCluster
-from superlearner.testing.hosted import browser
+from superlearner.testing.virtual import browser
 
 LESSONS = [
     lesson for lesson in find_lessons(Path(__file__).parents[2] / "lessons") if "00" < lesson.name < "13"

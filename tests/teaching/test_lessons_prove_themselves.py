@@ -12,11 +12,11 @@ from pathlib import Path
 import pytest
 
 from superlearner import LocalSandboxManager
+from superlearner.teaching.authoring.exercise_script import run_source, standalone
+from superlearner.teaching.authoring.selftest import cases
 from superlearner.teaching.check import Exercise, Recall, judge
+from superlearner.teaching.grading.trial import observe, script_of
 from superlearner.teaching.lesson import find_lesson, find_lessons
-from superlearner.teaching.program import run_source, standalone
-from superlearner.teaching.prove import cases
-from superlearner.teaching.trial import observe, script_of
 
 LESSONS = Path(__file__).parents[2] / "lessons"
 CASES = [

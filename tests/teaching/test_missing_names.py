@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from superlearner.teaching.missing_names import explain_missing_names
+from superlearner.teaching.site.missing_names import explain_missing_names
 
 SET_UP = "Run > Run All Above Selected"
 

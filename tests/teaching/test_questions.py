@@ -11,10 +11,11 @@ from types import SimpleNamespace
 import pytest
 
 from superlearner.core.history import Event
-from superlearner.teaching import NoQuestion, Progress, Questions, notebook
+from superlearner.teaching import NoQuestion, Progress, Questions
 from superlearner.teaching.check import Observation
+from superlearner.teaching.grading import kernel_history as notebook
+from superlearner.teaching.grading.kernel_history import NOTEBOOK, Notebook, undefined
 from superlearner.teaching.lesson import Lesson, find_lesson
-from superlearner.teaching.notebook import NOTEBOOK, Notebook, undefined
 from superlearner.teaching.shop import Payments
 from superlearner.testing import VirtualCluster
 

@@ -7,8 +7,8 @@ import pytest
 
 import superlearner as sl
 from superlearner.teaching import Progress
-from superlearner.teaching.choices import paged
 from superlearner.teaching.quiz import ROUNDS, UNKNOWN, Quiz, ten
+from superlearner.teaching.ui.choices import paged
 
 
 @pytest.mark.parametrize("after", [False, True])

@@ -11,8 +11,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 from record_experiments import LESSONS, read
 
-from superlearner.teaching import Progress, Questions, notebook
+from superlearner.teaching import Progress, Questions
 from superlearner.teaching.check import Prediction, compare
+from superlearner.teaching.grading import kernel_history
 from superlearner.teaching.lesson import find_lessons
 
 RECORDED = {lesson: seen for lesson in find_lessons(LESSONS) if (seen := read(lesson))}
@@ -111,11 +112,11 @@ def test_no_order_of_predictions_experiments_and_checks_earns_a_false_verdict(le
     q = Questions(lesson, Progress(tmp_path / "progress.json"), NoCluster())
     monkeypatch.setattr(q._progress, "checked", lambda *_, **__: None)  # it waits for the disk
     clock = itertools.count(0, 1000)  # no experiment takes so long
-    monkeypatch.setattr(notebook, "time", SimpleNamespace(time=lambda: next(clock)))
+    monkeypatch.setattr(kernel_history, "time", SimpleNamespace(time=lambda: next(clock)))
 
     @given(st.lists(cells, max_size=12))
     def play(order):
-        q._memory = notebook.Memory()
+        q._memory = kernel_history.Memory()
         chosen, ran = {}, {}  # the last choice, and when it became another; the last run
         for step, (what, which) in enumerate(order):
             if what == "run":

@@ -11,15 +11,15 @@ import pytest
 
 from superlearner.core.history import Event
 from superlearner.teaching import Exercise, Progress, Questions
+from superlearner.teaching.authoring.exercise_script import run_source, standalone
 from superlearner.teaching.check import Observation, judge
-from superlearner.teaching.explain import STEPS, shortest, story
+from superlearner.teaching.grading.failure_explanation import STEPS, shortest, story
+from superlearner.teaching.grading.kernel_history import NOTEBOOK
 from superlearner.teaching.lesson import find_lesson
-from superlearner.teaching.notebook import NOTEBOOK
-from superlearner.teaching.program import run_source, standalone
 from superlearner.teaching.schedules import Fault, in_words, is_fair, play, try_work
 from superlearner.testing import VirtualCluster
 from superlearner.views.replay.storyboard import opened_state
-from superlearner.views.stage import text
+from superlearner.views.stage.layout import text
 
 LESSONS = Path(__file__).parents[2] / "lessons"
 LESSON = find_lesson("12", LESSONS)

@@ -13,10 +13,10 @@ from pathlib import Path
 import pytest
 
 from superlearner.otp import GenServer, Reply, child, supervisor
-from superlearner.teaching import trial as observing
 from superlearner.teaching.check import Exercise, Step, judge
+from superlearner.teaching.grading import trial as observing
+from superlearner.teaching.grading.trial import observe, script_of
 from superlearner.teaching.shop import Session
-from superlearner.teaching.trial import observe, script_of
 
 ROOT = Path(__file__).parents[2]
 SCRIPT = (
@@ -106,7 +106,7 @@ def test_an_interrupt_gives_the_prompt_back_and_nothing_goes_on(tmp_path):
     program = textwrap.dedent("""
         import sys
         from superlearner.otp import GenServer, child, supervisor
-        from superlearner.teaching.trial import observe
+        from superlearner.teaching.grading.trial import observe
 
         class Loops(GenServer):
             def init(self, path):

@@ -15,10 +15,11 @@ from urllib.parse import urlsplit
 import pytest
 from lesson_kit import to_try
 
-from superlearner.teaching import bytecode, site
-from superlearner.teaching.build import notebook
+from superlearner.teaching.authoring.build import notebook
 from superlearner.teaching.lesson import find_lessons
-from superlearner.teaching.site_packages import SiteNotBuilt, add_bytecode, unpack_runtime
+from superlearner.teaching.site import build as site
+from superlearner.teaching.site import bytecode
+from superlearner.teaching.site.packages import SiteNotBuilt, add_bytecode, unpack_runtime
 
 sys.path.insert(0, str(Path(__file__).parents[1] / "views"))
 
@@ -88,7 +89,7 @@ def test_each_notebook_says_first_that_it_is_simulated():
 #: Tries each likely mistake of all lessons, as the learner's cell, and says which gets a wrong verdict.
 TRY_MISTAKES = """
 from superlearner.teaching.lesson import find_lessons, lessons_folder
-from superlearner.teaching.prove import complaints
+from superlearner.teaching.authoring.selftest import complaints
 
 lessons = find_lessons(lessons_folder())
 print(len(lessons), "lessons, wrong verdicts:", [said for one in lessons for said in complaints(one, sl.connect())])
@@ -96,7 +97,7 @@ print(len(lessons), "lessons, wrong verdicts:", [said for one in lessons for sai
 #: A handler that never ends.
 NEVER_ENDS = """
 from superlearner.otp import GenServer, child, supervisor
-from superlearner.testing.hosted import endless
+from superlearner.testing.virtual import endless
 
 endless.LIMIT = 1
 
@@ -116,7 +117,7 @@ except sl.SuperlearnerError as error:
 #: Cells that only the button "Interrupt the kernel" ends: one sleeps, one computes.
 ENDLESS = """
 import time
-from superlearner.teaching.anew import start_anew
+from superlearner.teaching.ui.reset_button import start_anew
 
 display(start_anew(q.lesson))
 for number, wait in enumerate((time.sleep, abs), 1):

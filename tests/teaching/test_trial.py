@@ -10,12 +10,12 @@ from superlearner import LocalSandboxManager
 from superlearner.errors import CallTimeout
 from superlearner.otp import GenServer, Reply, child, supervisor
 from superlearner.teaching import Progress, Questions
+from superlearner.teaching.authoring.exercise_script import run_source, standalone
 from superlearner.teaching.check import Exercise, judge
+from superlearner.teaching.grading.kernel_history import Interrupted
+from superlearner.teaching.grading.trial import observe
 from superlearner.teaching.lesson import Lesson, find_lesson
-from superlearner.teaching.notebook import Interrupted
-from superlearner.teaching.program import run_source, standalone
 from superlearner.teaching.shop import Customers, Hall
-from superlearner.teaching.trial import observe
 from superlearner.views.widgets.stage import sandbox_panel
 
 
@@ -140,7 +140,7 @@ def test_a_call_of_the_learners_that_waits_too_briefly_is_no_endless_loop(manage
 
 @pytest.mark.slow
 def test_a_loop_that_begins_when_another_process_dies_is_found(manager, monkeypatch):
-    monkeypatch.setattr("superlearner.teaching.trial.STEP_TIMEOUT", 0.3)
+    monkeypatch.setattr("superlearner.teaching.grading.trial.STEP_TIMEOUT", 0.3)
     source = (
         "import time\nfrom superlearner.otp import GenServer, Reply, monitor, whereis\n"
         "class Hall(GenServer):\n"

@@ -12,7 +12,7 @@ import pytest
 import superlearner as sl
 from superlearner import setting
 from superlearner.testing import VirtualCluster
-from superlearner.testing.hosted.endless import busy_for
+from superlearner.testing.virtual.runaway_handlers import busy_for
 
 MANAGERS = [
     VirtualCluster,
@@ -50,7 +50,7 @@ def test_sleep_is_awaitable_on_an_asynchronous_cluster(manager):
 @pytest.mark.parametrize("duration", [5, "5s", timedelta(seconds=5)])
 def test_virtual_sleep_is_exact_even_beyond_the_limit_for_requests(duration, monkeypatch):
     with VirtualCluster(1) as cluster:
-        monkeypatch.setattr("superlearner.testing.hosted.cluster._LONGEST", 1)
+        monkeypatch.setattr("superlearner.testing.virtual.cluster._LONGEST", 1)
         began = cluster.time()
         cluster.sleep(duration)
         assert cluster.time() - began == pytest.approx(5, abs=1e-4)

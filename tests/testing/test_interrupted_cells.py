@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from superlearner.testing.hosted import interrupts
+from superlearner.testing.virtual import interrupts
 
 
 def interrupt() -> None:

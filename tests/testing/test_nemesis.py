@@ -13,22 +13,23 @@ from pathlib import Path
 import pytest
 
 import superlearner as sl
-from superlearner.cli import demo_chaos
 from superlearner.cli import nemesis as command
-from superlearner.cli.demo_tale import DemoFailed, Tale
+from superlearner.cli.demo import chaos
+from superlearner.cli.demo.steps import DemoFailed, Tale
 from superlearner.cluster.client.chaos import Chaos
 from superlearner.cluster.client.cluster import Cluster
-from superlearner.core.operations import Operation
-from superlearner.core.verdicts import FORWARDS, NOTHING_LOST, ONCE, ONE_OWNER, Verdict
+from superlearner.core.checking.operations import Operation
+from superlearner.core.checking.verdicts import FORWARDS, NOTHING_LOST, ONCE, ONE_OWNER, Verdict
 from superlearner.errors import InvalidSpec, MoveFailed
 from superlearner.otp import child
-from superlearner.testing import leftovers, workload
-from superlearner.testing.fault_schedule import FAULTS, WEIGHTS, FaultSchedule
-from superlearner.testing.nemesis import LIVENESS, Run, run_nemesis
-from superlearner.testing.nemesis_faults import StateFaults
-from superlearner.testing.nemesis_report import ExecutedStep, NemesisReport
-from superlearner.testing.schedule import Step
-from superlearner.testing.strain import ARCHIVE, BLOCK, WHOLE, SmallDisk, SteppedClock
+from superlearner.testing import leftovers
+from superlearner.testing.model.schedule import Step
+from superlearner.testing.nemesis import workload
+from superlearner.testing.nemesis.fault_schedule import FAULTS, WEIGHTS, FaultSchedule
+from superlearner.testing.nemesis.report import ExecutedStep, NemesisReport
+from superlearner.testing.nemesis.runner import LIVENESS, Run, run_nemesis
+from superlearner.testing.nemesis.state_faults import StateFaults
+from superlearner.testing.nemesis.stressors import ARCHIVE, BLOCK, WHOLE, SmallDisk, SteppedClock
 
 
 def play(schedule: FaultSchedule) -> NemesisReport:
@@ -248,7 +249,7 @@ def test_the_chaos_demo_fails_unless_every_check_of_the_nemesis_holds(holds: boo
     trial = told(*verdicts, Verdict(ONCE, holds=True), Verdict(ONE_OWNER, holds=True))
     tale = Tale(tell=print)
     with pytest.raises(DemoFailed, match=r"1 lost, 0 doubled, .* write\(3\) is gone"):
-        demo_chaos.judge(tale, trial, began=0.0)
+        chaos.judge(tale, trial, began=0.0)
     assert tale.counts["lost"] == 1
     assert not tale.ok
 

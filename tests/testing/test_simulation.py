@@ -6,9 +6,10 @@ import pytest
 import undone
 from hypothesis import given, settings
 
-from superlearner.core.control.alone import Alone
-from superlearner.testing import Schedule, SimulatedCluster, Step, Violation, checks, shrink, simulate
-from superlearner.testing.schedule import NODES
+from superlearner.core.control.standalone import Alone
+from superlearner.testing import Schedule, SimulatedCluster, Step, Violation, shrink, simulate
+from superlearner.testing.model import invariants
+from superlearner.testing.model.schedule import NODES
 from superlearner.testing.strategies import schedules
 
 SEEDS = 280
@@ -73,23 +74,23 @@ def test_a_fence_that_is_taken_away_is_missed(mistake: str):
 
 
 BROKEN = {
-    "the store trusts every epoch": checks.STALE,
-    "a node is replaced when it is suspected": checks.OUTWAITED,
-    "a node is replaced when it is suspected, seen by its sandboxes": checks.ONE_OWNER,
-    "a lease counts from the grant's arrival": checks.OUTWAITED,
-    "the quorum is not asked for": checks.QUORUM,
-    LATE: checks.FORWARD,
-    "request ids are forgotten on a restore": checks.ONCE,
+    "the store trusts every epoch": invariants.STALE,
+    "a node is replaced when it is suspected": invariants.OUTWAITED,
+    "a node is replaced when it is suspected, seen by its sandboxes": invariants.ONE_OWNER,
+    "a lease counts from the grant's arrival": invariants.OUTWAITED,
+    "the quorum is not asked for": invariants.QUORUM,
+    LATE: invariants.FORWARD,
+    "request ids are forgotten on a restore": invariants.ONCE,
 }
 
 
 @pytest.mark.parametrize(
     ("undo", "broken"),
     [
-        pytest.param(undone.migrations_fall_back, {checks.MIGRATED}, marks=pytest.mark.slow),
-        (undone.lost_replicas_are_forgotten, {checks.FORWARD}),
-        (undone.durable_sandboxes_fall_back, {checks.DURABLE, checks.FORWARD}),
-        (undone.crashed_processes_restart_fresh, {checks.DURABLE, checks.FORWARD}),
+        pytest.param(undone.migrations_fall_back, {invariants.MIGRATED}, marks=pytest.mark.slow),
+        (undone.lost_replicas_are_forgotten, {invariants.FORWARD}),
+        (undone.durable_sandboxes_fall_back, {invariants.DURABLE, invariants.FORWARD}),
+        (undone.crashed_processes_restart_fresh, {invariants.DURABLE, invariants.FORWARD}),
     ],
 )
 def test_random_schedules_detect_a_missing_restore_rule(undo, broken, monkeypatch):
@@ -103,7 +104,7 @@ def test_random_schedules_detect_a_missing_restore_rule(undo, broken, monkeypatc
 FOUND = [
     pytest.param(
         undone.starts_of_any_life,
-        checks.ONE_OWNER,
+        invariants.ONE_OWNER,
         Schedule(
             54,
             steps=(
@@ -117,13 +118,13 @@ FOUND = [
     ),
     pytest.param(
         undone.clocks_of_one_speed,
-        checks.OUTWAITED,
+        invariants.OUTWAITED,
         Schedule(1, steps=(Step(1.514, "cut", ("scheduler", "beta", 6.019)),)),
         id="a slow clock makes a lease last longer than it is waited for",
     ),
     pytest.param(
         undone.moves_without_quorum,
-        checks.QUORUM,
+        invariants.QUORUM,
         Schedule(
             0,
             steps=(
@@ -138,7 +139,7 @@ FOUND = [
     ),
     pytest.param(
         undone.state_of_a_namesake,
-        checks.NOTHING_LEFT,
+        invariants.NOTHING_LEFT,
         Schedule(
             209,
             watched=False,
@@ -155,7 +156,7 @@ FOUND = [
     ),
     pytest.param(
         undone.older_states_will_do,
-        checks.MIGRATED,
+        invariants.MIGRATED,
         Schedule(
             1,
             NODES,
@@ -170,7 +171,7 @@ FOUND = [
     ),
     pytest.param(
         undone.registry_hears_of_it_later,
-        checks.DURABLE,
+        invariants.DURABLE,
         Schedule(
             2,
             steps=(
@@ -185,7 +186,7 @@ FOUND = [
     ),
     pytest.param(
         undone.former_peers_are_forgotten,
-        checks.DURABLE,
+        invariants.DURABLE,
         Schedule(
             700504,
             ("alpha", "beta", "gamma", "delta", "epsilon"),
@@ -204,7 +205,7 @@ FOUND = [
     ),
     pytest.param(
         undone.what_has_ended_is_restarted,
-        checks.ONE_OWNER,
+        invariants.ONE_OWNER,
         Schedule(
             0,
             steps=(
@@ -223,7 +224,7 @@ FOUND = [
     ),
     pytest.param(
         undone.broken_means_gone,
-        checks.NOTHING_LEFT,
+        invariants.NOTHING_LEFT,
         Schedule(
             142,
             NODES,
@@ -238,7 +239,7 @@ FOUND = [
     ),
     pytest.param(
         undone.the_dead_are_believed,
-        checks.ONE_OWNER,
+        invariants.ONE_OWNER,
         Schedule(
             6002379,
             steps=(
@@ -253,7 +254,7 @@ FOUND = [
     ),
     pytest.param(
         undone.the_dead_are_believed,
-        checks.ONE_OWNER,
+        invariants.ONE_OWNER,
         Schedule(
             20,
             watched=False,
@@ -325,7 +326,7 @@ def test_a_sandbox_that_does_not_come_back_is_noticed(monkeypatch):
     create = Step(0.6, "create", ("ann", "shop", "alpha", "permanent", 2))
     schedule = Schedule(1, steps=(create, Step(2.0, "crash", ("alpha", 1.0))))
     report = simulate(schedule)
-    assert report.broken in {checks.LIVENESS, checks.CONSISTENT}
+    assert report.broken in {invariants.LIVENESS, invariants.CONSISTENT}
 
 
 def test_a_cluster_may_be_played_by_hand():

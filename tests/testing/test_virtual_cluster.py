@@ -17,8 +17,8 @@ import superlearner as sl
 from superlearner.errors import ReloadFailed
 from superlearner.otp import GenServer, Reply, child
 from superlearner.testing import VirtualCluster
-from superlearner.testing.hosted import browser
-from superlearner.testing.hosted import cluster as hosted
+from superlearner.testing.virtual import browser
+from superlearner.testing.virtual import cluster as hosted
 from superlearner.views import dashboard, tree
 
 

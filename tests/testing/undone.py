@@ -4,24 +4,24 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from superlearner.core import lease
-from superlearner.core.checkpoints import CheckpointStore
-from superlearner.core.control import life
+from superlearner.core.control import transitions
 from superlearner.core.control.facts import Quiet
 from superlearner.core.control.machine import ControlState
 from superlearner.core.control.nodes import Nodes
-from superlearner.core.durability import Holders, ReplyGate
+from superlearner.core.durability.checkpoints import CheckpointStore
+from superlearner.core.durability.replies import Holders, ReplyGate
+from superlearner.core.durability.request_ids import RequestMemory
 from superlearner.core.instance import checkpoints
-from superlearner.core.instance.candidates import Candidates
+from superlearner.core.instance.restore_candidates import Candidates
 from superlearner.core.instance.state import InstanceState
-from superlearner.core.lease import HeldLease
-from superlearner.core.request_ids import RequestMemory
+from superlearner.core.scheduling import lease
+from superlearner.core.scheduling.lease import HeldLease
 from superlearner.testing import Parts
-from superlearner.testing.checks import Checks
-from superlearner.testing.host import SimulatedHost
-from superlearner.testing.instance import SimulatedInstance
-from superlearner.testing.node import SimulatedNode
-from superlearner.testing.plane import SimulatedPlane
+from superlearner.testing.model.host import SimulatedHost
+from superlearner.testing.model.instance import SimulatedInstance
+from superlearner.testing.model.invariants import Checks
+from superlearner.testing.model.node import SimulatedNode
+from superlearner.testing.model.plane import SimulatedPlane
 
 
 class TrustingStore(CheckpointStore):
@@ -187,7 +187,7 @@ def crashed_processes_restart_fresh(monkeypatch):
 
 def moves_without_quorum(monkeypatch):
     monkeypatch.setitem(
-        life.TABLE,
+        transitions.TABLE,
         ("quiescing", Quiet),
         lambda state, work, fact, event: state._moves.start_target(work, fact, event),
     )

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from superlearner.core.alerts import Acknowledgement, Alert
-from superlearner.core.faults import FaultRecord
+from superlearner.core.health.alerts import Acknowledgement, Alert
 from superlearner.core.history import Event
-from superlearner.core.rebalance import Suggestion
-from superlearner.core.snapshots import CheckpointInfo, MoveInfo, NodeInfo, ProcessInfo, SandboxInfo
-from superlearner.views.actions import Action, Chosen, actions, groups, plan, progress, sides
-from superlearner.views.desk import Desk, Press, StatusLine, as_dict
-from superlearner.views.effects import carry_out
+from superlearner.core.info import CheckpointInfo, MoveInfo, NodeInfo, ProcessInfo, SandboxInfo
+from superlearner.core.link_faults import FaultRecord
+from superlearner.core.scheduling.rebalance import Suggestion
+from superlearner.views.controls.actions import Action, Chosen, actions, groups, plan, progress, sides
+from superlearner.views.controls.button_state import Desk, Press, StatusLine, as_dict
+from superlearner.views.controls.effects import carry_out
 
 ALPHA = NodeInfo("alpha", "tls://a", 1, "up", "healthy")
 BETA = NodeInfo("beta", "tls://b", 2, "up", "healthy")

@@ -13,13 +13,13 @@ pytest.importorskip("anywidget")
 import ipywidgets
 
 import superlearner as sl
-from superlearner.cluster.wire.journal import Journal
+from superlearner.cluster.storage.journal import Journal
 from superlearner.core.history import Event
-from superlearner.core.picture.rows import ClusterRow, Rows, with_rows
-from superlearner.core.snapshots import NodeInfo
+from superlearner.core.info import NodeInfo
+from superlearner.core.snapshot.rows import ClusterRow, Rows, with_rows
 from superlearner.views import Dashboard, sandbox_panel, watch
-from superlearner.views.desk import Press
-from superlearner.views.samples import shop
+from superlearner.views.controls.button_state import Press
+from superlearner.views.controls.sample_app import shop
 from superlearner.views.widgets.board import _LIVE
 
 

@@ -182,7 +182,7 @@ def the_stage_is_live_after_the_end_of_the_scheduler_and_after_a_reload(page, cl
     page.evaluate("jupyterapp.commands.execute('docmanager:save')")
     page.goto(page.url)
     page.locator(f"{thing('@alpha')}[data-status=up]").wait_for()
-    cluster.create_sandbox("from-outside", "superlearner.views.samples:Counter")
+    cluster.create_sandbox("from-outside", "superlearner.views.controls.sample_app:Counter")
     page.locator(f"{thing('from-outside')}[data-status=running]").wait_for()
     picture(page, "6-reloaded")
 

@@ -15,9 +15,9 @@ pytest.importorskip("anywidget")
 import ipywidgets
 
 import superlearner as sl
-from superlearner.core.faults import FaultRecord
 from superlearner.core.history import Event
-from superlearner.core.picture.snapshot import ClusterSnapshot
+from superlearner.core.link_faults import FaultRecord
+from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.otp import GenServer, Reply, child, supervisor
 from superlearner.testing import VirtualCluster
 from superlearner.views.panels import Chart, Plot, Series, series_panel

@@ -10,7 +10,7 @@ pytestmark = marks()
 DASHBOARD = """
 import pathlib, time
 import superlearner as sl
-from superlearner.views.samples import shop
+from superlearner.views.controls.sample_app import shop
 cluster = sl.Cluster(nodes=2)
 sandbox = cluster.create_sandbox("shop", shop())
 dashboard = sl.dashboard(cluster)

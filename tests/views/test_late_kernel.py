@@ -8,11 +8,11 @@ import time
 import lab
 import pytest
 
-from superlearner.core.picture.rows import ClusterRow, Rows
-from superlearner.core.picture.snapshot import ClusterSnapshot
-from superlearner.core.snapshots import NodeInfo, SandboxInfo
-from superlearner.views.page import SCRIPTS, STYLES, code, recorded
-from superlearner.views.record import Record
+from superlearner.core.info import NodeInfo, SandboxInfo
+from superlearner.core.snapshot.cluster import ClusterSnapshot
+from superlearner.core.snapshot.rows import ClusterRow, Rows
+from superlearner.views.stage.playback import Record
+from superlearner.views.web.page import SCRIPTS, STYLES, code, recorded
 
 pytestmark = [
     pytest.mark.slow,

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from superlearner.views.live import Live, LiveInPlace
+from superlearner.views.threads import Live, LiveInPlace
 
 NEVER = 3600.0
 

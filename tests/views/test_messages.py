@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from superlearner.otp import Runtime
 from superlearner.otp.tracing import Messages
-from superlearner.views.messages import diagram
-from superlearner.views.samples import shop
+from superlearner.views.controls.sample_app import shop
+from superlearner.views.text.sequence_diagram import diagram
 
 
 def test_a_trace_shows_who_asked_whom_and_who_died():

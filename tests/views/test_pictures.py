@@ -8,10 +8,9 @@ from datetime import UTC
 
 import pytest
 
-from superlearner.core.alerts import Acknowledgement, Alert
-from superlearner.core.faults import FaultRecord, partition_links
-from superlearner.core.scores import ClusterScore
-from superlearner.core.snapshots import (
+from superlearner.core.health.alerts import Acknowledgement, Alert
+from superlearner.core.health.scores import ClusterScore
+from superlearner.core.info import (
     CheckpointInfo,
     ClusterStatus,
     LeaseInfo,
@@ -21,9 +20,10 @@ from superlearner.core.snapshots import (
     ProcessInfo,
     SandboxInfo,
 )
+from superlearner.core.link_faults import FaultRecord, partition_links
 from superlearner.views import alerts, faults, nodes, sandboxes, tree, tree_svg
-from superlearner.views.marks import mark
-from superlearner.views.nodes import cluster
+from superlearner.views.text.nodes import cluster
+from superlearner.views.text.status_marks import mark
 
 PRINTER = ProcessInfo("printer", "<alpha.shop.4>", "printer", "worker", "running", mailbox=3)
 BROKEN = ProcessInfo("broken", None, None, "worker", "restarting", restarts=2)

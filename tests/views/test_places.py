@@ -10,12 +10,12 @@ import pytest
 from static import served
 
 from superlearner.core.history import Event
-from superlearner.core.picture.rows import ClusterRow, Rows, with_rows
-from superlearner.core.picture.snapshot import ClusterSnapshot
-from superlearner.core.snapshots import NodeInfo, SandboxInfo
-from superlearner.views.page import live_page, recorded
-from superlearner.views.page import page as page_of
-from superlearner.views.record import Record
+from superlearner.core.info import NodeInfo, SandboxInfo
+from superlearner.core.snapshot.cluster import ClusterSnapshot
+from superlearner.core.snapshot.rows import ClusterRow, Rows, with_rows
+from superlearner.views.stage.playback import Record
+from superlearner.views.web.page import live_page, recorded
+from superlearner.views.web.page import page as page_of
 
 pytestmark = lab.marks()
 

@@ -11,12 +11,12 @@ import pytest
 import superlearner as sl
 from superlearner.core.message_reports import TRACED
 from superlearner.otp import GenServer, Reply, call, cast, child, supervisor
-from superlearner.sandbox import message_reporter
+from superlearner.sandbox.host import message_reporter
 from superlearner.teaching.shop import Hall
 from superlearner.testing import VirtualCluster
-from superlearner.views.record import merged
-from superlearner.views.recording import Recording
+from superlearner.views.replay.recording import Recording
 from superlearner.views.replay.storyboard import MAX_STEPS, Storyboard, transcript
+from superlearner.views.stage.playback import merged
 
 
 class Kiosk(GenServer):
@@ -211,7 +211,7 @@ def test_reports_continue_after_a_trace(cluster):
 def test_a_replay_says_which_limits_it_reached(cluster, monkeypatch):
     monkeypatch.setattr(message_reporter, "BURST", 5)
     monkeypatch.setattr(message_reporter, "RATE", 1)
-    monkeypatch.setattr("superlearner.views.recording.LIMIT", 2 * MAX_STEPS + 40)
+    monkeypatch.setattr("superlearner.views.replay.recording.LIMIT", 2 * MAX_STEPS + 40)
     with Recording(cluster) as recording:
         kiosk = start(cluster, "kiosk", Kiosk)
         for number in range(MAX_STEPS + 30):

@@ -7,10 +7,10 @@ import json
 from click.testing import CliRunner
 
 from superlearner.cli.app import main
-from superlearner.cluster.wire.connection_file import journal_path
-from superlearner.cluster.wire.journal import Journal
+from superlearner.cluster.storage.connection_file import journal_path
+from superlearner.cluster.storage.journal import Journal
 from superlearner.core.history import Event
-from superlearner.core.picture.rows import ClusterRow, Rows, with_rows
+from superlearner.core.snapshot.rows import ClusterRow, Rows, with_rows
 
 
 def run_of(page: str) -> dict:

@@ -10,8 +10,8 @@ import pytest
 from superlearner.core.history import Event
 from superlearner.otp import Runtime
 from superlearner.views import feed, story
-from superlearner.views.samples import shop
-from superlearner.views.sentences import told, worth_telling
+from superlearner.views.controls.sample_app import shop
+from superlearner.views.text.sentences import told, worth_telling
 
 BUDGET = {"supervisor": "root", "child": "counter", "budget_left": 2, "max_restarts": 3, "max_seconds": 5.0}
 DIED = Event("process_exited", 7, 43_384.12, "shop", "alpha", 1, "<alpha.shop.2>", "counter", "killed")

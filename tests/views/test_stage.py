@@ -9,19 +9,19 @@ from unittest.mock import Mock
 
 import pytest
 
-from superlearner.core.alerts import Acknowledgement, Alert
-from superlearner.core.faults import FaultRecord
+from superlearner.core.health.alerts import Acknowledgement, Alert
 from superlearner.core.history import Event
-from superlearner.core.picture.rows import ClusterRow, Rows, with_rows
-from superlearner.core.picture.snapshot import ClusterSnapshot
-from superlearner.core.picture.trees import TreeRows
-from superlearner.core.snapshots import LeaseInfo, MoveInfo, NodeInfo, ProcessInfo, SandboxInfo
-from superlearner.views.actions import Action
-from superlearner.views.effects import carry_out
-from superlearner.views.page import page, recorded
-from superlearner.views.record import BURST, Record, merged
-from superlearner.views.stage import ENDED, STORM, Recent, stage, text
-from superlearner.views.still import still
+from superlearner.core.info import LeaseInfo, MoveInfo, NodeInfo, ProcessInfo, SandboxInfo
+from superlearner.core.link_faults import FaultRecord
+from superlearner.core.snapshot.cluster import ClusterSnapshot
+from superlearner.core.snapshot.rows import ClusterRow, Rows, with_rows
+from superlearner.core.snapshot.trees import TreeRows
+from superlearner.views.controls.actions import Action
+from superlearner.views.controls.effects import carry_out
+from superlearner.views.stage.layout import ENDED, STORM, Recent, stage, text
+from superlearner.views.stage.playback import BURST, Record, merged
+from superlearner.views.stage.still import still
+from superlearner.views.web.page import page, recorded
 
 
 def node(name: str, status: str = "up", **more) -> NodeInfo:

@@ -10,11 +10,11 @@ pytest.importorskip("anywidget")
 
 import ipywidgets
 
-from superlearner.core.picture.snapshot import ClusterSnapshot
+from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.errors import InvalidSpec, NoQuorum, ProcessDied, SandboxFailed
-from superlearner.views.explain import explain
-from superlearner.views.page import recorded
-from superlearner.views.record import Record
+from superlearner.views.stage.playback import Record
+from superlearner.views.text.error_text import explain
+from superlearner.views.web.page import recorded
 from superlearner.views.widgets import StageWidget
 from superlearner.views.widgets.board import origin_of, refuse_async
 

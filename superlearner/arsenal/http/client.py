@@ -12,10 +12,10 @@ from urllib.parse import urlencode, urlsplit
 
 from superlearner.arsenal.access import LEVELS, allows
 from superlearner.arsenal.arguments import as_words
+from superlearner.arsenal.errors import RemoteFailure
 from superlearner.arsenal.http.tokens import read, token_path
-from superlearner.arsenal.openapi import API_ROOT, JSON
 from superlearner.arsenal.operation import Operation
-from superlearner.arsenal.refusals import RemoteFailure
+from superlearner.arsenal.reference.openapi import API_ROOT, JSON
 
 
 def ask(

@@ -11,15 +11,15 @@ from collections.abc import Awaitable, Callable, Hashable, Iterator
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from superlearner._util.immutable import immutable
 from superlearner.arsenal.access import RateLimit
-from superlearner.arsenal.openapi import document
 from superlearner.arsenal.operation import AwaitedCluster, Operation
-from superlearner.arsenal.pages import reference
+from superlearner.arsenal.reference.openapi import document
+from superlearner.arsenal.reference.pages import reference
 from superlearner.arsenal.registry import Registry
 from superlearner.arsenal.remote_operations import OperationTable
 from superlearner.arsenal.routes import Match
 from superlearner.errors import ClusterClosed, ClusterNotFound, ClusterSilent, SuperlearnerError
-from superlearner.immutable import immutable
 
 if TYPE_CHECKING:
     from superlearner.cluster.client.manager import Manager
@@ -114,7 +114,7 @@ class ServerContext:
         self.rate = RateLimit(self.limits.rate, self.limits.burst)
         self.unauthenticated_rate = RateLimit(self.limits.stranger_rate, self.limits.stranger_burst)
         self.streams = 0
-        #: What the dashboard's pages share: `superlearner.views.broadcast.Broadcast`; None before the first one.
+        #: What the dashboard's pages share: `superlearner.views.web.broadcast.Broadcast`; None before the first one.
         self.broadcast: Any = None
         #: Set when the server stops, to end event streams.
         self.stopping = asyncio.Event()

@@ -9,7 +9,7 @@ from typing import Any
 
 from tornado.websocket import WebSocketClosedError, WebSocketHandler
 
-from superlearner.arsenal import refusals as r
+from superlearner.arsenal import errors as r
 from superlearner.arsenal.http.context import ServerContext
 from superlearner.arsenal.http.handlers import BaseHandler
 from superlearner.errors import SuperlearnerError
@@ -21,7 +21,7 @@ class DashboardPage(BaseHandler):
     async def get(self) -> None:
         """Send the page."""
         if self.authorize_or_fail():
-            from superlearner.views.page import live_page
+            from superlearner.views.web.page import live_page
 
             page, policy = live_page()
             self.set_header("Content-Type", "text/html; charset=utf-8")
@@ -76,7 +76,7 @@ class DashboardSocket(BaseHandler, WebSocketHandler):
             self._showing.cancel()
 
     async def _show(self) -> None:
-        from superlearner.views.broadcast import Broadcast, Page
+        from superlearner.views.web.broadcast import Broadcast, Page
 
         try:
             cluster = await self.context.connection.cluster()

@@ -13,15 +13,15 @@ from tornado import httputil
 from tornado.ioloop import IOLoop
 from tornado.web import RequestHandler, stream_request_body
 
-from superlearner.arsenal import refusals as r
+from superlearner.arsenal import errors as r
 from superlearner.arsenal.access import Caller, RateLimit
 from superlearner.arsenal.arguments import from_body, from_texts
-from superlearner.arsenal.failures import FailureBody, known_error, status_of, to_failure, wait_of
+from superlearner.arsenal.error_responses import FailureBody, known_error, status_of, to_failure, wait_of
 from superlearner.arsenal.http.context import CLOSED_ERRORS, ServerContext, etag
 from superlearner.arsenal.json_output import to_json
-from superlearner.arsenal.openapi import API_ROOT, JSON
 from superlearner.arsenal.operation import Operation
 from superlearner.arsenal.pipeline import run_operation
+from superlearner.arsenal.reference.openapi import API_ROOT, JSON
 from superlearner.errors import SuperlearnerError
 
 #: Maximum bytes of a refused body that are still read, so that the client can read the response.

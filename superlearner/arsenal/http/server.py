@@ -16,17 +16,17 @@ from tornado.httpserver import HTTPServer
 from tornado.netutil import bind_sockets
 from tornado.web import Application
 
-from superlearner.arsenal import refusals as r
+from superlearner._util.paths import runtime_dir, write_private
+from superlearner.arsenal import errors as r
 from superlearner.arsenal.access import Caller
 from superlearner.arsenal.http.context import ClusterConnection, Limits, ServerContext
 from superlearner.arsenal.http.dashboard import DashboardPage, DashboardSocket
 from superlearner.arsenal.http.handlers import MAX_DISCARDED, BaseHandler, OpenAPI, Operations
 from superlearner.arsenal.http.streams import Events
 from superlearner.arsenal.http.tokens import TokenFile
-from superlearner.arsenal.openapi import API_ROOT
-from superlearner.arsenal.pages import POLICY
+from superlearner.arsenal.reference.openapi import API_ROOT
+from superlearner.arsenal.reference.pages import POLICY
 from superlearner.arsenal.registry import Registry, shared
-from superlearner.folders import runtime_dir, write_private
 
 if TYPE_CHECKING:
     from superlearner.cluster.client.manager import Manager

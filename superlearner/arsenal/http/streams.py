@@ -7,7 +7,7 @@ import json
 
 from tornado.iostream import StreamClosedError
 
-from superlearner.arsenal import refusals as r
+from superlearner.arsenal import errors as r
 from superlearner.arsenal.http.context import CLOSED_ERRORS, ServerContext
 from superlearner.arsenal.http.handlers import BaseHandler
 from superlearner.arsenal.json_output import event_json

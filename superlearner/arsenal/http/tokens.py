@@ -10,9 +10,9 @@ import time
 from dataclasses import asdict
 from pathlib import Path
 
+from superlearner._util.paths import state_dir, write_private, writing
 from superlearner.arsenal.access import LEVELS, Token, find_token
 from superlearner.errors import SuperlearnerError
-from superlearner.folders import state_dir, write_private, writing
 
 #: Number of random bytes in a token.
 SECRET_BYTES = 32

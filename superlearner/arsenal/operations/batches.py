@@ -7,11 +7,11 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import Annotated, Any, TypeVar
 
 from superlearner.arsenal.audit import Hidden
-from superlearner.arsenal.failures import Failure, known_error, to_failure
+from superlearner.arsenal.error_responses import Failure, known_error, to_failure
 from superlearner.arsenal.json_output import as_json
 from superlearner.arsenal.operation import AwaitedCluster, Field, Params, Result, operation
 from superlearner.arsenal.operations.sandboxes import NewSandbox, create
-from superlearner.arsenal.rows import SandboxRow
+from superlearner.arsenal.results.rows import SandboxRow
 
 T = TypeVar("T")
 #: Maximum size of a batch.

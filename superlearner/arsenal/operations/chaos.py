@@ -8,7 +8,7 @@ from superlearner.arsenal.json_output import as_json
 from superlearner.arsenal.operation import AwaitedCluster, Field, Params, Result, operation
 from superlearner.arsenal.operations.cluster import NoParams
 from superlearner.cluster.client.chaos import Fault
-from superlearner.core.faults import FaultRecord
+from superlearner.core.link_faults import FaultRecord
 from superlearner.errors import (
     InvalidSpec,
     NoConnection,

@@ -7,8 +7,8 @@ from typing import Annotated, Any, Literal
 from superlearner.arsenal.json_values import SPELLING, from_json_value
 from superlearner.arsenal.operation import AwaitedCluster, Field, Result, operation
 from superlearner.arsenal.operations.supervisors import SUPERVISOR_ERRORS, ChildRow
-from superlearner.arsenal.process_rows import OneSupervisor
-from superlearner.core.snapshots import ChildInfo
+from superlearner.arsenal.results.process_rows import OneSupervisor
+from superlearner.core.info import ChildInfo
 from superlearner.core.supervision.restart import Restart
 from superlearner.errors import (
     AlreadyPresent,

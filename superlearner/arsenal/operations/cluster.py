@@ -9,16 +9,14 @@ from typing import Annotated, Any
 from pydantic import WithJsonSchema
 
 from superlearner.arsenal.json_output import event_json
-from superlearner.arsenal.listing import MAX_ITEMS, NODE_TIMEOUT, Next, Page, page
 from superlearner.arsenal.operation import AwaitedCluster, Field, Params, Result, operation
 from superlearner.arsenal.operations.batches import ItemFailure, each
 from superlearner.arsenal.operations.nodes import known_node
 from superlearner.arsenal.operations.sandboxes import NAME, Labels, ResourceParams
+from superlearner.arsenal.results.listing import MAX_ITEMS, NODE_TIMEOUT, Next, Page, page
 from superlearner.core.event_kinds import KINDS
-from superlearner.core.faults import CLIENT, SCHEDULER
 from superlearner.core.history import Event
-from superlearner.core.quorum import needed
-from superlearner.core.snapshots import (
+from superlearner.core.info import (
     ClusterStatus,
     LeaseInfo,
     Migration,
@@ -29,6 +27,8 @@ from superlearner.core.snapshots import (
     SandboxInfo,
     SandboxStatus,
 )
+from superlearner.core.link_faults import CLIENT, SCHEDULER
+from superlearner.core.scheduling.quorum import needed
 from superlearner.core.spec import PlacementStrategy, Resources
 from superlearner.errors import InvalidSpec, NoConnection, UnknownNode
 

@@ -8,9 +8,9 @@ from typing import Literal
 from superlearner.arsenal.json_output import plain_text
 from superlearner.arsenal.operation import AwaitedCluster, Field, Result, operation
 from superlearner.arsenal.operations.supervisors import SUPERVISOR_ERRORS, ChildRow, children_of, info_of
-from superlearner.arsenal.process_rows import OneSupervisor
-from superlearner.arsenal.restart_history import Failures, RestartRow, failures, restarts
-from superlearner.core.snapshots import ProcessInfo
+from superlearner.arsenal.results.process_rows import OneSupervisor
+from superlearner.arsenal.results.restart_history import Failures, RestartRow, failures, restarts
+from superlearner.core.info import ProcessInfo
 from superlearner.errors import ChildNotFound, NoProcess, NotEnded
 
 # -- History ----------------------------------------------------------------------------------------

@@ -6,16 +6,16 @@ from collections.abc import Iterable
 from dataclasses import asdict
 from typing import Any, Literal
 
-from superlearner.arsenal.listing import Next, Page, Total, page
+from superlearner._util.immutable import immutable
 from superlearner.arsenal.operation import AwaitedCluster, Field, Params, Result, operation
 from superlearner.arsenal.operations.cluster import NoParams
 from superlearner.arsenal.operations.nodes import known_node
-from superlearner.core.alerts import Alert, AlertState, Rule, Severity
-from superlearner.core.anomalies import NEEDED, Anomaly, anomalies
-from superlearner.core.bottlenecks import Resource
-from superlearner.core.scores import Score
+from superlearner.arsenal.results.listing import Next, Page, Total, page
+from superlearner.core.health.alerts import Alert, AlertState, Rule, Severity
+from superlearner.core.health.anomalies import NEEDED, Anomaly, anomalies
+from superlearner.core.health.bottlenecks import Resource
+from superlearner.core.health.scores import Score
 from superlearner.errors import NoAlert, UnknownNode
-from superlearner.immutable import immutable
 
 # -- Metrics ------------------------------------------------------------------------------------------
 

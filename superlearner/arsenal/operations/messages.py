@@ -7,7 +7,7 @@ from typing import Annotated, Any, Literal
 from superlearner.arsenal.audit import Hidden
 from superlearner.arsenal.json_values import SPELLING, TOLD, from_json_value, to_json_value
 from superlearner.arsenal.operation import AwaitedCluster, Field, Result, operation
-from superlearner.arsenal.process_rows import PROCESS_ERRORS, OneProcess
+from superlearner.arsenal.results.process_rows import PROCESS_ERRORS, OneProcess
 from superlearner.errors import MessageTooLarge, NotSerializable, Unsupported
 
 #: Errors that any transfer of a user value may raise.

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from superlearner.arsenal.listing import Next, Page, Total, page
 from superlearner.arsenal.operation import AwaitedCluster, Field, Params, Result, operation
 from superlearner.arsenal.operations.sandboxes import NAME, Labels
-from superlearner.arsenal.rows import NodeRow
-from superlearner.core.snapshots import Health, NodeInfo, NodeStatus
+from superlearner.arsenal.results.listing import Next, Page, Total, page
+from superlearner.arsenal.results.rows import NodeRow
+from superlearner.core.info import Health, NodeInfo, NodeStatus
 from superlearner.errors import DrainFailed, InvalidSpec, NoQuorum, StartFailed, UnknownNode, Unsupported
 
 Name = Field(description="The node's name.", min_length=1, max_length=63)

@@ -6,12 +6,18 @@ import time
 from typing import Any, Literal
 
 from superlearner.arsenal.json_output import plain_text
-from superlearner.arsenal.listing import Page, Total, page
 from superlearner.arsenal.operation import AwaitedCluster, Field, Params, Result, operation
 from superlearner.arsenal.operations.nodes import find
-from superlearner.arsenal.process_rows import PROCESS_ERRORS, OneProcess, ProcessRow, details_of, fields_of
-from superlearner.arsenal.survey import Surveyed, survey_sandboxes
-from superlearner.core.snapshots import SandboxInfo
+from superlearner.arsenal.results.fanout import Surveyed, survey_sandboxes
+from superlearner.arsenal.results.listing import Page, Total, page
+from superlearner.arsenal.results.process_rows import (
+    PROCESS_ERRORS,
+    OneProcess,
+    ProcessRow,
+    details_of,
+    fields_of,
+)
+from superlearner.core.info import SandboxInfo
 from superlearner.errors import (
     CallTimeout,
     InvalidSpec,

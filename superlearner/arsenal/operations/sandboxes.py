@@ -5,7 +5,9 @@ from __future__ import annotations
 import asyncio
 from typing import Annotated, Any, Literal
 
-from superlearner.arsenal.listing import (
+from superlearner._util.immutable import immutable
+from superlearner.arsenal.operation import AwaitedCluster, Field, Params, Result, operation
+from superlearner.arsenal.results.listing import (
     NODE_TIMEOUT,
     Next,
     NodeFailure,
@@ -15,9 +17,8 @@ from superlearner.arsenal.listing import (
     node_summary,
     page,
 )
-from superlearner.arsenal.operation import AwaitedCluster, Field, Params, Result, operation
-from superlearner.arsenal.rows import OneSandbox, SandboxRow
-from superlearner.core.snapshots import ApplicationVersion, CheckpointInfo, Migration, SandboxStatus
+from superlearner.arsenal.results.rows import OneSandbox, SandboxRow
+from superlearner.core.info import ApplicationVersion, CheckpointInfo, Migration, SandboxStatus
 from superlearner.core.spec import Checkpoint, PlacementStrategy, Resources
 from superlearner.core.supervision.restart import Restart
 from superlearner.errors import (
@@ -36,7 +37,6 @@ from superlearner.errors import (
     StartFailed,
     UnknownNode,
 )
-from superlearner.immutable import immutable
 from superlearner.otp.application import ByPath
 
 #: Valid names of new sandboxes, nodes and groups.

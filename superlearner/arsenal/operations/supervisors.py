@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import Literal
 
-from superlearner.arsenal.listing import Next, Page, Total, page
 from superlearner.arsenal.operation import AwaitedCluster, Field, Result, operation
-from superlearner.arsenal.process_rows import PROCESS_ERRORS, OneSupervisor, ProcessRow, TreeNode
-from superlearner.arsenal.rows import OneSandbox
-from superlearner.arsenal.survey import Surveyed, survey_sandboxes
+from superlearner.arsenal.results.fanout import Surveyed, survey_sandboxes
+from superlearner.arsenal.results.listing import Next, Page, Total, page
+from superlearner.arsenal.results.process_rows import PROCESS_ERRORS, OneSupervisor, ProcessRow, TreeNode
+from superlearner.arsenal.results.rows import OneSandbox
 from superlearner.core.childspec import Strategy
-from superlearner.core.snapshots import ChildInfo, ProcessInfo
+from superlearner.core.info import ChildInfo, ProcessInfo
 from superlearner.errors import (
     CallTimeout,
     InvalidSpec,

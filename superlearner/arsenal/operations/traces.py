@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Annotated
 
 from superlearner.arsenal.operation import AwaitedCluster, Field, Result, operation
-from superlearner.arsenal.process_rows import PROCESS_ERRORS, Process
-from superlearner.arsenal.rows import OneSandbox
+from superlearner.arsenal.results.process_rows import PROCESS_ERRORS, Process
+from superlearner.arsenal.results.rows import OneSandbox
 from superlearner.errors import InvalidSpec, NoTrace, TooManyTraces
 from superlearner.otp._traces import MAX_DURATION, MAX_EVENTS
 from superlearner.otp.tracing import Trace, TraceEvent

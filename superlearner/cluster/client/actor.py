@@ -15,9 +15,9 @@ from typing import Any, NoReturn, Protocol
 
 from superlearner.cluster.client.actor_future import ActorFuture
 from superlearner.otp._process import current
-from superlearner.sandbox import payload
-from superlearner.sandbox.actor import PROCESS, ActorClass, Invoke, MethodResult, Read
-from superlearner.sandbox.held_actors import held_actors
+from superlearner.sandbox.host.actor import PROCESS, ActorClass, Invoke, MethodResult, Read
+from superlearner.sandbox.host.held_actors import held_actors
+from superlearner.sandbox.pickling import payload
 
 
 class ActorCalls(Protocol):
@@ -150,7 +150,9 @@ class Actor:
         if process is not None and process.kernel.gateway is not None:
             return FromSandbox(process)
         if self._calls is None:
-            from superlearner.cluster.client.here import session_to  # loads Dask, which no sandbox needs
+            from superlearner.cluster.client.current_session import (
+                session_to,  # loads Dask, which no sandbox needs
+            )
 
             vars(self)["_calls"] = session = session_to(self._address)
             session.state_warnings.watch(self._sandbox)

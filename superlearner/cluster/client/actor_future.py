@@ -14,10 +14,10 @@ from concurrent.futures import CancelledError, Future
 from datetime import timedelta
 from typing import Any, Generic, TypeVar
 
-from superlearner.durations import in_seconds
+from superlearner._util.durations import in_seconds
 from superlearner.errors import ClusterClosed, SuperlearnerError
-from superlearner.sandbox import payload
-from superlearner.sandbox.actor import MethodResult
+from superlearner.sandbox.host.actor import MethodResult
+from superlearner.sandbox.pickling import payload
 
 T = TypeVar("T")
 

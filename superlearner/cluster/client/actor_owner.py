@@ -11,10 +11,10 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from superlearner.core.picture.rows import RECONNECTED
+from superlearner.core.snapshot.rows import RECONNECTED
 from superlearner.errors import NoSandbox, SuperlearnerError
-from superlearner.sandbox.actor import UNNAMED_ACTOR
-from superlearner.sandbox.held_actors import CREATOR, held_actors
+from superlearner.sandbox.host.actor import UNNAMED_ACTOR
+from superlearner.sandbox.host.held_actors import CREATOR, held_actors
 
 if TYPE_CHECKING:
     from superlearner.cluster.client.actor import Actor

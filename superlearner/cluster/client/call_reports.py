@@ -7,7 +7,7 @@ from collections.abc import Callable, Coroutine
 from contextvars import ContextVar
 from typing import Any
 
-from superlearner.clocks import unix_time
+from superlearner._util.clocks import unix_time
 from superlearner.core.message_reports import MessageReport, Phase, message_text
 
 #: Each listener, with the transport whose messages it receives. It is called on that transport's event loop.

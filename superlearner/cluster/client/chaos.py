@@ -13,7 +13,7 @@ from typing import Any, Self
 from superlearner.cluster.client.sandbox import Sandbox
 from superlearner.cluster.client.session import Session
 from superlearner.cluster.client.validation import check_names, split_target
-from superlearner.core.faults import FaultRecord, check_seed
+from superlearner.core.link_faults import FaultRecord, check_seed
 from superlearner.errors import InvalidSpec, NoConnection
 
 #: In a schedule: a random running node or sandbox, chosen by the seed.

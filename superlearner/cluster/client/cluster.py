@@ -13,18 +13,18 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
 from superlearner import setting
+from superlearner._util.durations import in_seconds
+from superlearner._util.node_names import GREEK
+from superlearner._util.paths import local_path
 from superlearner.cluster.client.adapt import Adaptation
-from superlearner.cluster.client.here import in_sandbox, scheduler_of, session_of, this_worker
+from superlearner.cluster.client.current_session import in_sandbox, scheduler_of, session_of, this_worker
 from superlearner.cluster.client.manager import Manager
 from superlearner.cluster.client.session import Session
 from superlearner.cluster.local import async_launch
 from superlearner.cluster.local.launch import stop_daemon
-from superlearner.cluster.wire.connection_file import ConnectionInfo, SchedulerAddress, find_connection
+from superlearner.cluster.storage.connection_file import ConnectionInfo, SchedulerAddress, find_connection
 from superlearner.cluster.wire.names import NodesWanted, node_labels, node_names
-from superlearner.durations import in_seconds
 from superlearner.errors import ClusterNotFound, InvalidSpec
-from superlearner.folders import local_path
-from superlearner.greek import GREEK
 
 if TYPE_CHECKING:
     from distributed import Client, Security

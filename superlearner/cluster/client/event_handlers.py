@@ -6,7 +6,7 @@ import logging
 from collections.abc import Callable
 
 from superlearner.core.history import Event
-from superlearner.core.picture.rows import ENDED, MEASURED, RECONNECTED, RECONNECTING
+from superlearner.core.snapshot.rows import ENDED, MEASURED, RECONNECTED, RECONNECTING
 
 logger = logging.getLogger(__name__)
 EventHandler = Callable[[Event], None]

@@ -8,15 +8,15 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from superlearner.cluster.wire.journal import read_changes, read_journal, read_samples
+from superlearner._util.paths import local_path, state_dir
+from superlearner.cluster.storage.journal import read_changes, read_journal, read_samples
 from superlearner.core.event_kinds import validate_kind
+from superlearner.core.health.samples import lengthen
 from superlearner.core.history import Event
-from superlearner.core.picture.earlier import rows_for
-from superlearner.core.picture.rows import EventWithRows, with_rows
-from superlearner.core.picture.snapshot import ClusterSnapshot
-from superlearner.core.samples import lengthen
+from superlearner.core.snapshot.cluster import ClusterSnapshot
+from superlearner.core.snapshot.legacy_journal import rows_for
+from superlearner.core.snapshot.rows import EventWithRows, with_rows
 from superlearner.errors import InvalidSpec, SuperlearnerError
-from superlearner.folders import local_path, state_dir
 
 
 class History:
@@ -37,7 +37,7 @@ class History:
 
     def _repr_mimebundle_(self, include: Any = None, exclude: Any = None) -> dict[str, Any]:
         """Show the run where this is the last line of a cell."""
-        from superlearner.views.displayed import displayed
+        from superlearner.views.display import displayed
 
         return displayed(self)
 

@@ -12,26 +12,24 @@ from functools import cached_property
 from typing import Any, NoReturn, Self, get_args
 
 from superlearner import setting
+from superlearner._util.signatures import options_of, shows
 from superlearner.cluster.client import new_actor, validation
 from superlearner.cluster.client.actor import Actor
 from superlearner.cluster.client.chaos import Chaos
+from superlearner.cluster.client.live_snapshot import LivePicture
 from superlearner.cluster.client.new_actor import NewActor
 from superlearner.cluster.client.offers import Offers
-from superlearner.cluster.client.picture import LivePicture
 from superlearner.cluster.client.sandbox import Sandbox
 from superlearner.cluster.client.session import Session, location
 from superlearner.cluster.client.validation import split_target
 from superlearner.cluster.wire.addresses import plain_address
-from superlearner.core.alerts import Alert, AlertState
-from superlearner.core.bottlenecks import Bottlenecks
 from superlearner.core.childspec import Strategy, choice
 from superlearner.core.event_kinds import validate_filter, validate_kind
+from superlearner.core.health.alerts import Alert, AlertState
+from superlearner.core.health.bottlenecks import Bottlenecks
+from superlearner.core.health.scores import ClusterScore
 from superlearner.core.history import Event, Story
-from superlearner.core.picture.snapshot import ClusterSnapshot
-from superlearner.core.rebalance import Suggestion
-from superlearner.core.scores import ClusterScore
-from superlearner.core.signatures import options_of, shows
-from superlearner.core.snapshots import (
+from superlearner.core.info import (
     ClusterStatus,
     GroupInfo,
     Location,
@@ -42,14 +40,16 @@ from superlearner.core.snapshots import (
     SandboxInfo,
     SandboxStatus,
 )
+from superlearner.core.scheduling.rebalance import Suggestion
+from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.spec import GroupSpec, Resources, SandboxSpec, validate_id
-from superlearner.core.times import seconds
+from superlearner.core.timeouts import seconds
 from superlearner.errors import LEAVE_OUT, InvalidSpec, NotDurable, SandboxExists, SuperlearnerError
 from superlearner.otp import as_application
 from superlearner.otp.application import to_send
-from superlearner.sandbox import payload
-from superlearner.sandbox.actor import ActorClass, Describe, actor_application, described_by
-from superlearner.sandbox.held_actors import held_actors
+from superlearner.sandbox.host.actor import ActorClass, Describe, actor_application, described_by
+from superlearner.sandbox.host.held_actors import held_actors
+from superlearner.sandbox.pickling import payload
 
 #: Seconds that an actor has to describe itself; then its stored application does.
 _DESCRIBED_WITHIN = 1.0
@@ -76,7 +76,7 @@ class Manager:
         self.chaos = Chaos(session)
         #: Handlers that clients run for each other: `superlearner.cluster.client.offers.Offers`.
         self.offers = Offers(session)
-        #: What all views look at: `superlearner.cluster.client.picture.LivePicture`.
+        #: What all views look at: `superlearner.cluster.client.live_snapshot.LivePicture`.
         self.picture = session.picture = session.picture or LivePicture(session)
         if not session.asynchronous:
             session.open_blocking()
@@ -98,7 +98,7 @@ class Manager:
 
     def _repr_mimebundle_(self, include: Any = None, exclude: Any = None) -> dict[str, Any]:
         """Show the live dashboard where this is the last line of a cell."""
-        from superlearner.views.displayed import displayed
+        from superlearner.views.display import displayed
 
         return displayed(self)
 

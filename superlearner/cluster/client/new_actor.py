@@ -10,11 +10,11 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
+from superlearner._util.immutable import immutable
+from superlearner._util.signatures import options_of
 from superlearner.core.childspec import nearest
-from superlearner.core.signatures import options_of
 from superlearner.core.spec import Checkpoint, SandboxSpec, validate_id
 from superlearner.errors import InvalidSpec
-from superlearner.immutable import immutable
 from superlearner.otp.messages import safe_repr
 from superlearner.otp.supervisor import is_behaviour
 

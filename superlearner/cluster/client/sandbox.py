@@ -8,16 +8,16 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from superlearner import setting
-from superlearner.clocks import unix_time
+from superlearner._util.clocks import unix_time
 from superlearner.cluster.client import call_reports, validation
 from superlearner.cluster.client.session import Session
 from superlearner.cluster.client.validation import process_address
+from superlearner.core.checking.operations import Operation, Outcome
 from superlearner.core.childspec import Strategy
+from superlearner.core.durability.request_ids import validate_request_id
 from superlearner.core.event_kinds import validate_filter
 from superlearner.core.history import Event
-from superlearner.core.operations import Operation, Outcome
-from superlearner.core.request_ids import validate_request_id
-from superlearner.core.snapshots import (
+from superlearner.core.info import (
     ApplicationVersion,
     Checkpoints,
     ChildCounts,
@@ -26,13 +26,13 @@ from superlearner.core.snapshots import (
     ProcessInfo,
     SandboxInfo,
 )
-from superlearner.core.times import seconds
+from superlearner.core.timeouts import seconds
 from superlearner.errors import InvalidSpec
 from superlearner.otp.application import to_send
 from superlearner.otp.supervisor import is_behaviour
-from superlearner.sandbox import payload
-from superlearner.sandbox.actor import with_class
-from superlearner.sandbox.responses import unpack
+from superlearner.sandbox.host.actor import with_class
+from superlearner.sandbox.pickling import payload
+from superlearner.sandbox.protocol.responses import unpack
 
 if TYPE_CHECKING:
     from superlearner.cluster.client.manager import Manager
@@ -65,7 +65,7 @@ class Sandbox:
 
     def _repr_mimebundle_(self, include: Any = None, exclude: Any = None) -> dict[str, Any]:
         """Show the live panel where this is the last line of a cell."""
-        from superlearner.views.displayed import displayed
+        from superlearner.views.display import displayed
 
         return displayed(self)
 

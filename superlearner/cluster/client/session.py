@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 from weakref import WeakValueDictionary
 
 from superlearner import setting
+from superlearner._util.durations import in_seconds
 from superlearner.cluster.client import validation
 from superlearner.cluster.client.actor_future import register_with_dask
 from superlearner.cluster.client.actor_owner import ActorOwner
@@ -25,9 +26,8 @@ from superlearner.cluster.client.offers import OfferHandler
 from superlearner.cluster.client.runner import Runner
 from superlearner.cluster.client.state_warnings import StateWarnings
 from superlearner.cluster.client.transport import ClusterTransport
-from superlearner.cluster.wire.connection_file import ConnectionInfo, SchedulerAddress
+from superlearner.cluster.storage.connection_file import ConnectionInfo, SchedulerAddress
 from superlearner.cluster.wire.offers import Offer
-from superlearner.durations import in_seconds
 from superlearner.errors import (
     ClusterClosed,
     ClusterNotFound,
@@ -36,11 +36,11 @@ from superlearner.errors import (
     SuperlearnerError,
     in_words,
 )
-from superlearner.sandbox.actor import PROCESS, Invoke, MethodResult
+from superlearner.sandbox.host.actor import PROCESS, Invoke, MethodResult
 
 if TYPE_CHECKING:
+    from superlearner.cluster.client.live_snapshot import LivePicture
     from superlearner.cluster.client.manager import Manager
-    from superlearner.cluster.client.picture import LivePicture
 
 T = TypeVar("T")
 #: Seconds that the control plane has to say why an actor does not answer.

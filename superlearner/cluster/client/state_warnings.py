@@ -6,7 +6,7 @@ import logging
 import warnings
 from typing import TYPE_CHECKING
 
-from superlearner.core.alert_state import loss_of, risk_of
+from superlearner.core.health.state_loss import loss_of, risk_of
 from superlearner.core.history import Event
 from superlearner.core.spec import SandboxSpec
 from superlearner.errors import DurabilityWarning

@@ -13,7 +13,7 @@ from collections.abc import Callable
 from typing import Any, Protocol
 
 from superlearner import setting
-from superlearner.clocks import unix_time
+from superlearner._util.clocks import unix_time
 from superlearner.cluster.client.call_reports import report_retry
 from superlearner.cluster.client.event_handlers import EventHandler, EventHandlers
 from superlearner.cluster.client.offers import OfferHandler, OfferHandlers
@@ -30,9 +30,9 @@ from superlearner.cluster.wire.channel import (
 from superlearner.cluster.wire.offers import Offer
 from superlearner.cluster.wire.pool import ChannelPool
 from superlearner.core.history import Event
-from superlearner.core.picture.plain import event_from_plain
-from superlearner.core.picture.rows import ENDED, RECONNECTED, RECONNECTING
 from superlearner.core.retry import decide, doubted, leaves_doubt
+from superlearner.core.snapshot.rows import ENDED, RECONNECTED, RECONNECTING
+from superlearner.core.snapshot.serialization import event_from_plain
 from superlearner.errors import (
     CallTimeout,
     ClusterClosed,
@@ -42,8 +42,8 @@ from superlearner.errors import (
     SandboxDown,
     SuperlearnerError,
 )
-from superlearner.sandbox import payload
-from superlearner.sandbox.responses import outcome, unpack
+from superlearner.sandbox.pickling import payload
+from superlearner.sandbox.protocol.responses import outcome, unpack
 
 logger = logging.getLogger(__name__)
 InstanceAddress = tuple[str, int]  # (address, epoch)

@@ -8,7 +8,7 @@ from typing import Any
 from superlearner import setting
 from superlearner.core.spec import example_name
 from superlearner.errors import InvalidSpec, MessageTooLarge
-from superlearner.sandbox import payload
+from superlearner.sandbox.pickling import payload
 
 #: Messages up to this size are never refused, so that the setting is not read for each.
 _SMALL = 64 * 1024

@@ -16,10 +16,10 @@ from superlearner.cluster.node.commands import InstanceGone
 from superlearner.core.control.events import DestroyRequested
 from superlearner.core.history import Event
 from superlearner.errors import NoSandbox, SuperlearnerError
-from superlearner.sandbox import payload
-from superlearner.sandbox.actor import PROCESS, Describe
-from superlearner.sandbox.held_actors import CREATOR
-from superlearner.sandbox.responses import unpack
+from superlearner.sandbox.host.actor import PROCESS, Describe
+from superlearner.sandbox.host.held_actors import CREATOR
+from superlearner.sandbox.pickling import payload
+from superlearner.sandbox.protocol.responses import unpack
 
 if TYPE_CHECKING:
     from superlearner.cluster.control.driver import ControlDriver

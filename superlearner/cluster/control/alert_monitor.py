@@ -1,10 +1,10 @@
 """Monitors the health of nodes and sandboxes, and raises alerts.
 
-The rules are in ``superlearner.core.alerts``. They are checked after each event that may matter, and every 30 s. An
-alert that fires or is resolved is published as an event in the log (``alert_firing``, ``alert_resolved``,
-``alert_acknowledged``), as a message under Dask's topic ``alerts``, and as a line in the process's log at level
-INFO. Functions given to `subscribe` receive the events, and the setting ``superlearner.alerts.webhook`` posts them
-to a URL. A control plane that replaces a killed one keeps its alerts.
+The rules are in ``superlearner.core.health.alerts``. They are checked after each event that may matter, and every 30 s.
+An alert that fires or is resolved is published as an event in the log (``alert_firing``, ``alert_resolved``,
+``alert_acknowledged``), as a message under Dask's topic ``alerts``, and as a line in the process's log at level INFO.
+Functions given to `subscribe` receive the events, and the setting ``superlearner.alerts.webhook`` posts them to a URL.
+A control plane that replaces a killed one keeps its alerts.
 """
 
 from __future__ import annotations
@@ -17,7 +17,8 @@ from typing import TYPE_CHECKING, Any
 
 from superlearner import setting
 from superlearner.cluster.control.webhook import Webhook
-from superlearner.core.alert_rules import (
+from superlearner.core.control.records import SandboxRecord
+from superlearner.core.health.alert_rules import (
     DiskFacts,
     Flaps,
     LostStates,
@@ -28,14 +29,13 @@ from superlearner.core.alert_rules import (
     of_disk,
     of_failed_nodes,
 )
-from superlearner.core.alerts import Alert, AlertBook, Condition
-from superlearner.core.bottlenecks import Bottlenecks, Resource, bottlenecks, of_node, of_sandbox
-from superlearner.core.control.records import SandboxRecord
-from superlearner.core.faults import silencing
-from superlearner.core.health import ROOM
+from superlearner.core.health.alerts import Alert, AlertBook, Condition
+from superlearner.core.health.bottlenecks import Bottlenecks, Resource, bottlenecks, of_node, of_sandbox
+from superlearner.core.health.scores import SAMPLES, ClusterScore, cluster_score, node_score, sandbox_score
+from superlearner.core.health.thresholds import ROOM
 from superlearner.core.history import Event
-from superlearner.core.quorum import can_decide
-from superlearner.core.scores import SAMPLES, ClusterScore, cluster_score, node_score, sandbox_score
+from superlearner.core.link_faults import silencing
+from superlearner.core.scheduling.quorum import can_decide
 from superlearner.errors import in_words
 
 if TYPE_CHECKING:

@@ -6,10 +6,10 @@ import hashlib
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from superlearner.clocks import unix_time
+from superlearner._util.clocks import unix_time
 from superlearner.core.control.events import ApplicationReplaced
 from superlearner.core.control.records import SandboxRecord
-from superlearner.core.snapshots import ApplicationVersion
+from superlearner.core.info import ApplicationVersion
 from superlearner.errors import InvalidSpec
 
 #: Maximum number of versions per sandbox; the oldest are dropped first.

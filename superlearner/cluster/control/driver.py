@@ -21,10 +21,10 @@ from superlearner.cluster.control.application_versions import ApplicationVersion
 from superlearner.cluster.control.effects import Effects
 from superlearner.cluster.control.faults import FaultControl
 from superlearner.cluster.control.held_states import hold_copy, hold_here
-from superlearner.cluster.control.picture import PictureKeeper
 from superlearner.cluster.control.recorder import Recorder
 from superlearner.cluster.control.reports import control_event
 from superlearner.cluster.control.requests import Requests
+from superlearner.cluster.control.snapshot_publisher import PictureKeeper
 from superlearner.cluster.control.unnamed_actors import UnnamedActors
 from superlearner.cluster.node.agent import (
     LEASE_OP,
@@ -34,7 +34,6 @@ from superlearner.cluster.node.agent import (
 )
 from superlearner.cluster.storage.state_dir import StateDirectory
 from superlearner.cluster.wire.link_faults import LOCAL_ENDPOINT, Endpoint
-from superlearner.core.checkpoints import CheckpointVersion
 from superlearner.core.control.events import (
     ApplicationReplaced,
     ControlEvent,
@@ -64,14 +63,15 @@ from superlearner.core.control.instructions import (
     StopInstance,
 )
 from superlearner.core.control.records import ControlPolicy, SandboxRecord
-from superlearner.core.health import Thresholds
+from superlearner.core.durability.checkpoints import CheckpointVersion
+from superlearner.core.durability.unused_sandboxes import UnusedSandboxes
+from superlearner.core.health.thresholds import Thresholds
 from superlearner.core.history import Event, EventLog
 from superlearner.core.message_reports import split_reports
-from superlearner.core.picture.rows import MEASURED, EventWithRows, Rows
-from superlearner.core.picture.trees import TreeRows
-from superlearner.core.plain import from_plain
+from superlearner.core.plain_data import from_plain
+from superlearner.core.snapshot.rows import MEASURED, EventWithRows, Rows
+from superlearner.core.snapshot.trees import TreeRows
 from superlearner.core.supervision.restart import LEFT
-from superlearner.core.unused_sandboxes import UnusedSandboxes
 from superlearner.errors import StartFailed, UnknownNode, Unsupported, no_such_node
 
 

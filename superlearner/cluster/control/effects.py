@@ -11,16 +11,13 @@ from dataclasses import asdict, replace
 from typing import Any
 
 from superlearner import setting
-from superlearner.clocks import monotonic, unix_time
+from superlearner._util.clocks import monotonic, unix_time
 from superlearner.cluster.control.registry_files import RegistryFiles
 from superlearner.cluster.control.reports import restored
 from superlearner.cluster.node.agent import PEER_TIMEOUT
 from superlearner.cluster.node.commands import InstanceGone, NodeClient
 from superlearner.cluster.node.node import failure_reason
 from superlearner.cluster.storage.state_dir import StateDirectory
-from superlearner.core.alert_rules import of_outdated, of_registry, of_unreadable
-from superlearner.core.alerts import Condition
-from superlearner.core.checkpoints import CheckpointVersion
 from superlearner.core.control.events import (
     ApplicationReplaced,
     CheckpointStored,
@@ -43,11 +40,14 @@ from superlearner.core.control.instructions import (
     StartInstance,
     StopInstance,
 )
-from superlearner.core.control.kept import KeptGroup, KeptSandbox
 from superlearner.core.control.machine import ControlState
 from superlearner.core.control.records import ControlPolicy
+from superlearner.core.control.saved_registry import KeptGroup, KeptSandbox
+from superlearner.core.durability.checkpoints import CheckpointVersion
+from superlearner.core.health.alert_rules import of_outdated, of_registry, of_unreadable
+from superlearner.core.health.alerts import Condition
 from superlearner.core.history import Event
-from superlearner.core.snapshots import CheckpointInfo
+from superlearner.core.info import CheckpointInfo
 from superlearner.core.spec import SandboxSpec
 from superlearner.errors import SuperlearnerError
 

@@ -16,7 +16,8 @@ from typing import TYPE_CHECKING, Any
 
 from superlearner.cluster.control.link_rules import LinkRulePublisher
 from superlearner.cluster.node.commands import InstanceGone, NodeClient
-from superlearner.core.faults import (
+from superlearner.core.history import Event
+from superlearner.core.link_faults import (
     CLEAR,
     FaultRecord,
     Link,
@@ -25,7 +26,6 @@ from superlearner.core.faults import (
     number,
     rules_of,
 )
-from superlearner.core.history import Event
 from superlearner.errors import InvalidSpec, NoConnection, NoSandbox, Unsupported
 
 if TYPE_CHECKING:

@@ -11,7 +11,7 @@ from collections.abc import Callable, Coroutine, Mapping
 from typing import IO, Any
 
 from superlearner.cluster.node.state_copies import copy_blocks
-from superlearner.core.checkpoints import CheckpointVersion
+from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.sandbox.state_files import StateFile
 
 

@@ -12,10 +12,10 @@ from distributed.comm.addressing import parse_address, parse_host_port
 from distributed.comm.registry import get_backend
 
 from superlearner import setting
+from superlearner._util.paths import local_path
 from superlearner.cluster.storage import probe
-from superlearner.cluster.wire.connection_file import SchedulerAddress
+from superlearner.cluster.storage.connection_file import SchedulerAddress
 from superlearner.errors import ClusterNotFound, InvalidSpec, Unsupported
-from superlearner.folders import local_path
 
 _EXAMPLE = 'write one such as "tls://host:8786", or give a Dask client'
 

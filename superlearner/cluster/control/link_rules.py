@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 from superlearner.cluster.node.commands import NodeClient
 from superlearner.cluster.wire.addresses import can_break
 from superlearner.cluster.wire.link_faults import plain_rules
-from superlearner.core.faults import SCHEDULER, Link, LinkRule
+from superlearner.core.link_faults import SCHEDULER, Link, LinkRule
 from superlearner.errors import Unsupported
 
 if TYPE_CHECKING:

@@ -6,10 +6,10 @@ import asyncio
 import itertools
 import secrets
 
+from superlearner._util.immutable import immutable
 from superlearner.cluster.wire.channel import ServedChannel
 from superlearner.cluster.wire.offers import NotOffered, Offer, OfferTaken
 from superlearner.errors import NoConnection
-from superlearner.immutable import immutable
 
 
 @immutable

@@ -30,15 +30,15 @@ from superlearner.cluster.wire.dask_streams import send_on
 from superlearner.cluster.wire.link_faults import LOCAL_ENDPOINT
 from superlearner.cluster.wire.process_exits import ProcessWatcher
 from superlearner.cluster.wire.tls import keep_errors_apart_in
-from superlearner.core.checkpoints import CheckpointVersion
 from superlearner.core.control.instructions import StartInstance
 from superlearner.core.control.records import ControlPolicy
-from superlearner.core.faults import SCHEDULER
+from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.history import Event
-from superlearner.core.lease import surely_over
+from superlearner.core.link_faults import SCHEDULER
+from superlearner.core.scheduling.lease import surely_over
 from superlearner.core.supervision.restart import RETIRED
 from superlearner.errors import Unsupported
-from superlearner.sandbox.actor import UNNAMED_ACTOR
+from superlearner.sandbox.host.actor import UNNAMED_ACTOR
 
 PLUGIN_NAME = "superlearner"
 #: Starts of the control plane that are under way in this process, by a preload.

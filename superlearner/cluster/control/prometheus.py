@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from importlib.util import find_spec
 from typing import Any, get_args
 
-from superlearner.core.alerts import Rule, Severity
-from superlearner.core.picture.snapshot import ClusterSnapshot
+from superlearner.core.health.alerts import Rule, Severity
+from superlearner.core.snapshot.cluster import ClusterSnapshot
 
 #: Name, key in a sample, factor to the base unit, and what it is. A running number has a name that ends in ``_total``.
 Figure = tuple[str, str, float, str]

@@ -15,11 +15,11 @@ import sqlite3
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Protocol
 
-from superlearner.clocks import unix_time
-from superlearner.cluster.wire.journal import Journal, is_damage, set_aside
+from superlearner._util.clocks import unix_time
+from superlearner.cluster.storage.journal import Journal, is_damage, set_aside
+from superlearner.core.health.samples import shorten
 from superlearner.core.history import Event, EventLog
-from superlearner.core.picture.rows import Rows, with_rows
-from superlearner.core.samples import shorten
+from superlearner.core.snapshot.rows import Rows, with_rows
 
 #: Seconds between attempts to write the journal again.
 RETRY = 1.0
@@ -30,7 +30,7 @@ LAST_EVENTS = 50
 
 
 class Picture(Protocol):
-    """Knows what has changed: `superlearner.cluster.control.picture.PictureKeeper`."""
+    """Knows what has changed: `superlearner.cluster.control.snapshot_publisher.PictureKeeper`."""
 
     def take_changes(self, events: Sequence[Event]) -> Rows:
         """Return the rows of everything that has changed since the last event, for the last of `events`."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from superlearner.cluster.storage.state_dir import StateDirectory
-from superlearner.core.control.kept import KeptGroup, KeptSandbox
+from superlearner.core.control.saved_registry import KeptGroup, KeptSandbox
 
 Kept = KeptSandbox | KeptGroup
 

@@ -20,9 +20,6 @@ from superlearner.cluster.node.commands import InstanceGone
 from superlearner.cluster.wire.channel import ServedChannel
 from superlearner.cluster.wire.names import node_id
 from superlearner.cluster.wire.offers import Offer
-from superlearner.core.alerts import Alert
-from superlearner.core.bottlenecks import Bottlenecks
-from superlearner.core.checkpoints import CheckpointVersion
 from superlearner.core.control.events import (
     ControlEvent,
     CreateRequested,
@@ -36,15 +33,12 @@ from superlearner.core.control.events import (
     RestartRequested,
 )
 from superlearner.core.control.records import SandboxRecord
-from superlearner.core.faults import SCHEDULER, FaultRecord
+from superlearner.core.durability.checkpoints import CheckpointVersion
+from superlearner.core.health.alerts import Alert
+from superlearner.core.health.bottlenecks import Bottlenecks
+from superlearner.core.health.scores import ClusterScore
 from superlearner.core.history import Event
-from superlearner.core.picture.plain import event_to_plain
-from superlearner.core.picture.rows import MEASURED
-from superlearner.core.picture.snapshot import ClusterSnapshot
-from superlearner.core.quorum import can_decide
-from superlearner.core.rebalance import Suggestion, plan
-from superlearner.core.scores import ClusterScore
-from superlearner.core.snapshots import (
+from superlearner.core.info import (
     ApplicationVersion,
     CheckpointInfo,
     Checkpoints,
@@ -56,6 +50,12 @@ from superlearner.core.snapshots import (
     PlacementRow,
     SandboxInfo,
 )
+from superlearner.core.link_faults import SCHEDULER, FaultRecord
+from superlearner.core.scheduling.quorum import can_decide
+from superlearner.core.scheduling.rebalance import Suggestion, plan
+from superlearner.core.snapshot.cluster import ClusterSnapshot
+from superlearner.core.snapshot.rows import MEASURED
+from superlearner.core.snapshot.serialization import event_to_plain
 from superlearner.core.spec import GroupSpec, SandboxSpec, validate_labels
 from superlearner.errors import (
     CheckpointFailed,
@@ -71,7 +71,7 @@ from superlearner.errors import (
     sandbox_failure,
 )
 from superlearner.otp.application import Packed
-from superlearner.sandbox import payload
+from superlearner.sandbox.pickling import payload
 
 if TYPE_CHECKING:
     from distributed.comm import Comm

@@ -1,8 +1,8 @@
 """Posts alerts to a URL as JSON, in order, when they fire, are acknowledged or are resolved.
 
 The body is ``{"event": "alert_firing", "alert": {...}, "text": ..., "content": ...}``: the fields of
-`superlearner.core.alerts.Alert`, and a line for Slack (``text``) and Discord (``content``). A failed request is not
-retried, but logged and recorded as the event ``alert_not_sent``. The URL is a secret, so no message repeats it.
+`superlearner.core.health.alerts.Alert`, and a line for Slack (``text``) and Discord (``content``). A failed request is
+not retried, but logged and recorded as the event ``alert_not_sent``. The URL is a secret, so no message repeats it.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from dataclasses import asdict
 from typing import Any
 from urllib.parse import urlsplit
 
-from superlearner.core.alerts import Alert
+from superlearner.core.health.alerts import Alert
 from superlearner.errors import InvalidSpec
 
 #: Timeout in seconds for one request, and the maximum number of queued alerts.

@@ -10,7 +10,7 @@ from functools import partial
 
 from superlearner.cluster.client.actor_future import register_with_dask
 from superlearner.cluster.local.launch import AlreadyRuns, start_daemon, stop_daemon
-from superlearner.cluster.wire.connection_file import ConnectionInfo, find_connection
+from superlearner.cluster.storage.connection_file import ConnectionInfo, find_connection
 
 
 async def start(

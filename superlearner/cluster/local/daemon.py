@@ -29,19 +29,19 @@ from distributed.utils import get_mp_context
 from distributed.versions import get_versions, optional_packages
 
 from superlearner import setting
+from superlearner._util.paths import full_disk
 from superlearner.cluster.control.plane import ControlPlane
-from superlearner.cluster.local import fork_server, picture_socket
+from superlearner.cluster.local import fork_server, snapshot_socket
 from superlearner.cluster.local.launch import REFUSED
 from superlearner.cluster.local.locks import LockHeld, locked
-from superlearner.cluster.local.unfound import refused
-from superlearner.cluster.wire.connection_file import ConnectionInfo, security_from
+from superlearner.cluster.local.not_found import refused
+from superlearner.cluster.storage.connection_file import ConnectionInfo, security_from
 from superlearner.cluster.wire.link_faults import Endpoint
 from superlearner.cluster.wire.names import node_labels, node_names
 from superlearner.cluster.wire.processes import identity
 from superlearner.cluster.wire.tls import make_unused_defaults
 from superlearner.errors import InvalidSpec, SuperlearnerError
-from superlearner.folders import full_disk
-from superlearner.sandbox.prctl import PR_SET_NAME, prctl
+from superlearner.sandbox.spawn.prctl import PR_SET_NAME, prctl
 
 # Workers are forked from a server that has imported everything: three nodes start in a third of the time, and share
 # memory.
@@ -348,7 +348,7 @@ async def _serve(
     await plane.wait_for_nodes(settings["nodes"])
     plane.restore()
     # Only the cluster with a connection file is known to other programs.
-    async with picture_socket.served(plane.picture.now) if settings["path"] else contextlib.nullcontext():
+    async with snapshot_socket.served(plane.picture.now) if settings["path"] else contextlib.nullcontext():
         _report_ready(settings, scheduler, served=served)
         await asyncio.Event().wait()
 

@@ -17,9 +17,9 @@ from superlearner.cluster.control.install import install
 from superlearner.cluster.local.dual_transport import DualTransport
 from superlearner.cluster.local.plane import LocalPlane
 from superlearner.cluster.local.transport import LocalTransport
+from superlearner.cluster.storage.connection_file import ConnectionInfo, SchedulerAddress, find_connection
 from superlearner.cluster.storage.state_dir import StateDirectory
-from superlearner.cluster.wire.connection_file import ConnectionInfo, SchedulerAddress, find_connection
-from superlearner.core.snapshots import Migration
+from superlearner.core.info import Migration
 from superlearner.errors import ClusterNotFound, InvalidSpec
 
 #: The ways to specify a cluster.

@@ -14,7 +14,7 @@ from contextlib import suppress
 from multiprocessing import forkserver, util
 from typing import Any, NoReturn
 
-from superlearner.sandbox import template
+from superlearner.sandbox.spawn import template
 
 #: Bytes of a temporary folder's path that leave room for the names of sockets in it.
 _LONGEST = 70

@@ -32,9 +32,9 @@ from multiprocessing.process import BaseProcess
 from pathlib import Path
 from typing import Any
 
+from superlearner._util.paths import held
 from superlearner.cluster.wire.keys import new_keys
-from superlearner.folders import held
-from superlearner.sandbox import template
+from superlearner.sandbox.spawn import template
 
 #: Restart intensity: after more restarts than this within `MOST_SECONDS`, the cluster is given up.
 MOST_RESTARTS = 5
@@ -213,7 +213,7 @@ def listen_for_pages(dashboard: bool | int, journal: str | None = None) -> socke
     except OSError as error:
         from superlearner.cluster.local.launch import REFUSED
         from superlearner.cluster.local.locks import lock_holder
-        from superlearner.cluster.local.unfound import refused
+        from superlearner.cluster.local.not_found import refused
 
         if journal is not None and (held := lock_holder(Path(f"{journal}.lock"))) is not None:
             sys.exit(f"{REFUSED}{refused(journal, held.holder)}")

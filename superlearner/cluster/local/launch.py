@@ -22,9 +22,9 @@ from typing import IO
 import psutil
 
 from superlearner import setting
+from superlearner._util.paths import state_dir
 from superlearner.cluster.local.locks import STARTING, locked
-from superlearner.cluster.storage.state_dir import StateDirectory
-from superlearner.cluster.wire.connection_file import (
+from superlearner.cluster.storage.connection_file import (
     ConnectionInfo,
     connection_path,
     daemon_process,
@@ -34,8 +34,8 @@ from superlearner.cluster.wire.connection_file import (
     read_connection,
     state_path,
 )
+from superlearner.cluster.storage.state_dir import StateDirectory
 from superlearner.errors import SuperlearnerError
-from superlearner.folders import state_dir
 
 #: What Dask sets for its workers before they start (``distributed.nanny.pre-spawn-environ``). Here they are forked, and
 #: these count only from the start of a program.

@@ -9,8 +9,8 @@ import select
 from collections.abc import Iterator
 from pathlib import Path
 
+from superlearner._util.paths import writing
 from superlearner.errors import SuperlearnerError
-from superlearner.folders import writing
 
 #: The lock, in the state directory, of whoever starts the shared local cluster or removes the files of one.
 STARTING = "starting.lock"

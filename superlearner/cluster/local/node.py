@@ -19,12 +19,12 @@ from superlearner.cluster.node.message_router import MessageRouter
 from superlearner.cluster.node.node import Node
 from superlearner.cluster.node.sandbox_actor import SandboxActor
 from superlearner.cluster.storage.checkpoint_files import CheckpointFiles
-from superlearner.core.checkpoints import CheckpointStore, CheckpointVersion
-from superlearner.core.durability import Copies
+from superlearner.core.durability.checkpoints import CheckpointStore, CheckpointVersion
+from superlearner.core.durability.replies import Copies
 from superlearner.core.spec import SandboxSpec, validate_labels
 from superlearner.errors import CheckpointFailed
-from superlearner.sandbox.forkserver import ForkServer
-from superlearner.sandbox.services import Peer
+from superlearner.sandbox.instance.services import Peer
+from superlearner.sandbox.spawn.forkserver import ForkServer
 
 logger = logging.getLogger(__name__)
 #: The name and address of the node.
@@ -36,7 +36,7 @@ Reporter = Callable[[str, dict[str, Any], str], None]
 
 
 class LocalNode(Node):
-    """Implements `superlearner.sandbox.services.NodeServices` in the process of a local manager.
+    """Implements `superlearner.sandbox.instance.services.NodeServices` in the process of a local manager.
 
     Parameters
     ----------

@@ -13,15 +13,15 @@ from superlearner.cluster.control.requests import REQUESTS, Requests
 from superlearner.cluster.local.node import LOCAL, LocalNode, LocalNodeClient
 from superlearner.cluster.node.sandbox_actor import SandboxActor
 from superlearner.cluster.storage.state_dir import StateDirectory, UnfinishedMove
-from superlearner.core.checkpoints import CheckpointVersion
 from superlearner.core.control.instructions import StartInstance
-from superlearner.core.control.kept import KeptSandbox
 from superlearner.core.control.records import ControlPolicy
-from superlearner.core.faults import FaultRecord
+from superlearner.core.control.saved_registry import KeptSandbox
+from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.history import Event
-from superlearner.core.picture.rows import MEASURED, without_rows
-from superlearner.core.picture.snapshot import ClusterSnapshot
-from superlearner.core.snapshots import SandboxInfo
+from superlearner.core.info import SandboxInfo
+from superlearner.core.link_faults import FaultRecord
+from superlearner.core.snapshot.cluster import ClusterSnapshot
+from superlearner.core.snapshot.rows import MEASURED, without_rows
 from superlearner.core.spec import SandboxSpec
 from superlearner.errors import SandboxExists, Unsupported
 

@@ -17,7 +17,7 @@ from superlearner.cluster.local.transport import LocalTransport
 from superlearner.cluster.node.commands import InstanceGone
 from superlearner.core.control.records import SandboxRecord
 from superlearner.core.history import Event
-from superlearner.core.snapshots import Migration, SandboxInfo
+from superlearner.core.info import Migration, SandboxInfo
 from superlearner.errors import CheckpointFailed, MoveFailed, NoSandbox, SuperlearnerError, in_words
 
 logger = logging.getLogger(__name__)

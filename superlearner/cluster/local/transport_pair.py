@@ -10,9 +10,9 @@ from superlearner import setting
 from superlearner.cluster.client.event_handlers import EventHandlers
 from superlearner.cluster.client.transport import ClusterTransport
 from superlearner.cluster.local.transport import LocalTransport
-from superlearner.cluster.wire.connection_file import ConnectionInfo, SchedulerAddress
+from superlearner.cluster.storage.connection_file import ConnectionInfo, SchedulerAddress
 from superlearner.core.history import Event, EventLog
-from superlearner.core.picture.rows import without_rows
+from superlearner.core.snapshot.rows import without_rows
 from superlearner.errors import ClusterClosed, ClusterNotFound, NoConnection, NoSandbox
 
 #: Seconds after a failed connection in which monitoring requests do not try again.

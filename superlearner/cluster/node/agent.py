@@ -18,7 +18,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from superlearner import setting
-from superlearner.clocks import unix_time
+from superlearner._util.clocks import unix_time
 from superlearner.cluster.node.commands import NODE_OP, ChannelNodeClient, Commands
 from superlearner.cluster.node.lease import Lease
 from superlearner.cluster.node.locators import ClusterLocator
@@ -30,16 +30,16 @@ from superlearner.cluster.node.state_copies import copy_blocks, state_of
 from superlearner.cluster.storage.file_format import damaged
 from superlearner.cluster.wire.channel import CHANNEL_OP, PEER_OP, ServedChannel, ServedChannels
 from superlearner.cluster.wire.dask_streams import send_on
-from superlearner.cluster.wire.nearby import NearbyListener
 from superlearner.cluster.wire.processes import machine_id
 from superlearner.cluster.wire.tls import keep_errors_apart_in
-from superlearner.core.checkpoints import CheckpointStore, CheckpointVersion
+from superlearner.cluster.wire.unix_socket import NearbyListener
 from superlearner.core.control.instructions import StartInstance
-from superlearner.core.durability import Copies, SilentPeers, patience
+from superlearner.core.durability.checkpoints import CheckpointStore, CheckpointVersion
+from superlearner.core.durability.replies import Copies, SilentPeers, patience
 from superlearner.core.history import Event
-from superlearner.core.placement import spare_hosts
+from superlearner.core.scheduling.placement import spare_hosts
 from superlearner.core.spec import SandboxSpec, validate_labels
-from superlearner.sandbox.forkserver import ForkServer
+from superlearner.sandbox.spawn.forkserver import ForkServer
 from superlearner.sandbox.state_files import StateFile, StateFolder
 
 if TYPE_CHECKING:
@@ -47,7 +47,7 @@ if TYPE_CHECKING:
     from distributed.comm import Comm
 
 #: Timeout in seconds for requests to a peer, other than copying checkpoints:
-#: `superlearner.core.durability.patience` limits that.
+#: `superlearner.core.durability.replies.patience` limits that.
 PEER_TIMEOUT = 5.0
 #: Seconds that the last checkpoint of a sandbox may take: a nanny kills a worker that takes more than four to close.
 _LAST_SAVE = 3.0
@@ -73,7 +73,7 @@ def node_name(worker_name: object) -> str:
 
 
 class NodeAgent(Node):
-    """Implements `superlearner.sandbox.services.NodeServices` on a Dask worker."""
+    """Implements `superlearner.sandbox.instance.services.NodeServices` on a Dask worker."""
 
     #: Whether clients of this machine can reach it by a Unix socket; a simulated node has none.
     has_sockets = True

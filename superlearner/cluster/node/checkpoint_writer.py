@@ -9,12 +9,12 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
-from superlearner.clocks import unix_time
+from superlearner._util.clocks import unix_time
 from superlearner.cluster.storage.checkpoint_files import CheckpointFiles
-from superlearner.core.checkpoints import CheckpointVersion
-from superlearner.core.durability import Copies
+from superlearner.core.durability.checkpoints import CheckpointVersion
+from superlearner.core.durability.replies import Copies
+from superlearner.core.durability.retention import SYNC_INTERVAL, Version
 from superlearner.core.history import Event
-from superlearner.core.retention import SYNC_INTERVAL, Version
 from superlearner.core.spec import Checkpoint
 from superlearner.errors import StaleEpoch, SuperlearnerError
 
@@ -34,7 +34,7 @@ class CheckpointWriter:
     """Writes checkpoints, retries those that failed, and reports both.
 
     A sandbox's newest checkpoint is synced in the background: at once, then every `SYNC_INTERVAL` while there are new
-    ones. With ``fsync=True`` each write waits for its sync; `superlearner.core.durability.GroupCommit` makes
+    ones. With ``fsync=True`` each write waits for its sync; `superlearner.core.durability.replies.GroupCommit` makes
     the replies that gather meanwhile share the next one.
 
     Parameters

@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING, Any, Protocol
 from superlearner.cluster.node.state_copies import changed_block, state_of
 from superlearner.cluster.wire.channel import Response, ServedChannel
 from superlearner.cluster.wire.pool import ChannelPool
-from superlearner.core.checkpoints import CheckpointVersion
+from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.spec import SandboxSpec
 from superlearner.errors import SuperlearnerError
-from superlearner.sandbox import payload
+from superlearner.sandbox.pickling import payload
 
 if TYPE_CHECKING:
     from distributed.comm import Comm

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Protocol
 
-from superlearner.core.lease import HeldLease
+from superlearner.core.scheduling.lease import HeldLease
 
 #: Requests per lease length: three responses may be late or lost.
 ASKS = 4

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from superlearner.clocks import on_grid
+from superlearner._util.clocks import on_grid
 
 #: Seconds between two looks at the event loop: what blocks it for longer is always seen.
 TICK = 0.2

@@ -22,8 +22,8 @@ from collections.abc import Callable
 from typing import Any
 
 from superlearner.errors import StaleEpoch
-from superlearner.sandbox.instance import Instance
-from superlearner.sandbox.services import ResponseCallback
+from superlearner.sandbox.instance.lifecycle import Instance
+from superlearner.sandbox.instance.services import ResponseCallback
 
 #: The response to a request after the lease expired; the request may have been handled.
 FENCED = ["no_connection", False, "the lease of its node ran out"]

@@ -14,8 +14,8 @@ from superlearner.cluster.client.transport import InstanceAddress
 from superlearner.cluster.node.message_receiver import MessageReceiver
 from superlearner.cluster.node.message_sender import Message, MessageSender, PeerChannel
 from superlearner.cluster.wire.channel import Channel, ServedChannel, ServedChannels
-from superlearner.sandbox.instance import Instance
-from superlearner.sandbox.services import ResponseCallback
+from superlearner.sandbox.instance.lifecycle import Instance
+from superlearner.sandbox.instance.services import ResponseCallback
 
 if TYPE_CHECKING:
     from distributed.comm import Comm

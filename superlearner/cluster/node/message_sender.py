@@ -23,9 +23,9 @@ from typing import Any, Protocol
 from superlearner.cluster.client.transport import InstanceAddress
 from superlearner.cluster.wire.channel import ChannelClosed
 from superlearner.core.retry import decide, leaves_doubt
-from superlearner.sandbox.payload import dumps_error
-from superlearner.sandbox.responses import outcome
-from superlearner.sandbox.services import ResponseCallback
+from superlearner.sandbox.instance.services import ResponseCallback
+from superlearner.sandbox.pickling.payload import dumps_error
+from superlearner.sandbox.protocol.responses import outcome
 
 #: Maximum number of messages queued while a sandbox is being located; more are refused.
 MAX_QUEUED = 100_000

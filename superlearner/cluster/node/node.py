@@ -7,20 +7,20 @@ import os
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
-from superlearner.clocks import monotonic, on_grid
+from superlearner._util.clocks import monotonic, on_grid
 from superlearner.cluster.node.loop_delay import LoopDelay
 from superlearner.cluster.node.message_router import MessageRouter
 from superlearner.cluster.wire.link_faults import LOCAL_ENDPOINT, Endpoint
-from superlearner.core.checkpoints import CheckpointStore, CheckpointVersion, LargeState
 from superlearner.core.control.instructions import StartInstance
-from superlearner.core.durability import Copies
+from superlearner.core.durability.checkpoints import CheckpointStore, CheckpointVersion, LargeState
+from superlearner.core.durability.replies import Copies
 from superlearner.core.spec import Checkpoint, SandboxSpec
 from superlearner.errors import StaleEpoch, StartFailed
-from superlearner.sandbox import payload
-from superlearner.sandbox.forkserver import ForkServer
-from superlearner.sandbox.host_connection import load_frame
-from superlearner.sandbox.instance import Instance
-from superlearner.sandbox.services import NodeServices, OutgoingMessages, ResponseCallback
+from superlearner.sandbox.instance.host_connection import load_frame
+from superlearner.sandbox.instance.lifecycle import Instance
+from superlearner.sandbox.instance.services import NodeServices, OutgoingMessages, ResponseCallback
+from superlearner.sandbox.pickling import payload
+from superlearner.sandbox.spawn.forkserver import ForkServer
 
 if TYPE_CHECKING:
     from superlearner.cluster.node.checkpoint_writer import CheckpointWriter
@@ -35,7 +35,7 @@ Measure = Callable[[Iterable[int], Mapping[str, int]], Awaitable[dict[str, Any]]
 class Node(NodeServices):
     """Starts the instances of one node, passes requests to them, and measures them.
 
-    Subclasses implement `report` and the rest of `superlearner.sandbox.services.NodeServices`.
+    Subclasses implement `report` and the rest of `superlearner.sandbox.instance.services.NodeServices`.
     """
 
     #: The node's name.

@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from superlearner.core.control.instructions import StartInstance
-from superlearner.sandbox.instance import Instance
+from superlearner.sandbox.instance.lifecycle import Instance
 
 if TYPE_CHECKING:
     from superlearner.cluster.node.node import Node

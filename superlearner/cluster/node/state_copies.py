@@ -7,7 +7,7 @@ from collections import deque
 from collections.abc import Callable, Coroutine, Iterable
 from typing import Any, Protocol
 
-from superlearner.core.checkpoints import CheckpointVersion
+from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.sandbox.state_files import BLOCK, StateFile
 
 #: How many blocks are requested before the first has arrived.

@@ -11,7 +11,7 @@ import psutil
 from dask.system import CPU_COUNT
 from distributed.system import MEMORY_LIMIT
 
-from superlearner.sandbox.usage import PAGE, Work, own_memory, work
+from superlearner.sandbox.spawn.usage import PAGE, Work, own_memory, work
 
 #: Minimum seconds between CPU measurements: twenty clock ticks of 10 ms.
 SHORTEST = 0.2

@@ -22,8 +22,8 @@ from superlearner.cluster.storage.file_format import (
 )
 from superlearner.cluster.storage.staged_files import stages
 from superlearner.cluster.storage.state_dir import SANDBOXES, SPEC, STORED
-from superlearner.core.checkpoints import CheckpointVersion
-from superlearner.core.retention import Retention, Version
+from superlearner.core.durability.checkpoints import CheckpointVersion
+from superlearner.core.durability.retention import Retention, Version
 from superlearner.errors import StaleEpoch
 from superlearner.sandbox.state_files import StateFolder
 

@@ -17,8 +17,8 @@ from pathlib import Path
 
 import msgpack
 
-from superlearner.core.checkpoints import CheckpointVersion, TornCheckpoint
-from superlearner.core.retention import Version
+from superlearner.core.durability.checkpoints import CheckpointVersion, TornCheckpoint
+from superlearner.core.durability.retention import Version
 from superlearner.errors import SuperlearnerError
 from superlearner.sandbox.state_files import BLOCK, FILED, StateFolder
 

@@ -20,7 +20,7 @@ from pathlib import Path
 import msgpack
 
 from superlearner.cluster.storage.file_format import open_private, write_all
-from superlearner.core.checkpoints import CheckpointStore, CheckpointVersion
+from superlearner.core.durability.checkpoints import CheckpointStore, CheckpointVersion
 from superlearner.sandbox.state_files import StateFolder, delete
 
 logger = logging.getLogger(__name__)

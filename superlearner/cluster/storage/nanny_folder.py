@@ -14,8 +14,8 @@ from distributed import Nanny, Status, Worker
 from distributed.diagnostics.plugin import NannyPlugin
 from distributed.diskutils import DIR_LOCK_EXT
 
+from superlearner._util.paths import held
 from superlearner.cluster.wire.dask_run import run_on
-from superlearner.folders import held
 
 #: Seconds between attempts to reach the nanny.
 _RETRY = 60.0

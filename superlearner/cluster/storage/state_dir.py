@@ -25,13 +25,13 @@ import shutil
 from pathlib import Path
 from typing import IO, Literal
 
+from superlearner._util.paths import local_path
 from superlearner.cluster.storage.file_format import checkpoint_name, open_private, stored_versions
 from superlearner.cluster.storage.staged_files import StagedFiles, read_newest, recover
 from superlearner.cluster.wire.processes import machine_id
-from superlearner.core.control.kept import KeptGroup, KeptSandbox
+from superlearner.core.control.saved_registry import KeptGroup, KeptSandbox
 from superlearner.core.spec import validate_id
 from superlearner.errors import InvalidSpec, SuperlearnerError
-from superlearner.folders import local_path
 
 SANDBOXES, SPEC, STORED = "sandboxes", "spec", "stored"
 _OLD_SPEC, _MOVING, _RUNNING = "spec.old", "moving", "running"

@@ -22,9 +22,9 @@ from collections.abc import Callable, Coroutine, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
 from superlearner.cluster.wire.batching import batch_calls
-from superlearner.cluster.wire.nearby import NearbyComm, connect_nearby
+from superlearner.cluster.wire.unix_socket import NearbyComm, connect_nearby
 from superlearner.otp._deadlines import Deadline, Deadlines
-from superlearner.sandbox.turns import Turn
+from superlearner.sandbox.protocol.batch_policy import Turn
 
 if TYPE_CHECKING:
     from distributed.comm import Comm

@@ -29,7 +29,7 @@ from distributed.protocol.serialize import msgpack_decode_default
 from distributed.protocol.utils import host_array, msgpack_opts, unpack_frames
 from tornado.iostream import IOStream
 
-from superlearner.sandbox.frames import packed, pieces
+from superlearner.sandbox.protocol.frames import packed, pieces
 
 #: Bytes to read ahead: the maximum of one TLS record.
 _AHEAD = 2**14

@@ -22,8 +22,8 @@ from tornado.iostream import IOStream, StreamClosedError
 
 from superlearner.cluster.wire.encoding import MessageReader, encode
 from superlearner.cluster.wire.link_faults import Endpoint, FaultQueue
-from superlearner.cluster.wire.nearby import HANDSHAKE
-from superlearner.core.faults import CLIENT, SCHEDULER
+from superlearner.cluster.wire.unix_socket import HANDSHAKE
+from superlearner.core.link_faults import CLIENT, SCHEDULER
 
 
 class _CapturedWrite:

@@ -19,7 +19,7 @@ from collections import deque
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
-from superlearner.core.faults import CLEAR, CLIENT, Link, LinkRule, Shaper
+from superlearner.core.link_faults import CLEAR, CLIENT, Link, LinkRule, Shaper
 
 
 def _chance(seed: str) -> Callable[[], float]:
@@ -157,7 +157,7 @@ class Endpoint:
     def __init__(self, name: str = CLIENT, *, ignores_rules: bool = False) -> None:
         self.name = name
         self._ignores_rules = ignores_rules
-        #: The name and the key of its Unix socket; see `superlearner.cluster.wire.nearby`.
+        #: The name and the key of its Unix socket; see `superlearner.cluster.wire.unix_socket`.
         self.nearby: tuple[str, bytes] | None = None
         #: The version of the current rules; `adopt` ignores older ones.
         self.version = 0

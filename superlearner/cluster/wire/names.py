@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from superlearner.core.faults import RESERVED
+from superlearner._util.node_names import GREEK
+from superlearner.core.link_faults import RESERVED
 from superlearner.core.spec import validate_id, validate_labels
 from superlearner.errors import InvalidSpec
-from superlearner.greek import GREEK
 
 #: A number of nodes, their names, or their names with labels.
 NodesWanted = int | Sequence[str] | Mapping[str, Mapping[str, str]]

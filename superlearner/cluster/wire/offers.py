@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import secrets
 
+from superlearner._util.immutable import immutable
 from superlearner.errors import SuperlearnerError, did_you_mean
-from superlearner.immutable import immutable
 
 
 @immutable

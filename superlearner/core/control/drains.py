@@ -12,11 +12,11 @@ from itertools import islice
 from superlearner.core.control.events import ControlEvent, DrainRequested
 from superlearner.core.control.facts import MoveWanted
 from superlearner.core.control.instructions import Answer, Refuse
-from superlearner.core.control.life import Life
 from superlearner.core.control.nodes import Nodes
 from superlearner.core.control.outbox import Outbox
 from superlearner.core.control.records import Drain
 from superlearner.core.control.registry import Registry
+from superlearner.core.control.transitions import Life
 from superlearner.errors import DrainFailed
 
 #: How many sandboxes of one node move at once.

@@ -10,10 +10,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from superlearner.core.checkpoints import CheckpointVersion
-from superlearner.core.control.kept import KeptGroup, KeptSandbox
+from superlearner._util.immutable import immutable
+from superlearner.core.control.saved_registry import KeptGroup, KeptSandbox
+from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.spec import GroupSpec, SandboxSpec
-from superlearner.immutable import immutable
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -14,7 +14,6 @@ from collections import deque
 from typing import Any, Literal, NamedTuple, TypeAlias
 
 from superlearner.core.childspec import ChildSpec, SupervisorSpec
-from superlearner.core.control.alone import Alone
 from superlearner.core.control.events import ControlEvent
 from superlearner.core.control.facts import DestroyWanted, GroupStops
 from superlearner.core.control.instructions import (
@@ -25,15 +24,16 @@ from superlearner.core.control.instructions import (
     Refuse,
     StartInstance,
 )
-from superlearner.core.control.kept import KeptGroup, KeptSandbox
-from superlearner.core.control.life import Life
-from superlearner.core.control.moves import Moves
+from superlearner.core.control.migrations import Moves
 from superlearner.core.control.outbox import Outbox
 from superlearner.core.control.records import OWNED, Waiter, Work
 from superlearner.core.control.registry import Registry
 from superlearner.core.control.sandboxes import Sandboxes, explain
-from superlearner.core.placement import Placement
-from superlearner.core.snapshots import GroupInfo
+from superlearner.core.control.saved_registry import KeptGroup, KeptSandbox
+from superlearner.core.control.standalone import Alone
+from superlearner.core.control.transitions import Life
+from superlearner.core.info import GroupInfo
+from superlearner.core.scheduling.placement import Placement
 from superlearner.core.spec import GroupSpec, SandboxSpec
 from superlearner.core.supervision.events import (
     Begin,

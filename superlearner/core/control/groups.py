@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from superlearner.core.control.alone import Alone
 from superlearner.core.control.events import (
     ControlEvent,
     GroupCreateRequested,
@@ -13,13 +12,14 @@ from superlearner.core.control.events import (
 )
 from superlearner.core.control.group import Group
 from superlearner.core.control.instructions import Answer, Refuse
-from superlearner.core.control.kept import KeptGroup, KeptSandbox
-from superlearner.core.control.life import Life
-from superlearner.core.control.moves import Moves
+from superlearner.core.control.migrations import Moves
 from superlearner.core.control.nodes import Nodes
 from superlearner.core.control.outbox import Outbox
 from superlearner.core.control.registry import Registry
 from superlearner.core.control.sandboxes import Sandboxes
+from superlearner.core.control.saved_registry import KeptGroup, KeptSandbox
+from superlearner.core.control.standalone import Alone
+from superlearner.core.control.transitions import Life
 from superlearner.core.spec import GroupSpec, SandboxSpec
 from superlearner.core.supervision.events import Begin
 from superlearner.errors import GroupExists, GroupFailed, NoGroup, SuperlearnerError

@@ -22,12 +22,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from superlearner.core.checkpoints import CheckpointVersion
-from superlearner.core.control.kept import KeptGroup, KeptSandbox
+from superlearner._util.immutable import immutable
+from superlearner.core.control.saved_registry import KeptGroup, KeptSandbox
+from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.history import Event
 from superlearner.core.spec import SandboxSpec
 from superlearner.errors import SuperlearnerError
-from superlearner.immutable import immutable
 
 #: Nodes with their addresses, in order of preference.
 Addresses = tuple[tuple[str, str], ...]

@@ -25,8 +25,8 @@ from superlearner.core.control.instructions import GrantLease, Rejoin
 from superlearner.core.control.nodes import Nodes
 from superlearner.core.control.outbox import Outbox
 from superlearner.core.control.records import ControlPolicy, NodeRecord
-from superlearner.core.lease import MARGIN, surely_over
-from superlearner.core.snapshots import LeaseInfo
+from superlearner.core.info import LeaseInfo
+from superlearner.core.scheduling.lease import MARGIN, surely_over
 
 #: The most seconds for which a control plane that was held up reads the messages that came meanwhile.
 STALL = 0.5

@@ -33,8 +33,6 @@ from collections.abc import Callable
 from collections.abc import Set as AbstractSet
 from typing import Any
 
-from superlearner.core.control.alone import Alone
-from superlearner.core.control.copies import Copies
 from superlearner.core.control.drains import Drains
 from superlearner.core.control.events import (
     ApplicationReplaced,
@@ -68,20 +66,22 @@ from superlearner.core.control.facts import BackoffOver
 from superlearner.core.control.groups import Groups
 from superlearner.core.control.instructions import Addresses, Instruction
 from superlearner.core.control.leases import Leases
-from superlearner.core.control.life import Life
-from superlearner.core.control.moves import Moves, move_info
+from superlearner.core.control.migrations import Moves, move_info
 from superlearner.core.control.node_events import NodeEvents
 from superlearner.core.control.nodes import Nodes
 from superlearner.core.control.outbox import Outbox
 from superlearner.core.control.records import ControlPolicy, NodeRecord, SandboxRecord
 from superlearner.core.control.registry import Registry
+from superlearner.core.control.replicas import Copies
 from superlearner.core.control.reports import Reports
 from superlearner.core.control.requests import Requests
 from superlearner.core.control.sandboxes import Sandboxes
+from superlearner.core.control.standalone import Alone
 from superlearner.core.control.story import Story
+from superlearner.core.control.transitions import Life
 from superlearner.core.control.validate import check
-from superlearner.core.placement import Placement
-from superlearner.core.snapshots import GroupInfo, LeaseInfo, MoveInfo
+from superlearner.core.info import GroupInfo, LeaseInfo, MoveInfo
+from superlearner.core.scheduling.placement import Placement
 from superlearner.core.spec import SandboxSpec
 from superlearner.errors import InvalidTransition, NoQuorum
 

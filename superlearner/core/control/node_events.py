@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from superlearner.core.control.copies import Copies
 from superlearner.core.control.events import (
     ControlEvent,
     NodeForgotten,
@@ -17,12 +16,13 @@ from superlearner.core.control.events import (
 from superlearner.core.control.facts import InstanceGone, OwnerLost, TargetLost
 from superlearner.core.control.instructions import GiveUpNode
 from superlearner.core.control.leases import Leases
-from superlearner.core.control.life import Life
 from superlearner.core.control.nodes import Nodes
 from superlearner.core.control.outbox import Outbox
 from superlearner.core.control.records import NodeRecord
 from superlearner.core.control.registry import Registry
-from superlearner.core.loads import NodeLoad
+from superlearner.core.control.replicas import Copies
+from superlearner.core.control.transitions import Life
+from superlearner.core.scheduling.node_loads import NodeLoad
 
 
 class NodeEvents:

@@ -9,9 +9,9 @@ from functools import partial
 from superlearner.core.control.instructions import Addresses
 from superlearner.core.control.labels import Labels
 from superlearner.core.control.records import ControlPolicy, NodeRecord
-from superlearner.core.loads import Ranking
-from superlearner.core.placement import Placement, place
-from superlearner.core.quorum import can_decide
+from superlearner.core.scheduling.node_loads import Ranking
+from superlearner.core.scheduling.placement import Placement, place
+from superlearner.core.scheduling.quorum import can_decide
 from superlearner.core.spec import SandboxSpec
 from superlearner.errors import NoQuorum, UnknownNode, no_such_node
 

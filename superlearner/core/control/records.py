@@ -6,14 +6,14 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
-from superlearner.core.checkpoints import CheckpointVersion
+from superlearner._util.immutable import immutable
 from superlearner.core.control.events import InstanceExited, InstanceRestarted
 from superlearner.core.control.instructions import Addresses
-from superlearner.core.loads import NodeLoad
-from superlearner.core.snapshots import CheckpointInfo, Migration, Partition, SandboxInfo, SandboxStatus
+from superlearner.core.durability.checkpoints import CheckpointVersion
+from superlearner.core.info import CheckpointInfo, Migration, Partition, SandboxInfo, SandboxStatus
+from superlearner.core.scheduling.node_loads import NodeLoad
 from superlearner.core.spec import SandboxSpec
 from superlearner.core.supervision.restart import Backoff, Intensity
-from superlearner.immutable import immutable
 
 if TYPE_CHECKING:
     from superlearner.core.control.restarter import Restarter

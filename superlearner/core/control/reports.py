@@ -18,7 +18,6 @@ from __future__ import annotations
 from dataclasses import replace
 from enum import Enum, auto
 
-from superlearner.core.control.copies import Copies
 from superlearner.core.control.events import (
     ApplicationReplaced,
     CheckpointStored,
@@ -40,13 +39,14 @@ from superlearner.core.control.facts import (
     Started,
 )
 from superlearner.core.control.instructions import StopInstance
-from superlearner.core.control.life import Life
-from superlearner.core.control.moves import Moves
+from superlearner.core.control.migrations import Moves
 from superlearner.core.control.nodes import Nodes
 from superlearner.core.control.outbox import Outbox
 from superlearner.core.control.records import OWNED, Work
 from superlearner.core.control.registry import Registry
+from superlearner.core.control.replicas import Copies
 from superlearner.core.control.sandboxes import Sandboxes
+from superlearner.core.control.transitions import Life
 
 #: Reports kept of an instance whose start is still to be reported; a live one sends one or two.
 EARLY = 16

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from superlearner.core.control.alone import Alone
 from superlearner.core.control.events import (
     CreateRequested,
     DestroyRequested,
@@ -16,12 +15,13 @@ from superlearner.core.control.events import (
 from superlearner.core.control.facts import DestroyWanted, MoveWanted, RestartWanted
 from superlearner.core.control.groups import Groups
 from superlearner.core.control.instructions import Refuse
-from superlearner.core.control.life import Life
 from superlearner.core.control.nodes import Nodes
 from superlearner.core.control.outbox import Outbox
 from superlearner.core.control.records import SandboxRecord, Waiter, Work
 from superlearner.core.control.registry import Registry
 from superlearner.core.control.sandboxes import Sandboxes, explain
+from superlearner.core.control.standalone import Alone
+from superlearner.core.control.transitions import Life
 from superlearner.errors import InvalidSpec, NoPlacement, NoSandbox, SandboxExists, SuperlearnerError
 
 

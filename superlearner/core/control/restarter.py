@@ -6,7 +6,7 @@ from typing import Any, Protocol
 
 from superlearner.core.control.events import ControlEvent
 from superlearner.core.control.records import Waiter, Work
-from superlearner.core.placement import Placement
+from superlearner.core.scheduling.placement import Placement
 
 
 class Restarter(Protocol):

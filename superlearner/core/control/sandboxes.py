@@ -9,8 +9,6 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any, Literal
 
-from superlearner.core.checkpoints import ANY_VERSION
-from superlearner.core.control.copies import Copies
 from superlearner.core.control.events import ControlEvent, RunRemembered
 from superlearner.core.control.instructions import (
     Addresses,
@@ -20,13 +18,15 @@ from superlearner.core.control.instructions import (
     StartInstance,
     StopInstance,
 )
-from superlearner.core.control.kept import KeptSandbox
 from superlearner.core.control.nodes import ROWS, Nodes
 from superlearner.core.control.outbox import Outbox
 from superlearner.core.control.records import OWNED, NodeRecord, Phase, SandboxRecord, Work
 from superlearner.core.control.registry import Registry
+from superlearner.core.control.replicas import Copies
 from superlearner.core.control.restarter import Restarter
-from superlearner.core.placement import Placement
+from superlearner.core.control.saved_registry import KeptSandbox
+from superlearner.core.durability.checkpoints import ANY_VERSION
+from superlearner.core.scheduling.placement import Placement
 from superlearner.core.spec import SandboxSpec
 from superlearner.core.supervision.restart import ASKED, RESTART, Intensity
 from superlearner.errors import NoPlacement, SuperlearnerError, is_state_lost, sandbox_failure

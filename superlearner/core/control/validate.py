@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from superlearner.core.control.copies import Copies
 from superlearner.core.control.group import Group
 from superlearner.core.control.groups import Groups
 from superlearner.core.control.index import Index
 from superlearner.core.control.nodes import Nodes
 from superlearner.core.control.records import OWNED, Work
 from superlearner.core.control.registry import Registry
-from superlearner.core.loads import Ranking
+from superlearner.core.control.replicas import Copies
+from superlearner.core.scheduling.node_loads import Ranking
 
 #: A sandbox's id, or None for the cluster, with what is wrong.
 Complaint = tuple[str | None, str]

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from superlearner.core.checkpoints import CheckpointVersion
 from superlearner.core.control.instructions import Addresses, StartInstance
-from superlearner.core.durability import Copies, Holders, why_not_durable
+from superlearner.core.durability.checkpoints import CheckpointVersion
+from superlearner.core.durability.replies import Copies, Holders, why_not_durable
 from superlearner.core.instance.decisions import (
     Begin,
     CopyVersion,

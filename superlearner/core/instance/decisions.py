@@ -16,10 +16,10 @@ from collections.abc import Awaitable, Callable, Generator, Mapping
 from dataclasses import field
 from typing import Any, TypeAlias, TypeVar
 
-from superlearner.core.checkpoints import CheckpointVersion, LargeState
+from superlearner._util.immutable import immutable
 from superlearner.core.control.instructions import Addresses
+from superlearner.core.durability.checkpoints import CheckpointVersion, LargeState
 from superlearner.errors import StartFailed
-from superlearner.immutable import immutable
 
 T = TypeVar("T")
 
@@ -36,7 +36,7 @@ class Saved:
     next_serial: int = 1
     #: Processes whose state could not be saved, each with the reason.
     skipped: tuple[tuple[str, str], ...] = ()
-    #: The mark of `superlearner.core.durability.ReplyGate` that was set when it was taken.
+    #: The mark of `superlearner.core.durability.replies.ReplyGate` that was set when it was taken.
     mark: int = 0
 
     @property

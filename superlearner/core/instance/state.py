@@ -6,9 +6,8 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any, Literal
 
-from superlearner.core.checkpoints import CheckpointVersion
 from superlearner.core.control.instructions import StartInstance
-from superlearner.core.instance.candidates import Candidates, damage, does_not_load, find
+from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.instance.checkpoints import Checkpoints
 from superlearner.core.instance.decisions import (
     AllowCheckpoint,
@@ -38,6 +37,7 @@ from superlearner.core.instance.decisions import (
     StopHost,
     WatchHost,
 )
+from superlearner.core.instance.restore_candidates import Candidates, damage, does_not_load, find
 from superlearner.core.supervision.restart import RESTORED, Backoff, Intensity, should_restart
 from superlearner.errors import CheckpointFailed, StaleEpoch, StartFailed, SuperlearnerError, in_words
 
@@ -49,7 +49,7 @@ _INTERRUPTED = "it was stopped meanwhile"
 
 
 class InstanceState:
-    """The state of an instance, and the rules that change it; `superlearner.core.instance.moves` has the others.
+    """The state of an instance, and the rules that change it; `superlearner.core.instance.quiescing` has the others.
 
     Parameters
     ----------

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Hashable
 from typing import Any, TypeAlias
 
+from superlearner._util.immutable import immutable
 from superlearner.core.childspec import AnySpec, Strategy, SupervisorSpec
-from superlearner.immutable import immutable
 
 
 @immutable

@@ -6,9 +6,9 @@ from collections.abc import Hashable, Mapping
 from dataclasses import field
 from typing import Any, TypeAlias
 
+from superlearner._util.immutable import immutable
 from superlearner.core.childspec import AnySpec
 from superlearner.errors import SuperlearnerError
-from superlearner.immutable import immutable
 
 
 @immutable

@@ -5,7 +5,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from typing import Any, Literal, assert_never
 
-from superlearner.immutable import immutable
+from superlearner._util.immutable import immutable
 
 Restart = Literal["permanent", "transient", "temporary"]
 #: Why a sandbox is started again that has not failed: it was asked for, the order in place, and going back, to which

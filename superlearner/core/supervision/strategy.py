@@ -22,6 +22,7 @@ from collections.abc import Hashable
 from dataclasses import replace
 from typing import Any, Literal, assert_never
 
+from superlearner._util.immutable import immutable
 from superlearner.core.childspec import AnySpec, SupervisorSpec, validate_significant
 from superlearner.core.supervision.events import (
     Begin,
@@ -67,7 +68,6 @@ from superlearner.errors import (
     MaxChildren,
     StartFailed,
 )
-from superlearner.immutable import immutable
 
 #: ``stopped``: kept, not running (terminated, ignored or ended normally); ``ended``: during a pause, and not
 #: decided on yet.

@@ -22,8 +22,8 @@ import ipywidgets
 import traitlets
 from IPython import get_ipython
 
+from superlearner._util.install_command import install_command
 from superlearner.errors import Unsupported
-from superlearner.installed import install_command
 from superlearner.views.panels.plot import Plot, Properties
 
 _STATIC = files("superlearner.views") / "static"

@@ -13,12 +13,12 @@ import ipywidgets
 
 from superlearner.cluster.client.sandbox import Sandbox
 from superlearner.errors import ClusterClosed, InvalidSpec
-from superlearner.views.explain import explain
-from superlearner.views.live import live
 from superlearner.views.panels.chart import Chart
 from superlearner.views.panels.load import LoadGenerator, Sample
 from superlearner.views.panels.panel import Panel, row
 from superlearner.views.panels.plot import PALETTE, Band, Plot, Series
+from superlearner.views.text.error_text import explain
+from superlearner.views.threads import live
 from superlearner.views.widgets.board import refuse_async
 
 

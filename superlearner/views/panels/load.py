@@ -10,9 +10,9 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
-from superlearner.core.faults import CLIENT
+from superlearner.core.link_faults import CLIENT
 from superlearner.errors import NoSandbox, SuperlearnerError
-from superlearner.views.explain import explain
+from superlearner.views.text.error_text import explain
 
 #: Seconds until a call counts as failed.
 TIMEOUT = 2.0

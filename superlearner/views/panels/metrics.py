@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
+from superlearner._util.immutable import immutable
 from superlearner.errors import InvalidSpec
-from superlearner.immutable import immutable
-from superlearner.views.format import shorten
-from superlearner.views.marks import origin
 from superlearner.views.panels.plot import PALETTE, Band, Plot, Series, Style
 from superlearner.views.panels.timeline import Point, Timeline
+from superlearner.views.text.numbers import shorten
+from superlearner.views.text.status_marks import origin
 
 
 @immutable

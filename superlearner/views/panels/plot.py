@@ -12,9 +12,9 @@ import math
 from collections.abc import Iterator, Sequence
 from typing import Any, Literal, get_args
 
+from superlearner._util.immutable import immutable
 from superlearner.errors import InvalidSpec
-from superlearner.immutable import immutable
-from superlearner.views.format import UNKNOWN, clock
+from superlearner.views.text.numbers import UNKNOWN, clock
 
 Style = Literal["line", "dashed", "step", "points", "line+points", "bars", "diamonds", "rings"]
 Scale = Literal["linear", "log", "time"]

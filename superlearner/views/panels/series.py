@@ -14,14 +14,14 @@ import ipywidgets
 
 from superlearner.cluster.client.history import History
 from superlearner.cluster.client.sandbox import Sandbox
+from superlearner.core.health.samples import KEPT, Short, lengthen
 from superlearner.core.history import Event
-from superlearner.core.picture.snapshot import ClusterSnapshot
-from superlearner.core.samples import KEPT, Short, lengthen
+from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.errors import InvalidSpec
 from superlearner.views.panels.chart import Chart
 from superlearner.views.panels.metrics import choose_metrics, metric_plots
 from superlearner.views.panels.timeline import Timeline
-from superlearner.views.series import series
+from superlearner.views.text.series import series
 from superlearner.views.widgets.board import Board, origin_of, refuse_async
 
 #: Seconds of the past that a live panel keeps.

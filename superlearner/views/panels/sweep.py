@@ -17,7 +17,7 @@ from typing import Any
 import ipywidgets
 
 from superlearner.errors import InvalidSpec, Unsupported
-from superlearner.sandbox.payload import cut
+from superlearner.sandbox.pickling.payload import cut
 from superlearner.views.panels.chart import Chart
 from superlearner.views.panels.panel import Panel, close_widget, in_browser, row
 from superlearner.views.panels.sweep_controls import Controls

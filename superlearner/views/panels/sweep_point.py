@@ -21,9 +21,9 @@ from superlearner import setting
 from superlearner.cluster.client.manager import Manager
 from superlearner.cluster.client.observer import observed_by
 from superlearner.errors import InvalidSpec
-from superlearner.testing.hosted.cluster import VirtualCluster
-from superlearner.testing.hosted.redirect import redirected
-from superlearner.views.recording import Recording
+from superlearner.testing.virtual.cluster import VirtualCluster
+from superlearner.testing.virtual.redirect import redirected
+from superlearner.views.replay.recording import Recording
 
 #: The parameters that are settings in seconds.
 DURATIONS = ("lease", "call_timeout", "connect_timeout", "move_timeout")

@@ -9,13 +9,13 @@ from itertools import groupby
 from statistics import median_low
 from typing import Any
 
+from superlearner.core.health.samples import NODE
 from superlearner.core.history import Event
-from superlearner.core.picture.snapshot import ClusterSnapshot
-from superlearner.core.samples import NODE
-from superlearner.views.faults import what
+from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.views.panels.plot import GREY, Band
-from superlearner.views.placement import Scores, scores
-from superlearner.views.sentences import told
+from superlearner.views.text.faults import what
+from superlearner.views.text.placement import Scores, scores
+from superlearner.views.text.sentences import told
 
 #: Unix time and value; None begins a gap.
 Point = tuple[float, float | None]

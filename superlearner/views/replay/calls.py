@@ -8,8 +8,8 @@ from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 from superlearner.core.message_reports import MessageReport
-from superlearner.views import format as fmt
 from superlearner.views.replay.steps import CLIENT, OUTSIDE, Mark, Order, Step
+from superlearner.views.text import numbers as fmt
 
 #: Seconds of waiting from which a sentence mentions it.
 LONG_WAIT = 0.5

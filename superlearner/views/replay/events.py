@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 
 from superlearner.core.history import Event
-from superlearner.views import sentences
 from superlearner.views.replay.narration import narrate
 from superlearner.views.replay.steps import CLUSTER, Mark, Order, Step
+from superlearner.views.text import sentences
 
 #: Events that a neighbouring step already covers, or that do not concern the experiment.
 _SKIPPED = frozenset(

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from superlearner.core.history import Event
-from superlearner.views import format as fmt
-from superlearner.views.faults import ends
-from superlearner.views.sentences import reason, was_wanted, why
+from superlearner.views.text import numbers as fmt
+from superlearner.views.text.faults import ends
+from superlearner.views.text.sentences import reason, was_wanted, why
 
 
 def narrate(event: Event, restart: Event | None, who: str) -> str | None:

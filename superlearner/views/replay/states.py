@@ -13,12 +13,12 @@ from dataclasses import replace
 from typing import Any, NamedTuple
 
 from superlearner.core.history import Event
-from superlearner.core.picture.rows import MEASURED
-from superlearner.core.picture.snapshot import ClusterSnapshot
+from superlearner.core.snapshot.cluster import ClusterSnapshot
+from superlearner.core.snapshot.rows import MEASURED
 from superlearner.errors import MissedEvents
-from superlearner.views.record import difference
 from superlearner.views.replay.steps import Order, Step
-from superlearner.views.stage import TABLES, Known, Recent, State, place_of, stage
+from superlearner.views.stage.layout import TABLES, Known, Recent, State, place_of, stage
+from superlearner.views.stage.playback import difference
 
 #: An event that arrives more than this many seconds late changes the stage at its arrival.
 _LATE = 1.0

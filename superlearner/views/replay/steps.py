@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Literal, NamedTuple
 
-from superlearner.views import format as fmt
+from superlearner.views.text import numbers as fmt
 
 #: The lanes that are not a process: this client, other callers, and what happens to nodes and links.
 CLIENT, OUTSIDE, CLUSTER = "@client", "@outside", "@cluster"

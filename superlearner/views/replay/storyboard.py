@@ -10,14 +10,12 @@ from functools import reduce
 from math import inf
 from typing import Any
 
+from superlearner.core.checking.operations import Operation
 from superlearner.core.history import Event
-from superlearner.core.operations import Operation
-from superlearner.core.picture.rows import MEASURED
-from superlearner.views.marks import origin
-from superlearner.views.record import difference, merged
-from superlearner.views.recording import Recording
+from superlearner.core.snapshot.rows import MEASURED
 from superlearner.views.replay.calls import Call, call_steps, join, join_round_trips, sandbox_of
 from superlearner.views.replay.events import event_step, lane_of, notable
+from superlearner.views.replay.recording import Recording
 from superlearner.views.replay.states import States
 from superlearner.views.replay.steps import (
     CLIENT,
@@ -30,7 +28,9 @@ from superlearner.views.replay.steps import (
     generalise,
     without_numbers,
 )
-from superlearner.views.stage import State
+from superlearner.views.stage.layout import State
+from superlearner.views.stage.playback import difference, merged
+from superlearner.views.text.status_marks import origin
 
 #: Maximum steps of a replay, and maximum lanes for processes.
 MAX_STEPS, MAX_LANES = 200, 4

@@ -9,10 +9,10 @@ from typing import Any, Self
 import ipywidgets
 
 from superlearner.core.history import Event
-from superlearner.core.picture.snapshot import ClusterSnapshot
+from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.errors import InvalidSpec
-from superlearner.views.explain import explain, why_old
-from superlearner.views.live import GATHER, live
+from superlearner.views.text.error_text import explain, why_old
+from superlearner.views.threads import GATHER, live
 from superlearner.views.widgets.base import Picture
 
 #: The boards that are live, by what they show. A cell that is run again takes over from its older self,
@@ -25,7 +25,7 @@ class Board:
     """Pictures of one thing in a cluster, kept up to date until `close`.
 
     A subclass says what to show (`draw`, on the writer's thread); everything it shows comes from the cluster's own
-    `superlearner.cluster.client.picture.LivePicture`, and is never asked for.
+    `superlearner.cluster.client.live_snapshot.LivePicture`, and is never asked for.
     A board is displayed like any value in a notebook; elsewhere `text` is the same thing.
     """
 

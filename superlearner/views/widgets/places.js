@@ -39,7 +39,7 @@ function tree(processes) {
   Object.assign(last, { of: processes, tree: found });
   return found;
 }
-/** Those of each sandbox, as in `superlearner.views.stage.trees`. */
+/** Those of each sandbox, as in `superlearner.views.stage.layout.trees`. */
 const trees = remembered(processes => {
   const found = {};
   for (const id in processes) (found[id.slice(0, id.indexOf("/"))] ??= []).push(inTree(processes[id], id));

@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from importlib.resources import files
 
-from superlearner.views import predicted
-from superlearner.views.page import STYLES, code
 from superlearner.views.replay.storyboard import transcript
+from superlearner.views.stage import predictions
+from superlearner.views.web.page import STYLES, code
 from superlearner.views.widgets.base import Picture
 
 _STATIC = files("superlearner.views") / "static"
@@ -36,7 +36,7 @@ class ReplayWidget(Picture):
     def text(self) -> str:
         """Return all steps as text."""
         return "\n".join(
-            filter(None, [transcript(self.view), predicted.told(self.view.get("predicted", {}))])
+            filter(None, [transcript(self.view), predictions.told(self.view.get("predicted", {}))])
         )
 
     def close(self) -> None:

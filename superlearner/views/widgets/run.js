@@ -1,7 +1,7 @@
 // A run: a first moment and the changes since. Pure, apart from its own memory; the same for live and recorded runs.
 const TABLES = ["nodes", "sandboxes", "processes", "left"], KEPT = 4000, STRIDE = 100;
 
-/** The moment after a change; `superlearner.views.record.merged` in Python. */
+/** The moment after a change; `superlearner.views.stage.playback.merged` in Python. */
 function merged(state, change) {
   const later = { ...state, at: change.at };
   for (const [name, rows] of Object.entries(change.rows ?? {})) {

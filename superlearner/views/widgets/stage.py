@@ -10,26 +10,27 @@ import traitlets
 
 from superlearner.cluster.client.history import History
 from superlearner.cluster.client.sandbox import Sandbox
+from superlearner.core.health.samples import Short
 from superlearner.core.history import Event
-from superlearner.core.picture.snapshot import ClusterSnapshot
-from superlearner.core.samples import Short
+from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.errors import NoSandbox
-from superlearner.views import placement, predicted
-from superlearner.views.actions import Action, Question
-from superlearner.views.alerts import alerts
-from superlearner.views.controls import Controls
-from superlearner.views.desk import Press
-from superlearner.views.effects import carry_out
-from superlearner.views.faults import faults
-from superlearner.views.feed import feed
-from superlearner.views.marks import origin
-from superlearner.views.nodes import nodes
-from superlearner.views.page import SCRIPTS, STYLES, code, recorded
-from superlearner.views.record import Record, is_news, live_record, record_of
-from superlearner.views.sandboxes import sandboxes
-from superlearner.views.stage import text
-from superlearner.views.still import still
-from superlearner.views.tree import TreeView, tree
+from superlearner.views.controls.actions import Action, Question
+from superlearner.views.controls.button_state import Press
+from superlearner.views.controls.controller import Controls
+from superlearner.views.controls.effects import carry_out
+from superlearner.views.stage import predictions
+from superlearner.views.stage.layout import text
+from superlearner.views.stage.playback import Record, is_news, live_record, record_of
+from superlearner.views.stage.still import still
+from superlearner.views.text import placement
+from superlearner.views.text.alerts import alerts
+from superlearner.views.text.faults import faults
+from superlearner.views.text.feed import feed
+from superlearner.views.text.nodes import nodes
+from superlearner.views.text.sandboxes import sandboxes
+from superlearner.views.text.status_marks import origin
+from superlearner.views.text.tree import TreeView, tree
+from superlearner.views.web.page import SCRIPTS, STYLES, code, recorded
 from superlearner.views.widgets.base import Picture
 from superlearner.views.widgets.board import Board, close_widget, origin_of, refuse_async
 from superlearner.views.widgets.parts import Part
@@ -51,9 +52,9 @@ class StageWidget(Picture):
 
     _esm = code(SCRIPTS)
     _css = code(STYLES)
-    #: The buttons and the status line, as `superlearner.views.desk.as_dict` makes them.
+    #: The buttons and the status line, as `superlearner.views.controls.button_state.as_dict` makes them.
     desk = traitlets.Dict().tag(sync=True)
-    #: What was predicted of processes, as `superlearner.views.predicted.MARKS`.
+    #: What was predicted of processes, as `superlearner.views.stage.predictions.MARKS`.
     marks = traitlets.Dict().tag(sync=True)
     #: ``events`` hides measurements and tables; empty shows all.
     part = traitlets.Unicode("").tag(sync=True)
@@ -89,7 +90,7 @@ class StageWidget(Picture):
 
     def text(self) -> str:
         """Return the newest moment in words."""
-        lines = [text(self.state), self.view.get("note"), predicted.told(self.marks)]
+        lines = [text(self.state), self.view.get("note"), predictions.told(self.marks)]
         return f"({origin(self.view['real'])}) " + "\n".join(filter(None, lines))
 
     def svg(self) -> str:
@@ -279,7 +280,7 @@ class StageBoard(Board):
             self.stage.view = view
         self.stage.marks = {
             id: dict(marks)
-            for id, marks in list(predicted.MARKS.items())
+            for id, marks in list(predictions.MARKS.items())
             if id in self._record.state["sandboxes"]
         }
         if not self._controls.selected:

@@ -1,0 +1,62 @@
+"""Frozen dataclasses with slots that are sent and changed by the hundred: the same values, several times as fast."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import fields
+from functools import cache
+from operator import attrgetter
+from typing import Any, TypeVar, cast
+
+T = TypeVar("T")
+
+
+def quick_to_send(of: type[T]) -> type[T]:
+    """Make a frozen dataclass with slots, and at least two fields, quick to pickle.
+
+    A plain one looks up its fields for each value. The pickles are read by either.
+
+    >>> import pickle
+    >>> from superlearner.core.info import LeaseInfo
+    >>> pickle.loads(pickle.dumps(LeaseInfo(1.0, 4.0)))
+    LeaseInfo(heard_at=1.0, ends_at=4.0, suspected=False)
+    """
+    made: Any = of
+    read, _ = _access(made)
+    made.__getstate__ = lambda value: read(value)  # noqa: PLW0108 - `read` alone would not be a method
+    made.__setstate__ = _fill
+    return of
+
+
+def changed(value: T, **changes: Any) -> T:
+    """Return a copy with other values in some fields, as `dataclasses.replace` does, without calling ``__init__``.
+
+    >>> from superlearner.core.info import LeaseInfo
+    >>> changed(LeaseInfo(1.0, 4.0), suspected=True)
+    LeaseInfo(heard_at=1.0, ends_at=4.0, suspected=True)
+    """
+    return copy_as(type(value), value, **changes)
+
+
+def copy_as(of: type[T], value: object, **changes: Any) -> T:
+    """Return a copy of another class, which has all fields of `value`; its other fields are in `changes`."""
+    made = object.__new__(of)
+    read, setters = _access(cast("Any", type(value)))
+    for put, item in zip(setters.values(), read(value), strict=True):
+        put(made, item)
+    _, setters = _access(cast("Any", of))
+    for name, item in changes.items():
+        setters[name](made, item)
+    return made
+
+
+def _fill(value: object, state: Iterable[Any]) -> None:
+    for put, item in zip(_access(cast("Any", type(value)))[1].values(), state, strict=False):
+        put(value, item)
+
+
+@cache
+def _access(of: Any) -> tuple[Callable[[Any], tuple[Any, ...]], dict[str, Callable[[Any, Any], None]]]:
+    """Return what reads all fields of a dataclass with slots, and what sets each, though it is frozen."""
+    names = [field.name for field in fields(of)]
+    return attrgetter(*names), {name: getattr(of, name).__set__ for name in names}

@@ -1,0 +1,1 @@
+"""Building blocks for the results of operations: rows, pagination and fan-out queries."""

@@ -1,0 +1,129 @@
+"""The picture of a cluster that keeps itself up to date: one for each manager, however many views look at it."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from collections import deque
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from typing import Any, Literal
+
+from superlearner import setting
+from superlearner.cluster.client.session import Session
+from superlearner.core.history import Event
+from superlearner.core.snapshot.cluster import ClusterSnapshot
+from superlearner.core.snapshot.rows import ENDED, MEASURED, RECONNECTED, RECONNECTING
+from superlearner.errors import MissedEvents, SuperlearnerError
+
+logger = logging.getLogger(__name__)
+#: The number of newest events that are kept beside the picture.
+EVENTS = 400
+#: Seconds between two pictures that are asked for because events cannot continue the last one.
+_RELOAD = 0.1
+
+
+class LivePicture:
+    """Folds the events of a cluster for as long as somebody watches.
+
+    When the connection is lost the picture stays as it was, with ``control_plane`` ``reconnecting``, then ``ended``.
+    """
+
+    def __init__(self, session: Session) -> None:
+        self._session = session
+        #: The newest picture.
+        self.snapshot = ClusterSnapshot()
+        #: The newest events, oldest first.
+        self.events: deque[Event] = deque(maxlen=EVENTS)
+        #: The newest samples of each node, oldest first.
+        self.samples: dict[str, deque[Mapping[str, Any]]] = {}
+        #: When something last came from the cluster, on the monotonic clock.
+        self.heard_at = 0.0
+        self._watchers: dict[object, Callable[[], None]] = {}
+        self._subscriptions: list[Callable[[], None]] = []
+        #: Events that came while the picture was asked for.
+        self._came: list[Event] = []
+        self._loading: asyncio.Task[None] | None = None
+
+    def watch(self, changed: Callable[[], None]) -> Callable[[], None]:
+        """Call `changed` after each change of the picture; return a function that ends that.
+
+        The first watcher waits for the picture. `changed` runs on the thread that serves the connection: it must not
+        wait, nor ask the cluster.
+        """
+        key = object()
+        self._watchers[key] = changed
+        if len(self._watchers) == 1:
+            self._session.run(self._begin())
+        return lambda: self._leave(key)
+
+    def _leave(self, key: object) -> None:
+        if self._watchers.pop(key, None) is not None and not self._watchers:
+            for end in self._subscriptions:
+                end()
+            self._subscriptions.clear()
+
+    async def _begin(self) -> None:
+        transport = self._session.transport
+        kinds = (None, MEASURED, RECONNECTING, RECONNECTED, ENDED)
+        self._subscriptions = [transport.subscribe(self._take, kind) for kind in kinds]
+        self._loading = asyncio.create_task(self._load(0.0))
+        await asyncio.shield(self._loading)
+
+    async def _load(self, delay: float) -> None:
+        """Ask for the picture, and fold what comes meanwhile."""
+        await asyncio.sleep(delay)
+        ask = self._session.transport.ask
+        try:
+            self.snapshot = await ask("snapshot")
+            last = self.events[-1].seq if self.events else max(0, self.snapshot.seq - EVENTS)
+            self.events.extend(await ask("events", since=last))
+            limit = setting.get("telemetry.samples")
+            self.samples = {node: deque(kept, maxlen=limit) for node, kept in (await ask("metrics")).items()}
+            self.heard_at = time.monotonic()
+        except SuperlearnerError as error:
+            logger.debug("superlearner: no picture of the cluster: %s", error)
+        came, self._came, self._loading = self._came, [], None
+        for event in came:
+            self._fold(event)
+        self._tell()
+
+    def _take(self, event: Event) -> None:
+        if self._loading is not None:
+            self._came.append(event)
+            return
+        self._fold(event)
+        self._tell()
+
+    def _fold(self, event: Event) -> None:
+        self.heard_at = time.monotonic()
+        if event.seq and (not self.events or event.seq > self.events[-1].seq):
+            self.events.append(event)
+        if event.kind in {RECONNECTING, ENDED}:
+            lost: Literal["reconnecting", "ended"] = "ended" if event.kind == ENDED else "reconnecting"
+            cluster = replace(self.snapshot.cluster, control_plane=lost)
+            self.snapshot = replace(self.snapshot, cluster=cluster, at=event.at)
+        elif event.kind == RECONNECTED:
+            self._reload()
+        else:
+            try:
+                self.snapshot = self.snapshot.after(event)
+            except MissedEvents:
+                self._reload()
+            if event.kind == MEASURED:
+                self._keep_samples()
+
+    def _keep_samples(self) -> None:
+        for node, sample in self.snapshot.measured.items():
+            kept = self.samples.setdefault(node, deque(maxlen=setting.get("telemetry.samples")))
+            if "at" in sample and (not kept or kept[-1]["at"] < sample["at"]):
+                kept.append(sample)
+
+    def _reload(self) -> None:
+        if self._loading is None:
+            self._loading = asyncio.get_running_loop().create_task(self._load(_RELOAD))
+
+    def _tell(self) -> None:
+        for changed in list(self._watchers.values()):
+            changed()

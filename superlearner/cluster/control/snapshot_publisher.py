@@ -1,0 +1,212 @@
+"""Keeps the picture of a cluster: makes the rows of what has changed, and folds them as every subscriber does."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from superlearner.cluster.wire.addresses import plain_address
+from superlearner.core.control.records import SandboxRecord
+from superlearner.core.health.alert_rules import UnsavedStates
+from superlearner.core.health.alerts import Alert
+from superlearner.core.health.scores import ClusterScore
+from superlearner.core.health.thresholds import Thresholds
+from superlearner.core.history import Event
+from superlearner.core.info import NodeInfo, NodeStatus, SandboxInfo
+from superlearner.core.link_faults import FaultRecord, frozen
+from superlearner.core.snapshot import trees
+from superlearner.core.snapshot.cluster import ClusterSnapshot
+from superlearner.core.snapshot.rows import ClusterRow, Rows
+from superlearner.core.snapshot.trees import TreeRows
+
+if TYPE_CHECKING:
+    from superlearner.cluster.control.driver import ControlDriver
+
+T = TypeVar("T")
+#: One event in so many carries everything, or in as many as there are sandboxes if these are more. A recorded moment
+#: is found by reading on from the last such event.
+FULL_EVERY = 5000
+#: Events that may come with each call. What they change comes with the next other event, and with the next sample.
+_FREQUENT = frozenset({"checkpoint_stored"})
+
+
+class PictureKeeper:
+    """The picture of one control plane.
+
+    Parameters
+    ----------
+    plane
+        The control plane.
+    thresholds
+        The limits by which the health of nodes is judged.
+    """
+
+    def __init__(self, plane: ControlDriver, thresholds: Thresholds) -> None:
+        self._plane = plane
+        policy = plane.state.policy
+        self._run = ClusterRow(
+            run=plane.now(), partition=policy.partition, lease=policy.lease, thresholds=thresholds
+        )
+        #: The newest picture, and that after the last event which carried its changes.
+        self.snapshot = self._recorded = ClusterSnapshot()
+        #: The faults in force and the alerts that are not resolved; whoever changes them sets them here, before the
+        #: event that tells of it.
+        self.faults: tuple[FaultRecord, ...] = ()
+        self.alerts: tuple[Alert, ...] = ()
+        self.health: ClusterScore | None = None
+        #: What of the sandboxes' states is in no checkpoint.
+        self.unsaved = UnsavedStates()
+        #: Nodes, sandboxes and groups whose rows may have changed since the last event.
+        self._nodes: set[str] = set()
+        self._sandboxes: set[str] = set()
+        self._groups: set[str] = set()
+        #: Changes of process trees for the next event, and sandboxes whose trees changed without one.
+        self._trees: dict[str, TreeRows] = {}
+        self._quiet_trees: set[str] = set()
+        self._until_full = 0
+
+    # -- With events -----------------------------------------------------------------------------------
+
+    def note_node(self, name: str) -> None:
+        """Note that what is known of a node has changed."""
+        self._nodes.add(name)
+
+    def note_tree(self, sandbox: str, rows: TreeRows) -> None:
+        """Note a change of a process tree that the next event brings."""
+        self._trees[sandbox] = rows
+
+    def take_changes(self, events: Sequence[Event]) -> Rows:
+        """Return the rows of everything that has changed since the last event, for the last of `events`."""
+        seq = events[-1].seq
+        self._sandboxes |= {str(event.sandbox) for event in events if self.unsaved.note(event)}
+        if self._until_full and all(event.kind in _FREQUENT for event in events):
+            self.snapshot = replace(self.snapshot, seq=seq)
+            return Rows(self._plane.now())
+        # Also what a sample has brought meanwhile: no journal has that.
+        rows = replace(self._changes(self._recorded), trees=self._tree_rows())
+        self._nodes.clear()
+        self._sandboxes.clear()
+        self._groups.clear()
+        self.snapshot = self._recorded = self.snapshot.changed(rows, seq)
+        if self._until_full == 0:
+            self._until_full = max(FULL_EVERY, len(self.snapshot.sandbox_rows))
+            rows = self.snapshot.rows()
+        self._until_full -= 1
+        return rows
+
+    def end(self) -> None:
+        """Show the cluster as ended from the next event on."""
+        self._run = replace(self._run, control_plane="ended")
+
+    def begin_again(self) -> None:
+        """Let the next event carry everything, since events before it may be missing where it is read."""
+        self._until_full = 0
+
+    # -- Without events --------------------------------------------------------------------------------
+
+    def measure(self, node: str, sample: Mapping[str, Any]) -> Rows:
+        """Take a node's sample, and return it as a row."""
+        return self._fold(replace(self._changes(), measured={node: {**sample, **self._heard(node)}}))
+
+    def change_tree(self, sandbox: str, rows: TreeRows) -> Rows:
+        """Take a change of a process tree that no event brings, and return it as a row."""
+        self._quiet_trees.add(sandbox)
+        return self._fold(Rows(self._plane.now(), trees={sandbox: rows}))
+
+    def _fold(self, rows: Rows) -> Rows:
+        self.snapshot = self.snapshot.changed(rows, self.snapshot.seq)
+        return rows
+
+    def now(self) -> ClusterSnapshot:
+        """Return the cluster as it is at this moment."""
+        measured = self.snapshot.measured
+        heard = {name: {**measured.get(name, {}), **self._heard(name)} for name in self._plane.state.nodes}
+        return self.snapshot.changed(replace(self._changes(), measured=heard), self.snapshot.seq)
+
+    def _heard(self, node: str) -> dict[str, float]:
+        record = self._plane.state.nodes.get(node)
+        return {} if record is None else {"heard_at": record.heard_at}
+
+    # -- Rows ------------------------------------------------------------------------------------------
+
+    def _changes(self, before: ClusterSnapshot | None = None) -> Rows:
+        """Return the rows that differ from a picture, else from the newest, without trees and measurements."""
+        state, before = self._plane.state, before or self.snapshot
+        nodes, sandboxes, groups = state.take_changes()
+        self._nodes |= nodes
+        if self.faults != before.faults:
+            self._nodes |= {name for name in state.nodes if frozen(name, (*before.faults, *self.faults))}
+        self._sandboxes |= sandboxes
+        self._groups |= groups
+        reachable, known = state.reach
+        cluster = replace(
+            self._run, address=plain_address(self._plane.address), reachable=reachable, known=known
+        )
+        return Rows(
+            at=self._plane.now(),
+            cluster=None if cluster == before.cluster else cluster,
+            nodes=_changed(before.node_rows, {name: self._node(name) for name in self._nodes}),
+            sandboxes=_changed(before.sandbox_rows, {id: self._sandbox(id) for id in self._sandboxes}),
+            groups=_changed(before.group_rows, {id: state.group(id) for id in self._groups}),
+            faults=None if self.faults == before.faults else self.faults,
+            alerts=None if self.alerts == before.alerts else self.alerts,
+            health=None if self.health == before.health else self.health,
+        )
+
+    def _tree_rows(self) -> dict[str, TreeRows | None]:
+        changed, self._trees = self._trees, {}
+        quiet, self._quiet_trees = self._quiet_trees, set()
+        rows: dict[str, TreeRows | None] = dict(changed)
+        for id in quiet:
+            tree = self.snapshot.tree_rows.get(id)
+            if tree is None:
+                continue
+            if id in changed:
+                tree = trees.after(tree, changed[id])
+            rows[id] = TreeRows(tuple(tree.values()), complete=True)
+        gone = (id for id in self._sandboxes if id not in self._plane.state.sandboxes)
+        return rows | dict.fromkeys(id for id in gone if id in self.snapshot.tree_rows or id in rows)
+
+    def _node(self, name: str) -> NodeInfo | None:
+        facts, record = self._plane.known.get(name), self._plane.state.nodes.get(name)
+        if facts is None:
+            return None
+        status: NodeStatus = "down"
+        if record is not None:
+            status = "draining" if record.load.draining else "suspected" if record.suspected else "up"
+        silent = record is not None and (record.suspected or frozen(name, self.faults))
+        return NodeInfo(
+            name=name,
+            address=facts["address"],
+            pid=facts["pid"],
+            status=status,
+            health="critical" if record is None else "healthy",
+            memory_limit=facts["memory"],
+            labels=facts["labels"],
+            # While it asks for its lease again and again, that would change all the time.
+            lease=self._plane.state.lease_of(name) if record and silent else None,
+            reason=facts.get("reason") if record is None else None,
+            joined_at=facts["joined_at"],
+        )
+
+    def _sandbox(self, id: str) -> SandboxInfo | None:
+        record = self._plane.state.sandboxes.get(id)
+        return None if record is None else self.row(record)
+
+    def row(self, record: SandboxRecord) -> SandboxInfo:
+        """Return a sandbox without its measurements."""
+        state = self._plane.state
+        info = record.info(
+            failed_starts=state.failed_starts(record.id),
+            move=state.move_of(record.id),
+            unsaved=self.unsaved.of(record.id),
+        )
+        return info if info.checkpoint is not None else replace(info, checkpoint=self._plane.left(record.id))
+
+
+def _changed(
+    before: Mapping[str, object], rows: Mapping[str, T] | Mapping[str, T | None]
+) -> dict[str, T | None]:
+    """Return those of the rows that differ from the ones before."""
+    return {key: row for key, row in rows.items() if before.get(key) != row}

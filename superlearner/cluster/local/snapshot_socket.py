@@ -1,0 +1,87 @@
+"""The picture of the shared local cluster on a private Unix socket, for programs that do without Dask.
+
+Whoever connects gets the whole picture as one JSON document. Only the user who owns the cluster can connect.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import socket
+from collections.abc import AsyncIterator, Callable
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from superlearner._util.paths import runtime_dir
+
+if TYPE_CHECKING:
+    import asyncio
+
+    from superlearner.core.snapshot.cluster import ClusterSnapshot
+
+#: Seconds to wait for a picture: a frozen scheduler sends none.
+PATIENCE = 5.0
+
+
+def socket_path() -> Path:
+    """Return the path of the socket."""
+    return runtime_dir() / "picture.sock"
+
+
+@contextlib.asynccontextmanager
+async def served(look: Callable[[], ClusterSnapshot]) -> AsyncIterator[None]:
+    """Serve the picture for as long as the block lasts; without a socket if its path is too long for one."""
+    # Those who only read the picture do without these.
+    import asyncio
+    import logging
+
+    from superlearner.core.plain_data import to_plain
+
+    async def send(_reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        picture = look()
+        rows = replace(picture.rows(), measured=picture.measured)
+        with contextlib.suppress(OSError):
+            writer.write(json.dumps({"seq": picture.seq, "rows": to_plain(rows)}).encode())
+            await writer.drain()
+            writer.close()
+            await writer.wait_closed()
+
+    path = socket_path()
+    path.unlink(missing_ok=True)  # of a scheduler that was killed
+    try:
+        server = await asyncio.start_unix_server(send, path)
+    except OSError as error:
+        logging.getLogger(__name__).warning("superlearner: no picture is served at %s: %s", path, error)
+        yield
+        return
+    path.chmod(0o600)
+    try:
+        async with server:
+            yield
+    finally:
+        path.unlink(missing_ok=True)
+
+
+def read_picture() -> ClusterSnapshot | None:
+    """Return the picture of the running local cluster; None if none answers."""
+    parts = []
+    with socket.socket(socket.AF_UNIX) as connection:
+        connection.settimeout(PATIENCE)
+        try:
+            connection.connect(os.fspath(socket_path()))
+            while part := connection.recv(1 << 16):
+                parts.append(part)
+        except OSError:
+            return None
+    try:
+        plain = json.loads(b"".join(parts))
+    except ValueError:  # it ended meanwhile
+        return None
+    # Where no cluster runs, the answer comes without the time that these take.
+    from superlearner.core.plain_data import from_plain
+    from superlearner.core.snapshot.cluster import ClusterSnapshot
+    from superlearner.core.snapshot.rows import Rows
+
+    return ClusterSnapshot().changed(from_plain(Rows, plain["rows"]), plain["seq"])

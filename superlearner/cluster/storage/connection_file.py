@@ -1,0 +1,188 @@
+"""The connection file of a local cluster: its scheduler's address, its process and its TLS keys.
+
+Only its owner can read the file, since it holds the keys.
+"""
+
+from __future__ import annotations
+
+import copy
+import json
+import os
+import shutil
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from superlearner._util.paths import runtime_dir, state_dir, write_private
+from superlearner.cluster.wire.addresses import plain_address
+from superlearner.cluster.wire.processes import identity
+from superlearner.errors import ClusterNotFound
+
+if TYPE_CHECKING:
+    import psutil
+    from distributed import Security
+
+#: What follows the name of a damaged journal that was set aside, before the Unix time at which it was.
+DAMAGED = ".damaged-"
+
+
+@dataclass(frozen=True)
+class SchedulerAddress:
+    """Address and TLS settings of a scheduler that superlearner did not start."""
+
+    address: str
+    security: Security
+    #: The URL of Dask's own dashboard, where it is served.
+    dashboard: str | None = None
+
+
+@dataclass(frozen=True)
+class ConnectionInfo:
+    """The content of a connection file: how to reach a local cluster."""
+
+    address: str
+    pid: int
+    #: The process's start time by the clock of then.
+    started: float
+    nodes: tuple[str, ...]
+    #: The keys, as PEM text.
+    tls: dict[str, str] = field(repr=False)
+    #: The URL of Dask's own dashboard, where it is served.
+    dashboard: str | None = None
+    #: The connection file; None for a cluster that belongs to one process.
+    path: str | None = None
+    #: The directory for its processes' temporary files.
+    directory: str | None = None
+    #: The state directory, which outlives the cluster. None: state is in the temporary files.
+    state: str | None = None
+    #: The process as `superlearner.cluster.wire.processes.identity` names it.
+    identity: str | None = None
+
+    @property
+    def security(self) -> Security:
+        """Dask's security object with these keys."""
+        return security_from(self.tls)
+
+    @property
+    def plain_address(self) -> str:
+        """The address with a scheme that any Dask client knows."""
+        return plain_address(self.address)
+
+    @property
+    def alive(self) -> bool:
+        """Whether the daemon's process is running."""
+        return daemon_process(self) is not None
+
+    def save(self, path: Path) -> None:
+        """Write the connection file atomically, readable by its owner only."""
+        write_private(path, json.dumps(asdict(self)))
+
+    def forget(self) -> None:
+        """Remove the files of a cluster that has ended, and none of its successor."""
+        if self.path:
+            left = read_connection(path := Path(self.path))
+            if left is not None and (left.pid, left.identity) == (self.pid, self.identity):
+                path.unlink(missing_ok=True)
+        if self.directory and Path(self.directory).name.startswith("superlearner-"):  # as all are
+            shutil.rmtree(self.directory, ignore_errors=True)
+
+    @classmethod
+    def parse(cls, text: str) -> ConnectionInfo:
+        """Read what `save` wrote; raise ValueError, TypeError or KeyError for anything else."""
+        plain: dict[str, Any] = json.loads(text)
+        read = cls(**{**plain, "nodes": tuple(plain["nodes"])})
+        kinds = {"address": str, "pid": int, "started": float, "tls": dict}
+        if not all(isinstance(getattr(read, name), kind) for name, kind in kinds.items()):
+            raise TypeError("a field is of another type")
+        return read
+
+
+def security_from(tls: dict[str, str]) -> Security:
+    """Return the Dask security object with these keys."""
+    from superlearner.cluster.wire.security import ClusterSecurity
+
+    return ClusterSecurity(require_encryption=True, **tls)
+
+
+def as_client(security: Security) -> Security:
+    """Return the keys with which a worker connects as a client.
+
+    These are its own where it has none for clients: Dask's commands are given one pair alone.
+    """
+    if security.tls_client_cert is not None:
+        return security
+    keys = copy.copy(security)
+    keys.tls_client_cert = security.tls_worker_cert
+    keys.tls_client_key = security.tls_worker_key
+    return keys
+
+
+def connection_path() -> Path:
+    """Return the path of the shared local cluster's connection file."""
+    return runtime_dir() / "cluster.json"
+
+
+def journal_path() -> Path:
+    """Return the path of the shared local cluster's event log, which outlives the cluster."""
+    return state_dir() / "journal.sqlite"
+
+
+def state_path() -> Path:
+    """Return the shared local cluster's state directory, which outlives a killed cluster."""
+    return state_dir() / "cluster"
+
+
+def find_connection() -> ConnectionInfo | None:
+    """Return the running shared local cluster of this machine, or None."""
+    connection = read_connection(connection_path())
+    return connection if connection is not None and connection.alive else None
+
+
+def read_connection(path: Path) -> ConnectionInfo | None:
+    """Return what a connection file says, None if there is none; its cluster may have ended."""
+    try:
+        with path.open(encoding="utf-8") as file:
+            if os.fstat(file.fileno()).st_uid != os.getuid():
+                # Its author could make this process connect to a scheduler that runs their code.
+                raise ClusterNotFound(f"The connection file {path} belongs to another user; remove it.")
+            return ConnectionInfo.parse(file.read())
+    except FileNotFoundError:
+        return None
+    except (OSError, ValueError, TypeError, KeyError) as error:
+        raise ClusterNotFound(
+            f"The connection file {path} cannot be read ({_why_unreadable(error)}); remove it."
+        ) from None
+
+
+def _why_unreadable(error: Exception) -> str:
+    """Say why a connection file cannot be read, without quoting it: it holds keys."""
+    if isinstance(error, OSError):
+        return str(error.strerror)
+    return "it is truncated, or was not written by superlearner"
+
+
+def daemon_process(connection: ConnectionInfo) -> psutil.Process | None:
+    """Return the daemon's process; None if it has ended, also when its pid was reused."""
+    import psutil
+
+    if connection.identity is not None and connection.identity != identity(connection.pid):
+        return None
+    try:
+        process = psutil.Process(connection.pid)
+        if connection.identity is None and abs(process.create_time() - connection.started) > 1:
+            return None  # the file of an older version
+        if is_zombie(process):
+            return None
+    except psutil.NoSuchProcess:
+        return None
+    return process
+
+
+def is_zombie(process: psutil.Process) -> bool:
+    """Return whether a process has ended but was not reaped by its parent."""
+    import psutil
+
+    try:
+        return bool(process.status() == psutil.STATUS_ZOMBIE)
+    except psutil.NoSuchProcess:
+        return True

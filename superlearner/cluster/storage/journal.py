@@ -1,0 +1,225 @@
+"""The journal: the event log in an SQLite file, readable while the cluster runs and after it has ended."""
+
+from __future__ import annotations
+
+import json
+import os
+import sqlite3
+from collections.abc import Collection, Iterator
+from contextlib import closing, contextmanager, suppress
+from pathlib import Path
+
+from superlearner._util.clocks import unix_time
+from superlearner.cluster.storage.connection_file import DAMAGED
+from superlearner.core.health.samples import KEPT, Short
+from superlearner.core.history import Event
+from superlearner.core.snapshot.serialization import event_from_plain, event_to_plain
+from superlearner.errors import SuperlearnerError
+
+_SCHEMA = """
+CREATE TABLE IF NOT EXISTS events (
+    seq INTEGER PRIMARY KEY, at REAL NOT NULL, kind TEXT NOT NULL, sandbox TEXT, event TEXT NOT NULL
+)"""
+_SAMPLES = (
+    "CREATE TABLE IF NOT EXISTS samples (number INTEGER PRIMARY KEY, at REAL NOT NULL, sample TEXT NOT NULL)"
+)
+#: Old samples are removed after each so many new ones.
+_SWEEP = 500
+
+#: SQLite's codes for a file that is none of its own, or lacks what it should have.
+_DAMAGE = {sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_ERROR}
+
+_INSERT = "INSERT INTO events VALUES (?, ?, ?, ?, ?)"
+
+
+class Journal:
+    """Appends events to an SQLite file that only its owner can read.
+
+    A commit does not wait for the disk (``synchronous=NORMAL`` with a write-ahead log). The file survives the death
+    of the process at any moment; after a power failure the newest events may be missing.
+    """
+
+    def __init__(self, path: str | Path) -> None:
+        os.close(os.open(path, os.O_CREAT | os.O_RDWR, 0o600))
+        self._path = path
+        self._identity = _identity(path)
+        self._database = sqlite3.connect(path, isolation_level=None)
+        try:
+            self._database.execute("PRAGMA journal_mode=WAL")
+            self._database.execute("PRAGMA synchronous=NORMAL")
+            # Two control planes writing into one journal would interleave two histories.
+            self._database.execute("PRAGMA locking_mode=NORMAL")
+            self._database.execute(_SCHEMA)
+            self._database.execute(_SAMPLES)
+        except sqlite3.Error:
+            self._database.close()
+            raise
+
+    @property
+    def last_seq(self) -> int:
+        """The highest sequence number in the file; 0 if it is empty."""
+        (last,) = self._database.execute("SELECT coalesce(max(seq), 0) FROM events").fetchone()
+        return int(last)
+
+    @property
+    def last_sample_at(self) -> float:
+        """The time of the newest sample; 0 if there is none."""
+        last = self._database.execute("SELECT at FROM samples ORDER BY number DESC LIMIT 1").fetchone()
+        return 0.0 if last is None else float(last[0])
+
+    def newest(self, limit: int) -> list[Event]:
+        """Return the newest events in the file, at most `limit`, oldest first."""
+        rows = self._database.execute("SELECT event FROM events ORDER BY seq DESC LIMIT ?", (limit,))
+        return [Event.from_dict(json.loads(text)) for (text,) in rows][::-1]
+
+    def append(self, *events: Event) -> None:
+        """Append numbered events, all or none.
+
+        Raises
+        ------
+        sqlite3.Error, OSError
+            The events cannot be written, for example because the disk is full or the file was removed.
+        """
+        # SQLite would continue to write to a file that has been deleted.
+        if _identity(self._path) != self._identity:
+            raise FileNotFoundError(f"another file is at {self._path} now")
+        if len(events) == 1:
+            self._database.execute(_INSERT, _row(events[0]))
+            return
+        self._database.execute("BEGIN")
+        with self._database:
+            self._database.executemany(_INSERT, map(_row, events))
+
+    def add_sample(self, sample: Short) -> None:
+        """Append a node's sample; of the samples only the newest stay in the file.
+
+        Raises
+        ------
+        sqlite3.Error
+            It cannot be written.
+        """
+        text = json.dumps(sample, separators=(",", ":"))
+        done = self._database.execute("INSERT INTO samples (at, sample) VALUES (?, ?)", (sample[0], text))
+        number = done.lastrowid or 0
+        if number % _SWEEP == 0:
+            self._database.execute("DELETE FROM samples WHERE number <= ?", (number - KEPT,))
+
+    def close(self) -> None:
+        """Close the file."""
+        self._database.close()
+
+
+def is_damage(error: Exception) -> bool:
+    """Return whether the content of a journal has caused `error`, and not that it cannot be read or written.
+
+    >>> is_damage(ValueError("Expecting value")), is_damage(OSError("No space left on device"))
+    (True, False)
+    """
+    if isinstance(error, sqlite3.Error):
+        # Without the details of an extended code. Text that cannot be decoded has none.
+        return getattr(error, "sqlite_errorcode", sqlite3.SQLITE_ERROR) & 0xFF in _DAMAGE
+    return isinstance(error, ValueError | TypeError | LookupError)
+
+
+def set_aside(path: str | Path) -> str:
+    """Rename a damaged journal that is closed, so that a new one can begin; return its new path."""
+    aside = f"{path}{DAMAGED}{int(unix_time())}"
+    if Path(aside).exists():  # a journal of this second is damaged, too: the disk may be broken
+        raise FileExistsError(aside)
+    for suffix in ("-wal", "-shm", ""):  # the log first: SQLite would apply it to the new journal
+        with suppress(FileNotFoundError):
+            Path(f"{path}{suffix}").rename(f"{aside}{suffix}")
+    return aside
+
+
+def _row(event: Event) -> tuple[int, float, str, str | None, str]:
+    # Values that JSON cannot represent are stored as text; such keys are omitted.
+    text = json.dumps(event_to_plain(event), default=str, skipkeys=True)
+    return event.seq, event.at, event.kind, event.sandbox, text
+
+
+def _identity(path: str | Path) -> tuple[int, int]:
+    found = os.stat(path)  # noqa: PTH116 - asked for each event: half the time
+    return found.st_dev, found.st_ino
+
+
+def read_journal(path: str | Path, *, sandbox: str | None = None, since: int = 0) -> Iterator[Event]:
+    """Yield the events of a journal after `since`, oldest first, optionally of one sandbox.
+
+    Raises
+    ------
+    SuperlearnerError
+        There is no journal at `path`.
+    """
+    with _opened(path) as database:
+        rows = database.execute(
+            "SELECT event FROM events WHERE seq > ? AND (? IS NULL OR sandbox = ?) ORDER BY seq",
+            (since, sandbox, sandbox),
+        )
+        for (text,) in rows:
+            yield Event.from_dict(json.loads(text))
+
+
+def read_newest_run(path: str | Path, kinds: Collection[str]) -> Iterator[Event]:
+    """Yield the events of these kinds since a cluster was last started, oldest first."""
+    with _opened(path) as database:
+        rows = database.execute(
+            f"SELECT event FROM events WHERE kind IN ({', '.join('?' * len(kinds))}) AND seq > "  # noqa: S608
+            "(SELECT coalesce(max(seq), 0) FROM events WHERE kind = 'cluster_started') ORDER BY seq",
+            tuple(kinds),
+        )
+        for (text,) in rows:
+            yield Event.from_dict(json.loads(text))
+
+
+def read_broken_off(path: str | Path) -> float | None:
+    """Return when the run before the newest one was last heard of; None if it was stopped, or was the first."""
+    with _opened(path) as database:
+        rows = database.execute("SELECT event FROM events ORDER BY seq DESC")
+        newest = (Event.from_dict(json.loads(text)) for (text,) in rows)
+        if any(event.kind == "cluster_started" for event in newest):
+            before = next(newest, None)
+            if before is not None and before.kind == "run_ended":
+                return float(before.detail["last_heard"])
+    return None
+
+
+def read_changes(path: str | Path, time: float) -> Iterator[Event]:
+    """Yield events with their rows, beginning with the last one before `time` that carries everything.
+
+    Those of a journal that was written before events had rows come without, from the beginning of the run.
+    """
+    with _opened(path) as database:
+        found = database.execute(
+            "SELECT seq FROM events WHERE at <= ? AND "
+            "(kind = 'cluster_started' OR json_extract(event, '$.rows.complete')) ORDER BY seq DESC LIMIT 1",
+            (time,),
+        ).fetchone()
+        rows = database.execute("SELECT event FROM events WHERE seq >= ? ORDER BY seq", found or (0,))
+        for (text,) in rows:
+            yield event_from_plain(json.loads(text))
+
+
+def read_samples(path: str | Path, since: float = 0.0) -> list[Short]:
+    """Return the samples of a journal after `since`, in the order in which they came; older journals have none."""
+    with _opened(path) as database:
+        if not database.execute("SELECT 1 FROM sqlite_master WHERE name = 'samples'").fetchone():
+            return []
+        rows = database.execute("SELECT sample FROM samples WHERE at > ? ORDER BY number", (since,))
+        return [json.loads(text) for (text,) in rows]
+
+
+@contextmanager
+def _opened(path: str | Path) -> Iterator[sqlite3.Connection]:
+    if not Path(path).exists():
+        raise SuperlearnerError(
+            f"There is no journal at {path}: no cluster has run with this state directory yet."
+        )
+    try:
+        with closing(sqlite3.connect(f"file:{path}?mode=ro", uri=True)) as database:
+            yield database
+    except (sqlite3.DatabaseError, ValueError, TypeError, LookupError) as error:
+        raise SuperlearnerError(
+            f"The journal {path} is damaged: {error}. Nothing was changed. "
+            "The next start sets it aside. SQLite's command .recover may save the rest."
+        ) from None

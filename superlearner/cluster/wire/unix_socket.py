@@ -1,0 +1,198 @@
+"""Connections to a node on the same machine, through a Unix socket instead of TLS.
+
+A node sends the name of its socket, and a key, in the handshake of its TLS connections. A client on the same machine
+then uses the socket for its requests; link faults act on it as on any other channel. The node closes connections whose
+first message is not the key, and clients connect only to sockets of their own user.
+
+The name is in Linux's abstract namespace. So a killed node leaves no file behind, and a client in another network
+namespace, which could not reach the node's port on this machine either, does not find it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import hmac
+import logging
+import os
+import secrets
+import socket
+import struct
+from collections import deque
+from collections.abc import Callable, Coroutine
+from functools import partial
+from typing import Any
+
+from superlearner.cluster.wire.link_faults import LOCAL_ENDPOINT, Endpoint, FaultQueue
+from superlearner.core.link_faults import CLIENT
+from superlearner.sandbox.protocol.frames import FrameStream, pack
+
+logger = logging.getLogger(__name__)
+#: The field of a comm's handshake that has the data of superlearner.
+HANDSHAKE = "superlearner"
+#: Maximum size of a message in bytes, given by the 4-byte length of a frame.
+_MOST = 2**32 - 1
+#: Bytes of the key, and of the first message, which is the key.
+_KEY, _FIRST = 16, 18
+#: The credentials of the peer (``SO_PEERCRED``): pid, user and group.
+_PEER = struct.Struct("3i")
+
+
+class NearbyComm:
+    """One end of a connection: what `superlearner.cluster.wire.channel` uses of a Dask comm.
+
+    Parameters
+    ----------
+    peer_address
+        The other end, for messages.
+    faults
+        The queues of the link, out and in; None: the other end applies its faults.
+    key
+        The required first message; until it arrives, longer messages are refused. None: no key is needed.
+    """
+
+    def __init__(
+        self,
+        peer_address: str,
+        faults: tuple[FaultQueue, FaultQueue] | None = None,
+        key: bytes | None = None,
+    ) -> None:
+        self.peer_address = peer_address
+        self.allow_offload = False
+        self._key = key
+        limit = _MOST if key is None else _FIRST
+        self.stream = FrameStream(self._on_frame, self._on_close, limit, lists=False)
+        self._faults = faults
+        #: Receives messages; None: they wait.
+        self._receive: Callable[[Any], None] | None = None
+        self._waiting: deque[Any] = deque()
+        #: Done when the connection has closed.
+        self.ended: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+
+    def write_plain(self, message: Any) -> None:
+        """Send a message of msgpack types, or hold it while a fault acts; raise OSError if this end is closed."""
+        if self.stream.closed:
+            raise ConnectionError("the connection is closed")
+        if self._faults is None or self._faults[0].passes_at_once:
+            self.stream.write(message)
+        else:
+            data = pack(message, _MOST)
+            self._hold(self._faults[0], len(data), partial(self.stream.send, data))
+
+    def receive_with(self, receive: Callable[[Any], None] | None) -> None:
+        """Pass each message to `receive` when it arrives; None: let them wait."""
+        self._receive = receive
+        while self._waiting and self._receive is not None:
+            self._receive(self._waiting.popleft())
+
+    def abort(self) -> None:
+        """Close it at once."""
+        self.stream.abort()
+
+    def _hold(self, queue: FaultQueue, size: int, release: Callable[[], None]) -> None:
+        if not queue.push(size, release):
+            self.abort()  # a lost message breaks its connection
+
+    def _on_frame(self, message: Any) -> None:
+        if self._key is not None:
+            if not isinstance(message, bytes) or not hmac.compare_digest(message, self._key):
+                raise ConnectionRefusedError("the key is wrong")  # which closes the stream
+            self._key, self.stream.limit = None, _MOST
+        if self._faults is None or self._faults[1].passes_at_once:
+            self._deliver(message)
+        else:
+            self._hold(self._faults[1], len(pack(message, _MOST)), partial(self._deliver, message))
+
+    def _deliver(self, message: Any) -> None:
+        if self._receive is None:
+            self._waiting.append(message)
+        else:
+            self._receive(message)
+
+    def _on_close(self, error: Exception | None) -> None:
+        if error is not None and not isinstance(error, OSError):
+            logger.error(
+                "superlearner: a message of %s could not be handled", self.peer_address, exc_info=error
+            )
+        for queue in self._faults or ():
+            queue.clear()
+        self.ended.set_result(None)
+
+
+class NearbyListener:
+    """A node's Unix socket.
+
+    Parameters
+    ----------
+    serve
+        Serves a connection until it closes.
+    endpoint
+        The node's end of its links.
+    """
+
+    def __init__(self, serve: Callable[[Any], Coroutine[Any, Any, None]], endpoint: Endpoint) -> None:
+        self._serve = serve
+        self._endpoint = endpoint
+        self._key = secrets.token_bytes(_KEY)
+        self._server: asyncio.Server | None = None
+        self._open: set[NearbyComm] = set()
+        self._serving: set[asyncio.Task[None]] = set()
+
+    async def start(self) -> None:
+        """Listen, and add the socket to the handshakes of the endpoint."""
+        name = f"superlearner-{secrets.token_hex(8)}"
+        listener = socket.socket(socket.AF_UNIX)
+        listener.bind(f"\0{name}")
+        self._server = await asyncio.get_running_loop().create_unix_server(self._accept, sock=listener)
+        self._endpoint.nearby = (name, self._key)
+
+    def _accept(self) -> FrameStream:
+        node = self._endpoint.name
+        out, incoming = (
+            self._endpoint.queue(*link, shaped=True) for link in ((node, CLIENT), (CLIENT, node))
+        )
+        comm = NearbyComm("a client of this machine", (out, incoming), self._key)
+        comm.receive_with(partial(self._welcome, comm))
+        self._open.add(comm)
+        comm.ended.add_done_callback(lambda _: self._open.discard(comm))
+        return comm.stream
+
+    def _welcome(self, comm: NearbyComm, _key: Any) -> None:
+        """Serve a connection whose key was right, once the link has let it pass."""
+        comm.receive_with(None)
+        if self._endpoint.nearby is None:
+            comm.abort()
+            return
+        task = asyncio.create_task(self._serve(comm))
+        self._serving.add(task)
+        task.add_done_callback(self._serving.discard)
+
+    async def close(self) -> None:
+        """Close the socket and all connections."""
+        self._endpoint.nearby = None
+        if self._server is not None:
+            self._server.close()
+            for comm in self._open:
+                comm.abort()
+            await asyncio.gather(*self._serving, return_exceptions=True)
+
+
+async def connect_nearby(comm: Any) -> NearbyComm | None:
+    """Return a connection to the Unix socket of the node at the other end; None if this process cannot reach it."""
+    there = getattr(comm, "remote_info", {}).get(HANDSHAKE, {}).get("nearby")
+    if there is None or LOCAL_ENDPOINT.name != CLIENT:
+        return None
+    name, key = there
+    sock = socket.socket(socket.AF_UNIX)
+    sock.setblocking(False)
+    try:
+        sock.connect(f"\0{name}")
+        _, user, _ = _PEER.unpack(sock.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _PEER.size))
+    except OSError:  # it is on another machine, or has no room
+        user = None
+    if user != os.getuid():
+        sock.close()
+        return None
+    nearby = NearbyComm(comm.peer_address)
+    await asyncio.get_running_loop().create_unix_connection(lambda: nearby.stream, sock=sock)
+    nearby.write_plain(key)
+    return nearby

@@ -1,0 +1,1 @@
+"""Checkers for recorded histories: linearizability, safety verdicts, and shrinking of failing inputs."""

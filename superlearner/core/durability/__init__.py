@@ -1,0 +1,1 @@
+"""Durability rules: checkpoint versions, pacing and retention, held replies, and request deduplication."""

@@ -1,0 +1,1 @@
+"""Health rules: thresholds, scores, alerts, anomalies and bottlenecks, computed from samples."""

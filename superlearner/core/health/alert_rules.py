@@ -1,0 +1,431 @@
+"""Which conditions hold: the rules of alerts, as functions of what is known of nodes and sandboxes."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+
+from superlearner._util.immutable import immutable
+from superlearner.core.health.alerts import Condition, Severity, Subject
+from superlearner.core.health.state_loss import Risk, ends, loss_of, risk_of
+from superlearner.core.health.thresholds import FULL, ROOM, Thresholds
+from superlearner.core.history import Event
+from superlearner.core.info import SandboxStatus
+from superlearner.core.supervision.restart import LEFT, RETIRED, was_asked_for
+
+#: What happened to a node or a sandbox each time that it failed, or seemed to.
+_FAILS = frozenset(
+    {"node_lost", "node_suspected", "sandbox_restarting", "sandbox_restarted", "sandbox_unresponsive"}
+)
+#: Seconds that the planned end of a worker may take, with all that follows, before anybody is alarmed.
+REPLACED_WITHIN = 30.0
+#: What ends all that is known of one.
+_GONE = frozenset({"node_forgotten", "sandbox_destroyed"})
+#: The events that begin or end a risk to a sandbox's state.
+STATE_KINDS = frozenset(
+    {
+        *("checkpoint_incomplete", "checkpoint_complete", "checkpoint_failed", "checkpoint_written"),
+        *("state_at_risk", "state_safe", "state_on_self"),
+        *("sandbox_restarted", "sandbox_moved", "sandbox_reloaded", "sandbox_destroyed"),
+    }
+)
+
+
+@immutable
+class NodeFacts:
+    """What is known of a node; None is not measured."""
+
+    name: str
+    #: Whether its worker is there.
+    reachable: bool = True
+    #: Whether it has been silent for half of its lease.
+    suspected: bool = False
+    #: Why it is down, in words.
+    reason: str | None = None
+    #: Whether its worker is closed as planned, or was.
+    planned: bool = False
+    processes: int | None = None
+    #: Bytes used by the node and its sandboxes.
+    memory: int | None = None
+    #: Share of its own memory limit that the node and its sandboxes use; None, too, where it has none.
+    limit: float | None = None
+    #: Share of its machine's memory in use.
+    machine: float | None = None
+    #: The fault in force that silences it, if it is silent on purpose.
+    fault: str | None = None
+
+
+@immutable
+class SandboxFacts:
+    """What is known of a sandbox; None is not measured."""
+
+    id: str
+    status: SandboxStatus
+    node: str | None = None
+    #: Why it does not run, in words.
+    reason: str | None = None
+    responsive: bool | None = None
+    #: Share of its own memory limit in use; None, too, where it has none.
+    memory: float | None = None
+    #: What of its state is not saved as it should be.
+    unsaved: str | None = None
+    #: Whether its worker is closed as planned, or it waits since such an end.
+    planned: bool = False
+
+
+@immutable
+class DiskFacts:
+    """What is known of the disk with the state directory."""
+
+    path: str
+    #: Bytes.
+    free: int
+    #: Why the directory cannot be written, in words.
+    failure: str | None = None
+
+    @property
+    def writable(self) -> bool:
+        """Whether more can be saved there."""
+        return self.failure is None and self.free >= FULL
+
+    @property
+    def advice(self) -> str:
+        """What to do where something is wrong."""
+        if self.free < ROOM:
+            return f"Free space on the disk of {self.path}."
+        return f"See that {self.path} is there, and may be written."
+
+
+def conditions(
+    nodes: Iterable[NodeFacts],
+    sandboxes: Iterable[SandboxFacts],
+    lately: Iterable[Condition] = (),
+    thresholds: Thresholds | None = None,
+    disk: DiskFacts | None = None,
+) -> list[Condition]:
+    """Return everything that is wrong.
+
+    >>> down = NodeFacts("beta", reachable=False, reason="its process has ended")
+    >>> [found.summary for found in conditions([down], [])]
+    ['Node beta cannot be reached (its process has ended).']
+    """
+    limits = thresholds or Thresholds()
+    found = [wrong for node in nodes for wrong in _of_node(node, limits)]
+    found += [wrong for box in sandboxes for wrong in _of_sandbox(box, limits)]
+    return [*found, *of_disk(disk), *lately]
+
+
+def of_disk(disk: DiskFacts | None) -> list[Condition]:
+    """Return what is wrong with the disk of the state directory, if there is one.
+
+    >>> [found.severity for free in (0, ROOM - 1, ROOM) for found in of_disk(DiskFacts("/state", free))]
+    ['critical', 'warning']
+    """
+    if disk is None or (disk.writable and disk.free >= ROOM):
+        return []
+    if disk.writable:
+        severity: Severity = "warning"
+        what = f"The disk of the state directory {disk.path} is nearly full: then nothing more can be saved."
+    else:
+        severity = "critical"
+        why = (disk.failure or "its disk is full").rstrip(".")
+        what = f"The state directory {disk.path} cannot be written ({why}): what is new is lost if the cluster ends."
+    return [Condition(Subject("resource_exhaustion", resource="disk"), severity, f"{what} {disk.advice}")]
+
+
+def of_registry(sandboxes: Mapping[str, str], groups: Mapping[str, str]) -> list[Condition]:
+    """Return a condition for each sandbox and group that could not be stored; the values are the reasons.
+
+    >>> [found.summary for found in of_registry({"shop": "the disk is full"}, {})]
+    ['Sandbox shop would not come back as it is after a crash: the disk is full.']
+    """
+    found = [
+        (Subject("unsaved_state", sandbox=id, resource="spec"), f"Sandbox {id}", why)
+        for id, why in sandboxes.items()
+    ]
+    found += [
+        (Subject("unsaved_state", resource=f"group {id}"), f"Group {id}", why) for id, why in groups.items()
+    ]
+    return [
+        Condition(subject, "critical", f"{name} would not come back as it is after a crash: {why}.")
+        for subject, name, why in found
+    ]
+
+
+def of_unreadable(sandboxes: Iterable[tuple[str, str]]) -> list[Condition]:
+    """Return a condition for each sandbox of an earlier run that could not be restored, given with the reason.
+
+    >>> [found.summary for found in of_unreadable([("shop", "its file is missing")])]
+    ['Sandbox shop of an earlier run could not be brought back: its file is missing.']
+    """
+    return [
+        Condition(
+            Subject("lost_state", sandbox=id, resource="spec"),
+            "critical",
+            f"Sandbox {id} of an earlier run could not be brought back: {why}.",
+        )
+        for id, why in sandboxes
+    ]
+
+
+def of_outdated(sandboxes: Iterable[str]) -> list[Condition]:
+    """Return a condition for each sandbox that came back with an older application.
+
+    >>> [found.summary for found in of_outdated(["shop"])]
+    ['Sandbox shop came back with its application before the last reload, which could not be stored: reload it again.']
+    """
+    why = "came back with its application before the last reload, which could not be stored: reload it again."
+    return [
+        Condition(
+            Subject("lost_state", sandbox=id, resource="application"), "critical", f"Sandbox {id} {why}"
+        )
+        for id in sandboxes
+    ]
+
+
+def of_failed_nodes(nodes: Mapping[str, str]) -> list[Condition]:
+    """Return a condition for each worker that could not join as a node; the values are the reasons."""
+    return [
+        Condition(
+            Subject("node_failure", node, resource="join"),
+            "critical",
+            f"Worker {node} runs no sandboxes: {reason.rstrip('.')}.",
+        )
+        for node, reason in nodes.items()
+    ]
+
+
+def _of_node(node: NodeFacts, limits: Thresholds) -> Iterator[Condition]:
+    failure, wait = Subject("node_failure", node.name), REPLACED_WITHIN if node.planned else 0.0
+    if not node.reachable:
+        why = "" if node.reason is None else f" ({node.reason.rstrip('.')})"
+        yield Condition(failure, "critical", f"Node {node.name} cannot be reached{why}.", wait=wait)
+        return
+    if node.suspected:
+        silent = f"Node {node.name} has been silent for half of its lease."
+        yield Condition(failure, "warning", silent, wait=wait)
+    if node.processes is not None and node.processes > limits.processes:
+        yield Condition(
+            Subject("resource_exhaustion", node.name, resource="processes"),
+            "warning",
+            f"Node {node.name} runs {node.processes:,} processes, more than {limits.processes:,}.",
+        )
+    if node.memory is not None and node.memory > limits.memory:
+        yield Condition(
+            Subject("resource_exhaustion", node.name, resource="memory"),
+            "warning",
+            f"Node {node.name} uses {node.memory:,} bytes, more than {limits.memory:,}.",
+        )
+    if node.limit is not None and node.limit > 1:
+        yield Condition(
+            Subject("resource_exhaustion", node.name, resource="memory limit"),
+            "warning",
+            f"Node {node.name} and its sandboxes use more memory than its own limit ({node.limit:.0%}).",
+        )
+    if node.machine is not None and node.machine > limits.machine_full:
+        yield Condition(
+            Subject("resource_exhaustion", node.name, resource="machine memory"),
+            "critical",
+            f"The machine of node {node.name} has {node.machine:.0%} of its memory in use.",
+        )
+
+
+def _of_sandbox(box: SandboxFacts, limits: Thresholds) -> Iterator[Condition]:
+    failure, wait = Subject("sandbox_failure", sandbox=box.id), REPLACED_WITHIN if box.planned else 0.0
+    why = "" if box.reason is None else f" ({box.reason.rstrip('.')})"
+    if box.status == "failed":
+        yield Condition(failure, "critical", f"Sandbox {box.id} was given up{why}.", box.node)
+    elif box.status == "lost":
+        yield Condition(failure, "critical", f"No node can take sandbox {box.id}{why}.", box.node, wait)
+    elif box.responsive is False:
+        yield Condition(failure, "warning", f"Sandbox {box.id} does not answer.", box.node, wait)
+    if box.unsaved is not None:
+        yield Condition(
+            Subject("unsaved_state", sandbox=box.id),
+            "warning",
+            f"The state of sandbox {box.id} is at risk: {box.unsaved}.",
+            box.node,
+        )
+    if box.memory is not None and box.memory > limits.nearly:
+        yield Condition(
+            Subject("resource_exhaustion", sandbox=box.id, resource="memory"),
+            "warning",
+            f"Sandbox {box.id} uses {box.memory:.0%} of its memory limit.",
+            box.node,
+        )
+
+
+@dataclass(slots=True)
+class UnsavedStates:
+    """What of each sandbox's state is not saved as it should be, by the events that tell so.
+
+    >>> states = UnsavedStates()
+    >>> kept = {"class": "Till", "attributes": ["total"]}
+    >>> states.note(Event("state_on_self", sandbox="shop", detail=kept)), states.of("shop")
+    (True, 'Till keeps self.total outside of its state')
+    """
+
+    _risks: dict[str, dict[str, Risk]] = field(default_factory=dict)
+
+    def note(self, event: Event) -> bool:
+        """Take note of an event; return whether it changes anything."""
+        if event.kind not in STATE_KINDS or event.sandbox is None:
+            return False  # nearly every event
+        before = self._risks.pop(event.sandbox, {})
+        risks = {key: risk for key, risk in before.items() if not ends(event, risk)}
+        if (new := risk_of(event)) is not None:
+            risks[new.key] = new
+        if risks:
+            self._risks[event.sandbox] = risks
+        return risks != before
+
+    def of(self, sandbox: str) -> str | None:
+        """Describe the risks to a sandbox's state."""
+        return "; ".join(risk.reason for risk in self._risks.get(sandbox, {}).values()) or None
+
+
+@dataclass(slots=True)
+class LostStates:
+    """Sandboxes that have lost state; each is a condition for `window` seconds after its latest loss."""
+
+    window: float = 300.0
+    #: The time and description of each sandbox's latest loss.
+    _lost: dict[str, tuple[float, str]] = field(default_factory=dict)
+
+    def note(self, event: Event) -> bool:
+        """Take note of an event; return whether state was lost."""
+        if (loss := loss_of(event)) is not None:
+            self._lost[str(event.sandbox)] = event.at, loss
+        elif event.kind == "sandbox_destroyed":
+            self._lost.pop(str(event.sandbox), None)
+        return loss is not None
+
+    def conditions(self, at: float) -> list[Condition]:
+        """Return a condition for each loss within the window before a time, and drop the older ones."""
+        self._lost = {id: lost for id, lost in self._lost.items() if at < lost[0] + self.window}
+        return [
+            Condition(Subject("lost_state", sandbox=id), "critical", loss)
+            for id, (_, loss) in sorted(self._lost.items())
+        ]
+
+
+@dataclass(slots=True)
+class PlannedEnds:
+    """Nodes whose worker is closed as planned, and the sandboxes that such an end has stopped, until they are back.
+
+    That is what a drain, ``remove_node``, ``client.restart()``, ``retire_workers`` and every way to scale down do. One
+    that is known beforehand is planned however it ends: a worker that takes too long to close is killed.
+
+    >>> ends = PlannedEnds()
+    >>> ends.note(Event("node_lost", node="beta", reason="it has left", cause="e1"))
+    >>> ends.note(Event("sandbox_lost", sandbox="shop", reason="no worker is connected", cause="e1"))
+    >>> ends.nodes, ends.sandboxes
+    ({'beta'}, {'shop'})
+    """
+
+    nodes: set[str | None] = field(default_factory=set)
+    sandboxes: set[str | None] = field(default_factory=set)
+    #: The cause of the last such end, which the events of its sandboxes have, too.
+    _cause: str | None = None
+
+    def expect(self, node: str) -> None:
+        """Take note that the worker of a node is about to be closed."""
+        self.nodes.add(node)
+
+    def explain(self, event: Event) -> bool:
+        """Tell whether what looks like a failure belongs to such an end."""
+        if event.sandbox is None or event.kind == "sandbox_unresponsive":
+            return event.node in self.nodes
+        return event.sandbox in self.sandboxes
+
+    def note(self, event: Event) -> None:
+        """Take note of an event."""
+        match event.kind:
+            case "node_draining":
+                self.nodes.add(event.node)
+            case "node_lost" if event.reason in (LEFT, RETIRED) or event.node in self.nodes:
+                self.nodes.add(event.node)
+                self._cause = event.cause
+            case "node_joined" | "node_forgotten" | "drain_failed":
+                self.nodes.discard(event.node)
+            case "sandbox_lost" | "sandbox_restarting" if (
+                event.cause is not None and event.cause == self._cause
+            ):
+                self.sandboxes.add(event.sandbox)
+            case "host_exited" if event.node in self.nodes:
+                pass  # it ends with its node
+            case (
+                "sandbox_restarted"
+                | "sandbox_failed"
+                | "sandbox_stopped"
+                | "sandbox_destroyed"
+                | "host_exited"
+            ):
+                self.sandboxes.discard(event.sandbox)
+
+
+@dataclass(slots=True)
+class Flaps:
+    """How often each node and sandbox has failed lately: more than `most` times within `window` seconds is flapping.
+
+    Counted as OTP counts the restart intensity of a supervisor. What was asked for is no failure.
+
+    >>> flaps = Flaps(most=1, window=60.0)
+    >>> for at in (0.0, 10.0):
+    ...     counted = flaps.note(Event("node_lost", at=at, node="beta"))
+    >>> flaps.conditions(20.0)[0].summary, flaps.conditions(60.0)
+    ('Node beta has failed more than 1 times within 60 s.', [])
+    """
+
+    most: int = 3
+    window: float = 300.0
+    _times: dict[Subject, deque[float]] = field(default_factory=dict)
+    #: Nodes whose present silence is counted already.
+    _silent: set[str | None] = field(default_factory=set)
+
+    def note(self, event: Event, planned: PlannedEnds | None = None) -> bool:
+        """Take note of an event; return whether it tells of a failure. What was `planned` is none."""
+        if event.kind == "node_recovered":
+            self._silent.discard(event.node)
+        if event.kind not in _FAILS and event.kind not in _GONE:
+            return False  # nearly every event
+        subject = (
+            Subject("flapping", sandbox=event.sandbox) if event.sandbox else Subject("flapping", event.node)
+        )
+        if event.kind in _GONE:
+            self._times.pop(subject, None)
+            return False
+        if was_asked_for(event.reason):
+            return False
+        if planned is not None and planned.explain(event):
+            return False
+        if event.kind == "sandbox_restarted" and event.reason is None:
+            return False  # it follows a sandbox_restarting, which has been counted
+        if event.kind == "node_suspected":
+            self._silent.add(event.node)
+        elif event.kind == "node_lost" and event.node in self._silent:
+            self._silent.discard(event.node)
+            return True  # the same failure, seen to its end
+        # One more than may be is enough to know; the newest are kept.
+        self._times.setdefault(subject, deque(maxlen=self.most + 1)).append(event.at)
+        return True
+
+    def conditions(self, at: float) -> list[Condition]:
+        """Return who is flapping at a time, and forget those who have not failed within the window."""
+        found = []
+        for subject, times in list(self._times.items()):
+            while times and times[0] <= at - self.window:
+                times.popleft()
+            if not times:
+                del self._times[subject]
+            elif len(times) > self.most:
+                who = f"Sandbox {subject.sandbox}" if subject.sandbox else f"Node {subject.node}"
+                found.append(
+                    Condition(
+                        subject,
+                        "warning",
+                        f"{who} has failed more than {self.most} times within {self.window:g} s.",
+                    )
+                )
+        return found

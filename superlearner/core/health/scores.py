@@ -1,0 +1,211 @@
+"""Scores from 0 to 100 for nodes, sandboxes and the cluster, each with its reasons and what to do.
+
+A figure scores 100 up to half of its limit, 50 at the limit, where a warning begins, and 0 where it is full, in
+straight lines between. These two lines are a convention of superlearner's own; where the limits come from stands at
+each of them in `superlearner.core.health.thresholds.Thresholds`. A node or a sandbox is as well as its worst figure,
+since one resource that is exhausted holds up all the others. What was not measured often enough has no score.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from itertools import islice
+from typing import Any
+
+from superlearner._util.immutable import immutable
+from superlearner.core.health.alert_rules import DiskFacts, NodeFacts, SandboxFacts
+from superlearner.core.health.thresholds import ROOM, Thresholds
+
+#: How many samples processor use is the median of: one of them alone is too short to tell load from a burst.
+SAMPLES = 5
+Sample = Mapping[str, Any]
+
+
+@immutable
+class Check:
+    """One figure against its limit."""
+
+    what: str
+    #: None: it was not measured often enough.
+    value: float | None
+    limit: float
+    #: Where its score is 0.
+    full: float
+    score: int | None
+
+
+@immutable
+class Score:
+    """How well one node or sandbox is."""
+
+    name: str
+    #: None: nothing is known yet.
+    score: int | None
+    checks: tuple[Check, ...] = ()
+    #: What to do, where something is not well.
+    advice: tuple[str, ...] = ()
+
+
+@immutable
+class ClusterScore:
+    """How well the cluster is."""
+
+    score: int | None
+    #: One sentence: how the score came about.
+    why: str
+    nodes: tuple[Score, ...]
+    sandboxes: tuple[Score, ...]
+    advice: tuple[str, ...] = ()
+
+
+def points(value: float, limit: float, full: float) -> int:
+    """Return the score of a figure.
+
+    >>> [points(value, limit=0.8, full=1.0) for value in (0.4, 0.6, 0.8, 0.9, 1.2)]
+    [100, 75, 50, 25, 0]
+    """
+    half = limit / 2
+    if value <= half:
+        return 100
+    if value <= limit:
+        return round(100 - 50 * (value - half) / (limit - half))
+    return max(0, round(50 * (full - value) / (full - limit)))
+
+
+def check(what: str, value: float | None, limit: float, full: float) -> Check:
+    """Compare a figure with its limit."""
+    return Check(what, value, limit, full, None if value is None else points(value, limit, full))
+
+
+def steady(samples: Sequence[Sample], figure: str) -> float | None:
+    """Return the median of the newest samples of a figure, None where there are too few.
+
+    >>> steady([{"cpu": value} for value in (1.0, 90.0, 2.0, 3.0, None, 2.0)], "cpu")
+    2.0
+    >>> steady([{"cpu": 1.0}], "cpu") is None
+    True
+    """
+    newest_first = (value for sample in reversed(samples) if (value := sample.get(figure)) is not None)
+    known = list(islice(newest_first, SAMPLES))
+    return None if len(known) < SAMPLES else float(sorted(known)[SAMPLES // 2])
+
+
+def node_score(node: NodeFacts, samples: Sequence[Sample], limits: Thresholds) -> Score:
+    """Score a node.
+
+    >>> node_score(NodeFacts("beta", reachable=False), [], Thresholds()).advice
+    ('Node beta cannot be reached: look at its machine, or start it again.',)
+    >>> node_score(NodeFacts("beta", suspected=True, fault="cut-1"), [], Thresholds()).advice
+    ('Node beta is silenced on purpose, by the fault cut-1: heal() ends it.',)
+    """
+    if node.fault is not None and (node.suspected or not node.reachable):
+        advice = f"Node {node.name} is silenced on purpose, by the fault {node.fault}: heal() ends it."
+        return Score(node.name, 0, advice=(advice,))
+    if node.planned and not node.reachable:
+        advice = (
+            f"Node {node.name} was closed as planned: remove it if nothing replaces it, or start it again."
+        )
+        return Score(node.name, None, advice=(advice,))
+    if not node.reachable:
+        advice = f"Node {node.name} cannot be reached: look at its machine, or start it again."
+        return Score(node.name, 0, advice=(advice,))
+    checks = [
+        check("memory", node.memory, limits.memory, 2 * limits.memory),
+        check("processes", node.processes, limits.processes, 2 * limits.processes),
+        check("machine memory", node.machine, limits.machine_short, limits.machine_full),
+        check("cpu", _share(steady(samples, "cpu")), limits.busy, 1.0),
+    ]
+    if node.limit is not None:
+        checks.append(check("memory limit", node.limit, 1.0, 2.0))
+    if node.suspected:  # half of its lease has passed in silence, and at its end it counts as gone
+        checks.append(check("silence", 0.5, 0.5, 1.0))
+    return _scored(f"Node {node.name}", node.name, checks)
+
+
+def sandbox_score(box: SandboxFacts, samples: Sequence[Sample], limits: Thresholds) -> Score:
+    """Score a sandbox from its samples, each with the ``cpu`` and ``memory`` of this sandbox alone.
+
+    >>> sandbox_score(SandboxFacts("shop", "running", memory=0.95), [], Thresholds()).score
+    25
+    """
+    if box.status in {"failed", "lost", "stopped"}:
+        advice = f"Sandbox {box.id} is {box.status}: see why in its story, then restart it."
+        return Score(box.id, 0, advice=(advice,))
+    if box.responsive is False:
+        why = "a handler in it blocks, as its output shows"
+        advice = f"Sandbox {box.id} does not answer: {why}. Make it async, or restart the sandbox."
+        return Score(box.id, 0, advice=(advice,))
+    checks = [
+        check("memory", box.memory, limits.nearly, 1.0),
+        # One event loop serves all of its processes, so one core is all that it can use.
+        check("cpu", steady(samples, "cpu"), limits.busy, 1.0),
+    ]
+    return _scored(f"Sandbox {box.id}", box.id, checks)
+
+
+def _share(percent: float | None) -> float | None:
+    return None if percent is None else percent / 100
+
+
+#: What to do about a figure that is above its limit.
+ADVICE = {
+    "memory": "uses much memory: see which of its parts grows, or give it more.",
+    "processes": "runs very many processes: spread its sandboxes over more nodes.",
+    "memory limit": "uses all the memory of its limit: move sandboxes elsewhere, or give its worker a higher one.",
+    "machine memory": "has a machine that is short of memory: move sandboxes elsewhere, or add a node on another one.",
+    "cpu": "is busy: spread its work over more sandboxes or nodes.",
+    "silence": "is silent: look at its machine and at the network.",
+}
+
+
+def _scored(who: str, name: str, checks: Iterable[Check]) -> Score:
+    known = tuple(checks)
+    scores = [one.score for one in known if one.score is not None]
+    advice = tuple(f"{who} {ADVICE[one.what]}" for one in known if one.score is not None and one.score <= 50)
+    return Score(name, min(scores, default=None), known, advice)
+
+
+def disk_points(disk: DiskFacts) -> int:
+    """Return the score of the disk with the state directory.
+
+    >>> [disk_points(DiskFacts("/state", free=free * 2**20)) for free in (0, 100, 1000)]
+    [0, 25, 100]
+    """
+    if not disk.writable:
+        return 0
+    return 100 if disk.free >= ROOM else round(50 * disk.free / ROOM)
+
+
+def cluster_score(
+    nodes: Iterable[Score], sandboxes: Iterable[Score], *, quorum: bool, disk: DiskFacts | None = None
+) -> ClusterScore:
+    """Score the cluster: 0 without a quorum, else the least of its disk and of the means of its nodes and sandboxes.
+
+    >>> scored = cluster_score([Score("alpha", 100), Score("beta", 0)], [], quorum=True)
+    >>> scored.score, scored.why
+    (50, 'It is the mean of its nodes: 2 of 2 are scored.')
+    """
+    nodes, sandboxes = tuple(nodes), tuple(sandboxes)
+    advice = tuple(text for one in (*nodes, *sandboxes) for text in one.advice)
+    room = 100 if disk is None else disk_points(disk)
+    if disk is not None and room < 100:
+        advice = (disk.advice, *advice)
+    if not quorum:
+        first = "Half of the nodes or more are not heard of: bring them back, or remove those that are gone for good."
+        return ClusterScore(0, "There is no quorum.", nodes, sandboxes, (first, *advice))
+    means = [(_mean(scores), what, scores) for what, scores in (("nodes", nodes), ("sandboxes", sandboxes))]
+    known = [(mean, what, scores) for mean, what, scores in means if mean is not None]
+    if disk is not None and room < min((mean for mean, *_ in known), default=100):
+        return ClusterScore(room, f"It is that of the disk of {disk.path}.", nodes, sandboxes, advice)
+    if not known:
+        why = "Nothing has been measured yet." if nodes or sandboxes else "There is no node, and no sandbox."
+        return ClusterScore(None, why, nodes, sandboxes, advice)
+    worst, what, scores = min(known, key=lambda one: one[0])
+    counted = sum(one.score is not None for one in scores)
+    why = f"It is the mean of its {what}: {counted} of {len(scores)} are scored."
+    return ClusterScore(worst, why, nodes, sandboxes, advice)
+
+
+def _mean(scores: Sequence[Score]) -> int | None:
+    known = [one.score for one in scores if one.score is not None]
+    return round(sum(known) / len(known)) if known else None

@@ -1,0 +1,202 @@
+"""Which checkpoint a host starts from.
+
+=================================  ==================================================================
+start                              checkpoint
+=================================  ==================================================================
+migration, promotion, ``restore``  exactly the one that the order names, or the start fails
+``durability="reply"``             the newest, with everything acknowledged, or the start fails
+``durability="interval"``          the newest that loads, and finally none; a loss is reported
+=================================  ==================================================================
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Sequence
+from typing import Any
+
+from superlearner.core.control.instructions import Addresses, StartInstance
+from superlearner.core.durability.checkpoints import ANY_VERSION, CheckpointVersion, TornCheckpoint, choose
+from superlearner.core.instance.checkpoints import Checkpoints
+from superlearner.core.instance.decisions import FetchVersions, ReadVersions, RecordEvent, Steps
+from superlearner.errors import STATE_LOST, StartFailed, in_words
+
+
+class Candidates:
+    """The checkpoints that a host may be restored from, newest first: the node's own, then those of other nodes.
+
+    Parameters
+    ----------
+    order
+        The order by which the instance was started.
+    checkpoints
+        Those of the instance.
+    first
+        Whether it is the first host of the instance. Then other nodes may have a newer checkpoint, unless the order
+        names the newest; and the instance continues the numbering of those that it finds.
+    """
+
+    def __init__(self, order: StartInstance, checkpoints: Checkpoints, *, first: bool = False) -> None:
+        self._order = order
+        self._checkpoints = checkpoints
+        self._first = first
+        self._queue: deque[CheckpointVersion] | None = None
+        #: The versions that were given out before other nodes were asked, and whether they were good; None once
+        #: they were asked.
+        self._tried: dict[tuple[int, int], bool] | None = {}
+        self._exact = None if checkpoints.has_own else order.exact
+        #: Whether there is only one candidate: if the host does not start from it, the start fails.
+        self.strict = self._exact is not None or checkpoints.durable
+        #: Why each version that was passed over could not be used.
+        self._refused: dict[tuple[int, int], Any] = {}
+
+    def next(self) -> Steps[CheckpointVersion | None]:
+        """Return the next one; None means a start from scratch.
+
+        Raises
+        ------
+        StartFailed
+            The required checkpoint is unreachable or gone: an older one would lose acknowledged state.
+        """
+        if self._exact is not None:
+            version = yield from self._exactly(self._exact)
+        elif self._checkpoints.durable:
+            version = yield from self._acknowledged()
+        else:
+            version = yield from self._next_older()
+        if version is not None and self._first and version.epoch == self._order.epoch:
+            self._checkpoints.seq = max(self._checkpoints.seq, version.seq)
+        return version
+
+    def refuse(self, version: CheckpointVersion, reason: Any) -> Steps[None]:
+        """Record that a version cannot be used."""
+        self._refused[version.version] = reason
+        yield RecordEvent(
+            "checkpoint_refused", reason, {"seq": version.seq, "checkpoint_epoch": version.epoch}
+        )
+
+    def loss(self, version: CheckpointVersion | None) -> str | None:
+        """Return why a start from this version loses stored state; None if it loses nothing."""
+        restored = () if version is None else version.version
+        if self._refused and restored < (newest := max(self._refused)):
+            return does_not_load(newest, self._refused[newest])
+        floor = self._order.floor
+        if self._first and self._exact is None and floor is not None and restored < floor:
+            return "no replica of its newest checkpoint is left"
+        return None
+
+    def _exactly(self, wanted: tuple[int, int]) -> Steps[CheckpointVersion | None]:
+        found = choose(v for v in (yield from self._own()) if v.version == wanted)
+        if found is None:
+            versions = yield from self._everywhere()
+            found = choose(v for v in versions if v.version == wanted)
+            if found is None and self._order.on_trial:
+                # Timers keep running on the source of a migration, so its later checkpoints may have evicted this one.
+                found = choose(v for v in versions if v.version > wanted)
+        if found is None:
+            raise StartFailed(f"there is no intact {_name(wanted)}", self._order.spec.id)
+        return found
+
+    def _acknowledged(self) -> Steps[CheckpointVersion | None]:
+        own = yield from self._own()
+        if own and own[0].good:
+            return own[0]
+        versions = yield from self._everywhere()
+        if not versions and self._order.floor is None:
+            return None
+        # Without fsync, durability does not cover what a power cut tears. Any other damage counts.
+        needed = max(
+            [
+                self._order.floor or ANY_VERSION,
+                *(v.version for v in versions if not isinstance(v, TornCheckpoint)),
+            ]
+        )
+        intact = choose(versions)
+        if intact is None or intact.version < needed:
+            raise StartFailed(f"{STATE_LOST}: {_what_is_left(versions)}", self._order.spec.id)
+        for version in versions:
+            if intact < version:
+                yield from self.refuse(version, damage(version))
+        return intact
+
+    def _next_older(self) -> Steps[CheckpointVersion | None]:
+        if self._queue is None:
+            self._queue = deque((yield from self._own()))
+        if not self._queue and self._tried is not None:
+            tried, self._tried = self._tried, None
+            # Of a damaged version another node may have a good copy.
+            self._queue.extend(
+                v
+                for v in (yield from self._everywhere())
+                if v.version not in tried or (not tried[v.version] and v.good)
+            )
+        if not self._queue:
+            return None
+        version = self._queue.popleft()
+        if self._tried is not None:
+            self._tried[version.version] = version.good
+        return version
+
+    def _own(self) -> Steps[Sequence[CheckpointVersion]]:
+        own = of_this_sandbox(self._order, (yield ReadVersions()))
+        # An instance on trial stores nothing: its node has what it started from, or older versions.
+        unsure = self._order.expects is None and (self._first or self._checkpoints.on_trial)
+        outdated = bool(own) and own[0].version < (self._order.floor or ANY_VERSION)
+        return [] if unsure or outdated or not suffice(self._order, own) else own
+
+    def _everywhere(self) -> Steps[Sequence[CheckpointVersion]]:
+        versions = of_this_sandbox(
+            self._order, (yield FetchVersions(sources(self._order, self._checkpoints)))
+        )
+        if not suffice(self._order, versions):
+            epoch, seq = self._order.expects or (0, 0)
+            reason = f"its checkpoint {seq} of epoch {epoch} is on nodes that cannot be reached from here now"
+            raise StartFailed(reason, self._order.spec.id)
+        return versions
+
+
+def damage(version: CheckpointVersion) -> str:
+    """Return what is wrong with a damaged version."""
+    torn = isinstance(version, TornCheckpoint)
+    return "it was not synced to disk when the machine went down" if torn else "its checksum is wrong"
+
+
+def does_not_load(version: tuple[int, int], reason: Any) -> str:
+    """Return the reason for a failed start from a checkpoint."""
+    return f"{_name(version)} could not be restored: {in_words(reason)}"
+
+
+def _what_is_left(versions: Sequence[CheckpointVersion]) -> str:
+    if (intact := choose(versions)) is not None:
+        return f"the newest intact replica, {_name(intact.version)}, may lack acknowledged changes"
+    return "all its checkpoints are damaged" if versions else "no replica of its checkpoints is left"
+
+
+def _name(version: tuple[int, int]) -> str:
+    epoch, seq = version
+    return f"checkpoint {seq} of epoch {epoch}"
+
+
+def find(
+    order: StartInstance, checkpoints: Checkpoints, version: tuple[int, int]
+) -> Steps[CheckpointVersion | None]:
+    """Return the checkpoint of this (epoch, seq), from any node; None when there is none, or only a damaged one."""
+    held = of_this_sandbox(order, (yield FetchVersions(sources(order, checkpoints))))
+    return next((one for one in held if one.version == version and one.good), None)
+
+
+def sources(order: StartInstance, checkpoints: Checkpoints) -> Addresses:
+    """Return the nodes that may hold checkpoints, each once."""
+    return tuple(dict.fromkeys((*order.sources, *checkpoints.peers)))
+
+
+def of_this_sandbox(
+    order: StartInstance, versions: Sequence[CheckpointVersion]
+) -> Sequence[CheckpointVersion]:
+    """Leave out the checkpoints of a destroyed sandbox that had the same id, and those from before a reset."""
+    return [version for version in versions if version.epoch > order.above]
+
+
+def suffice(order: StartInstance, versions: Sequence[CheckpointVersion]) -> bool:
+    """Tell whether these, newest first, include everything that is known to be stored."""
+    return order.expects is None or (bool(versions) and versions[0].version >= order.expects)

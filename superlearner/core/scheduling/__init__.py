@@ -1,0 +1,1 @@
+"""Where sandboxes may run: placement, rebalancing, leases and quorum."""

@@ -1,0 +1,281 @@
+"""The picture of a cluster: one frozen value of one moment, from which everything is shown and judged.
+
+The same value comes from a running cluster, from the journal of one that has ended, and from a simulated one. It has
+the methods of a cluster that only look: ``status nodes sandboxes sandbox groups tree``.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Mapping
+from dataclasses import field, replace
+from typing import Any
+
+from superlearner._util.fast_dataclass import changed
+from superlearner._util.immutable import immutable
+from superlearner.core.health.alerts import Alert
+from superlearner.core.health.scores import ClusterScore
+from superlearner.core.health.thresholds import cluster_health, node_health
+from superlearner.core.history import Event
+from superlearner.core.info import (
+    ClusterStatus,
+    GroupInfo,
+    LeaseInfo,
+    NodeInfo,
+    ProcessInfo,
+    SandboxInfo,
+)
+from superlearner.core.link_faults import FaultRecord
+from superlearner.core.scheduling.lease import surely_over
+from superlearner.core.scheduling.quorum import can_decide
+from superlearner.core.snapshot import trees
+from superlearner.core.snapshot.rows import ClusterRow, EventWithRows, Rows
+from superlearner.core.snapshot.table import Table
+from superlearner.errors import MissedEvents, NoGroup, NoSandbox
+
+#: In these states the processes of a sandbox live.
+_ALIVE = frozenset({"starting", "running", "suspended", "migrating"})
+
+
+@immutable
+class ClusterSnapshot:
+    """A cluster at one moment.
+
+    >>> alpha = NodeInfo("alpha", "tls://a", 1, "up", "healthy", joined_at=10.0)
+    >>> began = EventWithRows("cluster_started", seq=1, rows=Rows(at=10.0, complete=True))
+    >>> joined = EventWithRows("node_joined", seq=2, rows=Rows(at=11.0, nodes={"alpha": alpha}))
+    >>> later = ClusterSnapshot().after(began).after(joined)
+    >>> later.seq, [(node.name, node.uptime) for node in later.nodes(now=15.0)]
+    (2, [('alpha', 5.0)])
+    """
+
+    cluster: ClusterRow = field(default_factory=ClusterRow)
+    #: The last event that it contains. With the run of the control plane it says which moment this is.
+    seq: int = 0
+    #: When that was: Unix time in seconds, by the clock of the control plane.
+    at: float = 0.0
+    #: Whether it shows real processes.
+    real: bool = True
+    #: The faults in force, oldest first.
+    faults: tuple[FaultRecord, ...] = ()
+    #: The alerts that are pending or firing.
+    alerts: tuple[Alert, ...] = ()
+    #: How well the cluster is, without the scores of its nodes and sandboxes; None: it was not judged yet.
+    health: ClusterScore | None = None
+    node_rows: Table[NodeInfo] = field(default_factory=Table)
+    sandbox_rows: Table[SandboxInfo] = field(default_factory=Table)
+    group_rows: Table[GroupInfo] = field(default_factory=Table)
+    tree_rows: Table[trees.Tree] = field(default_factory=Table)
+    #: The newest sample of each node, with ``heard_at``.
+    measured: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
+
+    @property
+    def run(self) -> float:
+        """When the control plane began: Unix time in seconds. Each one begins a new run."""
+        return self.cluster.run
+
+    @property
+    def ended(self) -> bool:
+        """Whether the cluster has ended: then nothing in it runs, and `at` is when that was."""
+        return self.cluster.control_plane == "ended"
+
+    # -- The next moment ---------------------------------------------------------------------------
+
+    def after(self, event: Event) -> ClusterSnapshot:
+        """Return the picture after `event`; an event that it contains already changes nothing.
+
+        The events must follow each other without a gap, as they come from ``cluster.subscribe(handler)`` or from a
+        recorded history.
+
+        Raises
+        ------
+        MissedEvents
+            There are events between this moment and that one.
+        """
+        rows = event.rows if isinstance(event, EventWithRows) else None
+        if not event.seq and rows is not None and rows.at < self.at:
+            return self
+        new_run = rows is not None and rows.cluster is not None and rows.cluster.run != self.run
+        if 0 < event.seq <= self.seq and not new_run:
+            return self
+        if rows is None or (event.seq > self.seq + 1 and not rows.complete):
+            raise MissedEvents(self.seq, event.seq)
+        return self.changed(rows, event.seq or self.seq)
+
+    def changed(self, rows: Rows, seq: int) -> ClusterSnapshot:
+        """Return the picture with these rows, as it is after the event `seq`."""
+        before = ClusterSnapshot(real=self.real) if rows.complete else self
+        return replace(
+            before,
+            cluster=rows.cluster or before.cluster,
+            seq=seq,
+            at=max(rows.at, before.at),
+            faults=before.faults if rows.faults is None else rows.faults,
+            alerts=before.alerts if rows.alerts is None else rows.alerts,
+            health=rows.health or before.health,
+            node_rows=before.node_rows.after(rows.nodes),
+            sandbox_rows=before.sandbox_rows.after(rows.sandboxes),
+            group_rows=before.group_rows.after(rows.groups),
+            tree_rows=before.tree_rows.after(
+                {
+                    id: None if change is None else trees.after(before.tree_rows.get(id, {}), change)
+                    for id, change in rows.trees.items()
+                }
+            ),
+            measured={**before.measured, **rows.measured} if rows.measured else before.measured,
+        )
+
+    def rows(self) -> Rows:
+        """Return everything as the rows that lead here from nothing."""
+        processes = {
+            id: trees.TreeRows(tuple(tree.values()), complete=True) for id, tree in self.tree_rows.items()
+        }
+        return Rows(
+            at=self.at,
+            complete=True,
+            cluster=self.cluster,
+            nodes=dict(self.node_rows),
+            sandboxes=dict(self.sandbox_rows),
+            groups=dict(self.group_rows),
+            trees=processes,
+            faults=self.faults,
+            alerts=self.alerts,
+            health=self.health,
+        )
+
+    def beside(self, other: ClusterSnapshot) -> ClusterSnapshot:
+        """Return this picture with everything that another one shows; the cluster as a whole stays this one."""
+        rows = other.rows()
+        return self.changed(
+            replace(
+                rows,
+                complete=False,
+                cluster=None,
+                faults=self.faults + other.faults,
+                alerts=self.alerts + other.alerts,
+                health=None,
+                measured=other.measured,
+            ),
+            self.seq,
+        )
+
+    # -- Looking -----------------------------------------------------------------------------------
+
+    def status(self, now: float | None = None) -> ClusterStatus:
+        """Return the cluster at a glance."""
+        nodes, row = self.nodes(now), self.cluster
+        quorum = can_decide(row.reachable, row.known) and not self.ended
+        failed = sum(info.status in {"failed", "lost"} for info in self.sandbox_rows.values())
+        health = cluster_health([node.health for node in nodes], failed) if quorum else "critical"
+        if any((alert.state, alert.severity) == ("firing", "critical") for alert in self.alerts):
+            health = "degraded" if health == "healthy" else health
+        return ClusterStatus(
+            nodes=tuple(node.name for node in nodes),
+            total_nodes=len(nodes),
+            healthy_nodes=sum(node.health == "healthy" for node in nodes),
+            cluster_health=health,
+            quorum=quorum,
+            control_plane=row.control_plane,
+            sandboxes=len(self.sandbox_rows),
+            address=row.address,
+            reachable_nodes=0 if self.ended else row.reachable,
+            partition=row.partition,
+            lease=row.lease,
+        )
+
+    def nodes(self, now: float | None = None) -> list[NodeInfo]:
+        """Return the nodes by name, those that are down included, as they are at `now` if nothing happens."""
+        carried: defaultdict[str | None, list[str]] = defaultdict(list)
+        for info in self.sandbox_rows.values():
+            carried[info.node].append(info.id)
+        now = self.at if now is None else now
+        return [
+            self._node(row, now, tuple(sorted(carried[name]))) for name, row in sorted(self.node_rows.items())
+        ]
+
+    def sandboxes(self, node: str | None = None, status: str | None = None) -> list[SandboxInfo]:
+        """Return the sandboxes by id, optionally those of one node or of one status."""
+        leases = {name: self._lease(row) for name, row in self.node_rows.items()}
+        return [
+            self._measured(row, leases.get(row.node or ""))
+            for _, row in sorted(self.sandbox_rows.items())
+            if node in {None, row.node} and status in {None, row.status}
+        ]
+
+    def sandbox(self, id: str) -> SandboxInfo:
+        """Return one sandbox; raise `NoSandbox` if there is none with that id."""
+        row = self.sandbox_rows.get(id)
+        if row is None:
+            raise NoSandbox(id, self.sandbox_rows)
+        return self.with_measurements(row)
+
+    def groups(self) -> list[GroupInfo]:
+        """Return the groups by id."""
+        return [row for _, row in sorted(self.group_rows.items())]
+
+    def group(self, id: str) -> GroupInfo:
+        """Return one group; raise `NoGroup` if there is none with that id."""
+        row = self.group_rows.get(id)
+        if row is None:
+            raise NoGroup(id)
+        return row
+
+    def tree(self, sandbox: str) -> ProcessInfo | None:
+        """Return the supervision tree of a sandbox; None where it is not known.
+
+        Of a sandbox that does not run it is the last one, with every process exited.
+        """
+        row, tree = self.sandbox_rows.get(sandbox), self.tree_rows.get(sandbox, {})
+        if row is None or row.status not in _ALIVE or self.ended:
+            tree = {path: replace(process, status="exited", pid=None) for path, process in tree.items()}
+        return trees.nested(tree)
+
+    # -- What is not in the rows: measurements, and what only the clock changes --------------------------
+
+    def _node(self, row: NodeInfo, now: float, sandboxes: tuple[str, ...]) -> NodeInfo:
+        if self.ended:
+            row = replace(row, status="down", reason=row.reason or "the cluster has ended")
+        sample, up = self.measured.get(row.name, {}), row.status != "down"
+        lease = self._lease(row)
+        figures = sample if up else {}
+        verdict = node_health(
+            reachable=up,
+            suspected=lease is not None and lease.suspected,
+            processes=figures.get("processes"),
+            memory=figures.get("memory"),
+            thresholds=self.cluster.thresholds,
+        )
+        return replace(
+            row,
+            health=verdict.health,
+            cpu=figures.get("cpu"),
+            memory=figures.get("memory"),
+            network=figures.get("network"),
+            uptime=max(0.0, now - row.joined_at) if up else 0.0,
+            sandboxes=sandboxes,
+            last_seen=max(row.joined_at, sample.get("at", 0.0), sample.get("heard_at", 0.0)),
+            lease=lease,
+        )
+
+    def _lease(self, row: NodeInfo | None) -> LeaseInfo | None:
+        """Return the lease of a node: that in its row while it is suspected, else as it was last heard of."""
+        if row is None or row.status == "down" or self.cluster.lease is None or self.ended:
+            return None
+        heard_at = self.measured.get(row.name, {}).get("heard_at", row.joined_at)
+        return row.lease or LeaseInfo(heard_at, heard_at + surely_over(self.cluster.lease))
+
+    def with_measurements(self, row: SandboxInfo) -> SandboxInfo:
+        """Return a sandbox with what was last measured of it, and with the lease of its node."""
+        return self._measured(row, self._lease(self.node_rows.get(row.node or "")))
+
+    def _measured(self, row: SandboxInfo, lease: LeaseInfo | None) -> SandboxInfo:
+        if self.ended:
+            return changed(row, status="stopped", reason=row.reason or "the cluster has ended")
+        sample = self.measured.get(row.node or "", {}).get("sandboxes", {}).get(row.id, {})
+        return changed(
+            row,
+            memory=sample.get("memory"),
+            cpu=sample.get("cpu"),
+            responsive=sample.get("responsive") if row.status == "running" else None,
+            lease=lease,
+        )

@@ -1,0 +1,106 @@
+"""Rows for events of journals that were written before events carried any.
+
+They show what the events themselves tell: where nodes and sandboxes were and how they did, and those processes that
+were started or ended while the journal was written. Leases, measurements and checkpoints are not known.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from superlearner.core.history import Event
+from superlearner.core.info import NodeInfo, NodeStatus, ProcessInfo, SandboxInfo, SandboxStatus
+from superlearner.core.snapshot.cluster import ClusterSnapshot
+from superlearner.core.snapshot.rows import ClusterRow, Rows
+from superlearner.core.snapshot.trees import TreeRows
+
+_NODES: dict[str, NodeStatus] = {
+    "node_joined": "up",
+    "node_recovered": "up",
+    "node_suspected": "suspected",
+    "node_draining": "draining",
+    "node_lost": "down",
+}
+_SANDBOXES: dict[str, SandboxStatus] = {
+    "sandbox_created": "starting",
+    "sandbox_started": "running",
+    "sandbox_restarted": "running",
+    "sandbox_restarting": "restarting",
+    "sandbox_moving": "migrating",
+    "sandbox_moved": "running",
+    "move_rolled_back": "running",
+    "sandbox_lost": "lost",
+    "sandbox_failed": "failed",
+    "sandbox_stopped": "stopped",
+}
+_PROCESSES = {"process_started": "waiting", "process_exited": "exited", "restart_scheduled": "restarting"}
+
+
+def rows_for(picture: ClusterSnapshot, event: Event) -> Rows:
+    """Return what an event without rows has changed, as far as it says so itself.
+
+    >>> joined = Event("node_joined", seq=1, at=5.0, node="alpha", detail={"address": "tls://a"})
+    >>> rows_for(ClusterSnapshot(), joined).nodes["alpha"].status
+    'up'
+    """
+    rows = Rows(at=event.at)
+    if event.kind == "cluster_started":
+        cluster = ClusterRow(run=event.at, address=str(event.detail.get("address", "")))
+        return replace(rows, complete=True, cluster=cluster)
+    if event.kind == "cluster_stopped":
+        return replace(rows, cluster=replace(picture.cluster, control_plane="ended"))
+    if event.node is not None and event.kind in {"node_forgotten", "node_drained"}:
+        return _count(picture, replace(rows, nodes={event.node: None}))
+    if event.node is not None and event.kind in _NODES:
+        return _count(picture, replace(rows, nodes={event.node: _node(picture, event)}))
+    if event.sandbox is None:
+        return rows
+    if event.kind == "sandbox_destroyed":
+        return replace(rows, sandboxes={event.sandbox: None}, trees={event.sandbox: None})
+    if event.kind in _SANDBOXES:
+        return replace(rows, sandboxes={event.sandbox: _sandbox(picture, event)})
+    if event.kind in _PROCESSES and "path" in event.detail:
+        return replace(rows, trees={event.sandbox: TreeRows((_process(event),))})
+    return rows
+
+
+def _count(picture: ClusterSnapshot, rows: Rows) -> Rows:
+    nodes = picture.node_rows.after(rows.nodes)
+    heard = sum(node.heard_of for node in nodes.values())
+    return replace(rows, cluster=replace(picture.cluster, reachable=heard, known=len(nodes)))
+
+
+def _node(picture: ClusterSnapshot, event: Event) -> NodeInfo:
+    name, status = str(event.node), _NODES[event.kind]
+    known = picture.node_rows.get(name) or NodeInfo(name, "", None, status, "healthy")
+    if event.kind == "node_joined":
+        known = replace(known, address=str(event.detail.get("address", "")), joined_at=event.at)
+    return replace(known, status=status, reason=event.reason if status == "down" else None)
+
+
+def _sandbox(picture: ClusterSnapshot, event: Event) -> SandboxInfo:
+    id, status = str(event.sandbox), _SANDBOXES[event.kind]
+    known = picture.sandbox_rows.get(id) or SandboxInfo(id, status, created_at=event.at)
+    return replace(
+        known,
+        status=status,
+        node=event.node if status in {"starting", "running", "migrating"} else None,
+        epoch=event.epoch or known.epoch,
+        restarts=known.restarts + (event.kind == "sandbox_restarted"),
+        reason=None if status == "running" else event.reason,
+    )
+
+
+def _process(event: Event) -> ProcessInfo:
+    path, detail = tuple(map(str, event.detail["path"])), event.detail
+    status = _PROCESSES[event.kind]
+    return ProcessInfo(
+        id=path[-1] if path else "root",
+        pid=event.pid if status == "waiting" else None,
+        name=event.name,
+        type=str(detail.get("type", "worker")),
+        status=status,
+        restarts=int(detail.get("restart") or 0),
+        behaviour=str(detail.get("behaviour", "")),
+        path=path,
+    )

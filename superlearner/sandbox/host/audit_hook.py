@@ -1,0 +1,97 @@
+"""An audit hook that protects other sandboxes from accidents; handlers cannot remove it.
+
+Python calls audit hooks before sending a signal or starting a process or thread, in the host and in its forks. If the
+hook refuses, it raises in the code that tried, so only one process crashes.
+"""
+
+from __future__ import annotations
+
+import _thread
+import errno
+import os
+import signal
+import sys
+import threading
+from collections.abc import Callable
+from typing import Any
+
+from superlearner.sandbox.spawn.usage import is_below, usage
+
+_STARTS = (
+    "os.fork",
+    "os.forkpty",
+    "os.system",
+    "os.posix_spawn",
+    "os.spawn",
+    "subprocess.Popen",
+    "_thread.start_new_thread",
+    "_thread.start_joinable_thread",  # since Python 3.13
+)
+
+
+def install_audit_hook(processes: int | None) -> None:
+    """Install the hook in this process, a newly configured host; its forks inherit it.
+
+    Parameters
+    ----------
+    processes
+        Maximum number of processes and threads below it; None: no limit.
+    """
+    host = os.getpid()
+    checks: dict[str, Callable[[tuple[Any, ...]], None]] = {
+        "os.kill": lambda arguments: _check_signal(host, arguments[0], arguments[1]),
+        "os.killpg": lambda arguments: _check_signal(host, -arguments[0], arguments[1]),
+    }
+    if processes is not None:
+        checks |= dict.fromkeys(_STARTS, lambda _: _check_count(host, processes))
+
+    def check(event: str, arguments: tuple[Any, ...]) -> None:
+        found = checks.get(event)
+        if found is not None:
+            found(arguments)
+
+    sys.addaudithook(check)
+    if processes is not None and sys.version_info < (3, 12):
+        _check_threads(host, processes)
+
+
+def _check_threads(host: int, allowed: int) -> None:
+    """Check the start of threads; before Python 3.12 there is no audit event for it."""
+    start = _thread.start_new_thread
+
+    def start_new_thread(*arguments: Any) -> int:
+        _check_count(host, allowed)
+        return start(*arguments)
+
+    for module, name in ((_thread, "start_new_thread"), (threading, "_start_new_thread")):
+        setattr(module, name, start_new_thread)
+
+
+def _check_count(host: int, allowed: int) -> None:
+    # Counted from the host, also in its forks: otherwise each child of a fork bomb would have its own limit.
+    if usage(host).processes >= allowed:
+        raise BlockingIOError(errno.EAGAIN, f"child process limit {allowed}")
+
+
+def _check_signal(host: int, target: int, number: int) -> None:
+    """Refuse signals to processes outside the sandbox: its parent, for example, runs all sandboxes of the node."""
+    if number == 0:
+        return
+    # 0 is the own process group; below -1 is the group whose first process has that number.
+    if target == 0 or (target != -1 and is_below(abs(target), host)):
+        return
+    whom = (
+        "all processes" if target == -1 else f"process {target}" if target > 0 else f"process group {-target}"
+    )
+    raise PermissionError(
+        errno.EPERM,
+        f"A sandbox may send signals to itself and to what it has started only, so {_name(number)} to {whom} "
+        "was not sent",
+    )
+
+
+def _name(number: int) -> str:
+    try:
+        return signal.Signals(number).name
+    except ValueError:
+        return f"signal {number}"

@@ -1,0 +1,177 @@
+"""Batches of calls: each call is answered from within its handler, and the replies leave as a batch.
+
+A single call has a future and a callback. Batched calls have neither, which makes them cheaper. Frames written before a
+reply are still sent before it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterable
+from itertools import takewhile
+from typing import Any
+
+from superlearner.errors import CallTimeout
+from superlearner.otp._kernel import Kernel
+from superlearner.otp._pid import Pid
+from superlearner.otp._process import Process, Sender
+from superlearner.sandbox.pickling.payload import loads
+from superlearner.sandbox.protocol.batch_policy import Turn
+from superlearner.sandbox.protocol.frames import FrameStream, response_frame
+
+#: Maximum calls, or replies, in a batch, and the maximum size of each in bytes. The limits let the receiver start on
+#: one batch while the sender prepares the next.
+MAX_BATCH = 128
+MAX_BATCHED_SIZE = 4096
+
+
+class ResponseBatcher:
+    """Merges consecutive responses ``[number, 0, payload]`` into one frame ``[numbers, 0, payloads]``.
+
+    Parameters
+    ----------
+    stream
+        The stream to the instance; all frames are sent in order.
+    after_handlers
+        Called before the responses of this iteration of the event loop are sent; their handlers have returned.
+    """
+
+    def __init__(self, stream: FrameStream, after_handlers: Callable[[], None]) -> None:
+        self._stream = stream
+        self._after_handlers = after_handlers
+        self._turn = Turn(self._end_turn)
+        self._numbers: list[int] = []
+        self._payloads: list[bytes] = []
+
+    def write_unbatched(self, frame: list[Any]) -> None:
+        """Send any frame by itself, after the batched responses."""
+        if self._numbers:
+            self._write_batch()
+        self._stream.write(frame)
+
+    def write(self, frame: list[Any]) -> None:
+        """Send a response at the end of this iteration of the event loop at the latest, with the others of it."""
+        number, status, payload = frame
+        if status != 0 or len(payload) > MAX_BATCHED_SIZE:
+            self.write_unbatched(frame)
+            return
+        self._numbers.append(number)
+        self._payloads.append(payload)
+        if self._turn.take() or len(self._numbers) == MAX_BATCH:
+            self.flush()
+
+    def _end_turn(self) -> None:
+        self._after_handlers()
+        self.flush()
+
+    def flush(self) -> None:
+        """Send the batch now."""
+        if self._numbers:
+            self._write_batch()
+            self._stream.push()
+
+    def _write_batch(self) -> None:
+        numbers, self._numbers = self._numbers, []
+        payloads, self._payloads = self._payloads, []
+        self._stream.write(response_frame(numbers, payloads))
+
+
+class BatchedCall(Sender):
+    """A client's call that arrived in a batch."""
+
+    __slots__ = ("_batch", "_over", "due", "number", "target")
+
+    def __init__(
+        self,
+        together: BatchedCalls,
+        number: int,
+        target: Any,
+        due: float,
+        caller: Pid,
+        callee: Process,
+        request: Any,
+    ) -> None:
+        super().__init__(caller, None, callee, request)
+        self.number = number
+        self.target = target
+        #: When the call times out, on the clock of the event loop.
+        self.due = due
+        self._batch = together
+        self._over: Callable[[], object] | None = None
+
+    def answer(self, value: Any) -> None:
+        """Send the reply, unless there was one or the call has timed out."""
+        if self._end():
+            self._batch.reply(self.number, value)
+
+    def fail(self, error: BaseException) -> None:
+        """Raise in the caller, unless there was a reply or the call has timed out."""
+        if self._end():
+            self._batch.fail(self.number, error)
+
+    def _end(self) -> bool:
+        if self._batch.waiting.pop(self.number, None) is None:
+            return False
+        if self._over is not None:
+            self._over()
+        return True
+
+    @property
+    def answered(self) -> bool:
+        """Whether the caller has a reply or has given up."""
+        return self.number not in self._batch.waiting
+
+    def on_answered(self, then: Callable[[], object]) -> None:
+        """Call `then` when there is a reply, or the call has timed out."""
+        self._over = then
+
+
+class BatchedCalls:
+    """The unanswered batched calls with the same timeout.
+
+    Parameters
+    ----------
+    kernel
+        The kernel of the callees.
+    timeout
+        Timeout of each call in seconds; None: no timeout.
+    reply, fail
+        Called with the number of a call and its reply, or its error.
+    """
+
+    def __init__(
+        self,
+        kernel: Kernel,
+        timeout: float | None,
+        reply: Callable[[int, Any], None],
+        fail: Callable[[int, BaseException], None],
+    ) -> None:
+        self._kernel = kernel
+        self._loop = kernel.loop
+        self._timeout = timeout
+        self.reply, self.fail = reply, fail
+        #: By number. All have the same timeout, so they are in the order of their deadlines.
+        self.waiting: dict[int, BatchedCall] = {}
+        self._timer: asyncio.TimerHandle | None = None
+
+    def take(self, first: int, target: Any, callee: Process, payloads: Iterable[bytes]) -> None:
+        """Deliver a batch of calls to the callee, in order; the calls are numbered from `first`."""
+        kernel, waiting, caller = self._kernel, self.waiting, self._kernel.outside
+        due = float("inf") if self._timeout is None else self._loop.time() + self._timeout
+        for number, payload in enumerate(payloads, first):
+            try:
+                asked = BatchedCall(self, number, target, due, caller, callee, loads(payload, "the request"))
+                waiting[number] = asked
+                kernel.deliver_call(asked)
+            except BaseException as error:  # rebuilding a request may raise SystemExit
+                waiting.pop(number, None)
+                self.fail(number, error)
+        if self._timeout is not None and self._timer is None:
+            self._timer = self._loop.call_at(due, self._expire)
+
+    def _expire(self) -> None:
+        now, self._timer = self._loop.time(), None
+        for asked in list(takewhile(lambda asked: asked.due <= now, self.waiting.values())):
+            asked.fail(CallTimeout(asked.target, self._timeout))
+        if self.waiting:
+            self._timer = self._loop.call_at(next(iter(self.waiting.values())).due, self._expire)

@@ -1,0 +1,96 @@
+"""The host's side of ``durability="reply"``: each response is followed by a checkpoint with its effect.
+
+The instance holds the response until that checkpoint is stored; see `superlearner.core.durability.replies`. Other
+sandboxes do not use this module.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from typing import Any, Protocol
+
+from superlearner.core.durability.replies import GroupCommit
+from superlearner.otp._kernel import Kernel
+from superlearner.otp._pid import Pid
+from superlearner.otp._process import Sender, current
+from superlearner.otp._server import ServerProcess
+
+
+class ResponseWriter(Protocol):
+    """Sends responses ``[number, status, payload]``."""
+
+    def write(self, frame: list[Any]) -> None:
+        """Send a response."""
+
+
+class CheckpointedResponses:
+    """Sends responses that the instance must hold, and takes the checkpoints after them.
+
+    Parameters
+    ----------
+    loop
+        The host's event loop.
+    write
+        Sends a frame to the instance.
+    save
+        Takes a checkpoint.
+    """
+
+    def __init__(
+        self, loop: asyncio.AbstractEventLoop, write: Callable[[list[Any]], None], save: Callable[[], None]
+    ) -> None:
+        self._loop = loop
+        self._write, self._save = write, save
+        self._commit = GroupCommit()
+
+    def write(self, frame: list[Any]) -> None:
+        """Send a response; a checkpoint follows."""
+        # The checkpoint is taken at the end of this iteration of the event loop, or when the current one is stored.
+        # Schedule it before writing, so that response and checkpoint leave together.
+        if self._commit.answered():
+            self._loop.call_soon(self._take)
+        self._write(["durable", *frame])
+
+    def stored(self) -> None:
+        """Handle the confirmation that the last checkpoint is stored, or has failed."""
+        if self._commit.ended():
+            self._take()
+
+    def _take(self) -> None:
+        self._commit.taken()
+        self._save()
+
+
+def running_handler() -> asyncio.Task[None] | None:
+    """Return the task of the running async handler; the process has its new state when the task is done."""
+    process = current.get(None)
+    return process.task if isinstance(process, ServerProcess) else None
+
+
+class DeferredSender(Sender):
+    """The caller of a call whose reply is sent when the state includes its effect.
+
+    An async handler that calls ``reply()`` before it returns has not changed the state yet.
+    """
+
+    __slots__ = ()
+
+    def answer(self, value: Any) -> None:
+        """Send the reply; if an async handler is running, wait until it has returned."""
+        task = running_handler()
+        if task is None:
+            super().answer(value)
+        else:
+            task.add_done_callback(lambda _: Sender.answer(self, value))
+
+
+def post_deferred(
+    kernel: Kernel, target: Any, request: Any, caller: Pid, timeout: float | None = None
+) -> asyncio.Future[Any]:
+    """Send a call as `Kernel.post_call` does; the reply is sent when the state includes the call's effect."""
+    if kernel.remote_address(target) is not None:
+        return kernel.post_call(target, request, caller, timeout)
+    future = kernel.loop.create_future()
+    kernel.deliver_call(DeferredSender(caller, future, kernel.find(target), request))
+    return future

@@ -1,0 +1,316 @@
+"""Takes a host's checkpoints: on request or by its policy, in the host itself or in a forked child."""
+
+from __future__ import annotations
+
+import functools
+import math
+import os
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from superlearner.core.durability.checkpoint_pace import CheckpointPace
+from superlearner.core.durability.checkpoints import LARGE
+from superlearner.otp import _snapshot
+from superlearner.otp._kernel import Kernel
+from superlearner.otp._server import ServerProcess
+from superlearner.sandbox.host.deduplication import OnceCalls
+from superlearner.sandbox.host.forked_task import ForkedTask
+from superlearner.sandbox.host.held_actors import held_actors
+from superlearner.sandbox.host.state_losses import background_work
+from superlearner.sandbox.host.unsaved_states import UnsavedStates, path_name
+from superlearner.sandbox.pickling.payload import cut, dumps
+from superlearner.sandbox.protocol.frames import FrameError, FrameStream
+from superlearner.sandbox.spawn.limits import data_size
+from superlearner.sandbox.state_files import FILED, delete, host_file, write_snapshot
+
+#: Seconds between checks of the message count, for messages not caused by a client.
+_COUNT_INTERVAL = 0.02
+#: Maximum seconds between two pings of the node.
+_PING_INTERVAL = 1.0
+#: Seconds until a restored state is saved again. Copies of it exist, and many hosts may be starting now.
+_FIRST_SAVE = 0.5
+_SETTLE_INTERVAL = 0.002
+#: Seconds for a checkpoint from which a forked child takes the next one, and seconds that it may take.
+_FORK_FROM, _FORK_TIMEOUT = 0.05, 60.0
+#: Bytes of a state that the node takes without a file, where none can be written. It would be busy with more for long.
+_MOST_SENT = 2**24
+#: Bytes of memory that the application has allocated from which it takes the first one.
+_FORK_FROM_MEMORY = 2**26
+
+
+class Checkpointer:
+    """The checkpoints of one running application.
+
+    Parameters
+    ----------
+    kernel, once_calls
+        The processes and the request ids to save.
+    config
+        The configuration from the host's ``start`` frame.
+    stream, write
+        The stream to the instance, and the function that sends a frame in order with responses.
+    """
+
+    def __init__(
+        self,
+        kernel: Kernel,
+        once_calls: OnceCalls,
+        config: Mapping[str, Any],
+        stream: FrameStream,
+        write: Callable[[list[Any]], None],
+    ) -> None:
+        self._kernel, self._once_calls, self._config = kernel, once_calls, config
+        self._stream, self._write = stream, write
+        self._loop = kernel.loop
+        self._unsaved = UnsavedStates(kernel)
+        self._pace = CheckpointPace()
+        #: The message count at the last checkpoint; -1 if a state has changed since then without a new message.
+        self._saved_at = -1 if config["dirty"] else kernel.handled
+        #: The message count at which the next checkpoint is due.
+        self._save_due = kernel.handled + (config["messages"] or math.inf)
+        #: How many checkpoints were begun.
+        self._saves = 0
+        #: Whether a forked child is to take the next checkpoint, as the last one took long. None: there was none yet.
+        self._forks: bool | None = None
+        #: Whether a forked child has ever stalled. Checkpoints carry this to later hosts.
+        self._fork_stalled = False
+        self._forked: ForkedTask | None = None
+        self._data_before = 0
+        #: When the periodic checkpoints were paused; None: they are not.
+        self._idle_since: float | None = None
+        #: The actor's threads, tasks and log handlers, and the message count when they were listed.
+        self._background: list[str] = []
+        self._listed_at = -1
+
+    def start(self, restored: Mapping[str, Any] | None, data_before: int) -> None:
+        """Start following the policy; `data_before` is the private memory in bytes before the application started."""
+        self._data_before = data_before
+        if restored is not None:
+            self._fork_stalled = restored.get("fork_stalled", False)
+            self._unsaved.remember(restored)
+        if self._config["dirty"]:
+            self._loop.call_later(_FIRST_SAVE, self._save_if_dirty)
+        if self._config["every"] is not None:
+            self._loop.call_later(self._config["every"], self._on_time)
+        if self._config["messages"] is not None:
+            self._loop.call_later(_COUNT_INTERVAL, self._on_count)
+
+    def copied(self) -> None:
+        """Handle the confirmation that the last large checkpoint is stored, or has failed."""
+        self._pace.end(self._loop.time())
+
+    def delay(self) -> str | None:
+        """Return what delays the checkpoint that the policy requires: empty if nothing does, None if none is due."""
+        kernel = self._kernel
+        if self._forked is not None:
+            return "the state is still being pickled"
+        if not self._dirty or (self._config["every"] is None and kernel.handled < self._save_due):
+            return None
+        if kernel.in_place:
+            # The running call itself has not been acknowledged yet.
+            return "a method of the actor is still running" if kernel.handled > self._saved_at + 1 else None
+        if self._falling:
+            return "a process is still shutting down"
+        return (
+            ""
+            if self._pace.allows(self._loop.time())
+            else "checkpoints of this state are slow, so they are spaced out"
+        )
+
+    @property
+    def _dirty(self) -> bool:
+        # Threads and tasks change an actor without a message.
+        return self._kernel.handled != self._saved_at or any(
+            not work.startswith("log ") for work in self._background
+        )
+
+    def _mark_dirty(self, _: object) -> None:
+        self._saved_at = -1
+
+    @property
+    def _may_fork(self) -> bool:
+        return self._config["forks"] and not self._fork_stalled
+
+    def _list_background(self) -> None:
+        self._background, self._listed_at = background_work(self._kernel), self._kernel.handled
+
+    def _on_time(self) -> None:
+        if not self._dirty and self._config["every"] >= _PING_INTERVAL:
+            # An idle host is woken only by pings. One that has new state to save resumes this timer.
+            self._idle_since = self._loop.time()
+            return
+        self._loop.call_later(self._config["every"], self._on_time)
+        self._save_if_dirty()
+
+    def resume(self) -> None:
+        """Resume the periodic checkpoints if there is new state since they were paused."""
+        if self._listed_at != self._kernel.handled and not self._kernel.in_place:
+            self._list_background()
+        if self._idle_since is not None and self._dirty:
+            due, self._idle_since = self._idle_since + self._config["every"], None
+            self._loop.call_at(due, self._on_time)
+
+    def _on_count(self) -> None:
+        # Counts messages that were not caused by a client.
+        self._loop.call_later(_COUNT_INTERVAL, self._on_count)
+        self.save_if_due()
+
+    @property
+    def _falling(self) -> bool:
+        """Whether processes have ended whose states a checkpoint would lack; they may start again, or the host ends."""
+        return _snapshot.falling(self._kernel) or _snapshot.ended(self._kernel)
+
+    def save_soon(self, number: int = 0, settle: float = 0) -> None:
+        """Take a checkpoint when all mailboxes are empty and no call is being handled, or after `settle` seconds.
+
+        Wait while supervisors are handling exits: the whole tree may be about to end.
+        """
+        self._save_settled(number, self._loop.time() + settle)
+
+    def _save_settled(self, number: int, deadline: float) -> None:
+        if self._falling or (self._loop.time() < deadline and self._has_work()):
+            # There is no event for an empty mailbox.
+            self._loop.call_later(_SETTLE_INTERVAL, self._save_settled, number, deadline)
+        else:
+            self._save(number)
+
+    def _has_work(self) -> bool:
+        """Tell whether a message waits in a mailbox, or a server is handling a call."""
+        return any(
+            process.mailbox
+            or (isinstance(process, ServerProcess) and process.unanswered and not process.idle)
+            for process in self._kernel.processes.values()
+        )
+
+    def save_if_due(self) -> None:
+        """Take a checkpoint if the policy's message count has been reached."""
+        if self._kernel.handled >= self._save_due:
+            self._save_if_dirty()
+
+    def _save_if_dirty(self) -> None:
+        # If the instance does not read, do not send more.
+        if not self._dirty or self._stream.blocked or self._stream.closed:
+            return
+        if self._falling or not self._pace.allows(self._loop.time()):
+            return  # until the next check
+        if not self._save_forked():
+            self._save(0)
+
+    def _save(self, number: int) -> None:
+        if self._kernel.in_place:
+            self._kernel.in_place.postpone(number, functools.partial(self.save_soon, number))
+            return
+        if self._forked is not None:
+            forked, self._forked = self._forked, None  # its state is older
+            forked.cancel()
+        began, path = self._begin_save(number)
+        frame = self._take_checkpoint(number, path)
+        slow = self._loop.time() - began >= _FORK_FROM
+        self._forks = slow and self._may_fork
+        # A child takes the next one of a state that is small, but slow: that holds up nobody.
+        if _costs(frame) or (slow and not self._forks):
+            self._pace.begin(began)
+        if not isinstance(frame[2], list):  # else when its copies are stored
+            self._pace.end(self._loop.time())
+        try:
+            self._write(frame)
+        except FrameError as error:
+            self._write(["not_saved", number, str(error)])
+
+    def _begin_save(self, number: int) -> tuple[float, str | None]:
+        """Note that the present state is being saved; return the time, and the path for a large state."""
+        # If the state could not be saved, do not retry before it has changed.
+        self._saved_at = self._kernel.handled
+        if self._config["messages"] is not None:
+            self._save_due = self._saved_at + self._config["messages"]
+        for process in self._kernel.processes.values():
+            # An async handler that is running returns its state later.
+            if isinstance(process, ServerProcess) and process.task is not None:
+                process.task.remove_done_callback(self._mark_dirty)
+                process.task.add_done_callback(self._mark_dirty)
+        # Too slow for every durable reply; there, `resume` notices new background work.
+        if number or self._background or not self._saves or not self._config["durable"]:
+            self._list_background()
+        self._saves += 1
+        held_actors.before_checkpoint()
+        folder = self._config["states"]
+        return self._loop.time(), folder and host_file(folder, os.getpid(), self._saves)
+
+    def _save_forked(self) -> bool:
+        """Have a forked child take the checkpoint, if this pays; return whether it does."""
+        if self._forks is None:
+            self._forks = self._may_fork and data_size() - self._data_before >= _FORK_FROM_MEMORY
+        if not self._forks or self._kernel.in_place:
+            return False
+        _snapshot.check_attributes(self._kernel)
+        began, path = self._begin_save(0)
+        assert path is not None
+
+        def finish(frame: list[Any] | None) -> None:
+            if self._forked is forked and frame is not None:
+                self._forked = None
+                if not _costs(frame):
+                    self._pace = CheckpointPace()  # the next one need not wait
+                if not isinstance(frame[2], list):
+                    self._forks = self._loop.time() - began >= _FORK_FROM
+                    self._pace.end(self._loop.time())
+                if frame[0] == "saved":
+                    self._unsaved.saved_by_child(dict(frame[5]))
+                self._write(frame)
+                return
+            delete(path)
+            if self._forked is forked:
+                self._forked, self._forks, self._fork_stalled = None, False, True
+                self._pace = CheckpointPace()  # the wait for the child was not the cost of a checkpoint
+                reason = "its forked child stalled or died; the sandbox now takes checkpoints without forking"
+                self._write(["not_saved", 0, reason])
+                self.save_soon()
+
+        work = functools.partial(self._take_checkpoint, 0, path)
+        try:
+            self._forked = forked = ForkedTask(self._loop, work, finish, _FORK_TIMEOUT)
+        except OSError:
+            self._forks = False
+            return False
+        self._pace.begin(began)
+        return True
+
+    def _take_checkpoint(self, number: int, path: str | None) -> list[Any]:
+        """Return the frame with a checkpoint, or with the reason why there is none."""
+        try:
+            snapshot = _snapshot.take(self._kernel, in_place=True)
+            if answers := self._once_calls.snapshot():
+                snapshot["answers"] = answers
+            if self._background:
+                snapshot["background"] = self._background
+            if self._fork_stalled:
+                snapshot["fork_stalled"] = True
+            snapshot["skipped"] = self._unsaved.explain(snapshot["skipped"])
+            if not self._config["durable"]:  # there, the instance stores no incomplete checkpoint
+                self._unsaved.carry_forward(snapshot)
+            skipped = [[path_name(path), why] for path, why in snapshot["skipped"].items()]
+            payload = _large_state(path, snapshot) or dumps(snapshot, "the checkpoint")
+            return ["saved", number, payload, self._saved_at, snapshot["next_serial"], skipped]
+        except BaseException as error:  # pickling a value may raise SystemExit
+            return ["not_saved", number, cut(f"{type(error).__name__}: {error}")]
+
+
+def _costs(frame: list[Any]) -> bool:
+    """Tell whether the checkpoint after this one waits for long: it was large, or has failed."""
+    kind, _, payload, *_ = frame
+    return kind == "not_saved" or (payload[1] if isinstance(payload, list) else len(payload)) >= LARGE
+
+
+def _large_state(path: str | None, snapshot: dict[str, Any]) -> list[Any] | None:
+    """Write a snapshot to a file for the node; return None if it is to be sent, as it is small enough."""
+    states = map(_snapshot.parts, snapshot["states"].values())
+    size = sum(memoryview(part).nbytes for state in states for part in state)
+    if path is None or size < FILED:
+        return None
+    try:
+        return write_snapshot(path, snapshot)
+    except OSError:
+        # The disk is full, or the limit for files too low.
+        if size > _MOST_SENT:
+            raise
+        return None

@@ -1,0 +1,176 @@
+"""Messages between the processes of this host and those of other sandboxes.
+
+Each outgoing request that expects a response has a number. When the caller stops waiting (a timeout, its death, a
+`demonitor`), the number is dropped on both sides, so that no response is kept for it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+import itertools
+from collections.abc import Callable
+from typing import Any, Literal
+
+from superlearner.errors import CallTimeout, NoProcess, NotSerializable, SandboxFailed, SuperlearnerError
+from superlearner.otp._gateway import OnDown, SandboxAddress
+from superlearner.otp._kernel import Kernel
+from superlearner.otp._pid import Pid
+from superlearner.otp.messages import one_line
+from superlearner.sandbox.pickling.payload import cut, dumps, loads
+from superlearner.sandbox.protocol.frames import FrameError
+from superlearner.sandbox.protocol.responses import unpack
+
+#: Receives the status and the body of a response.
+OnResponse = Callable[[int, Any], None]
+#: Maximum bytes of a pickled exit reason; of a larger one only the text is sent.
+_LONGEST_REASON = 2**20
+
+
+class ClusterGateway:
+    """Implements `superlearner.otp._gateway.Gateway` for a host's kernel.
+
+    Parameters
+    ----------
+    loop
+        The kernel's event loop.
+    write
+        Sends a frame to the instance.
+    """
+
+    def __init__(self, loop: asyncio.AbstractEventLoop, write: Callable[[list[Any]], None]) -> None:
+        self._loop = loop
+        self._write = write
+        self._numbers = itertools.count(1)
+        self._waiting: dict[int, OnResponse] = {}
+        #: By key: the monitors that other sandboxes hold on processes here, as the request's number and what removes
+        #: it.
+        self._watched: dict[int, tuple[int, Callable[[], None]]] = {}
+
+    # -- Outgoing: the gateway
+
+    def call(
+        self, to: SandboxAddress, request: Any, caller: Pid, timeout: float | None, request_id: str | None
+    ) -> asyncio.Future[Any]:
+        """Send a call; if its future ends without the response, for example by a timeout, the response is dropped."""
+        future: asyncio.Future[Any] = self._loop.create_future()
+        verb = "ask" if request_id is None else "once"
+        what = (caller, request) if request_id is None else (caller, request_id, request)
+        body = dumps(what, "the request")
+        number = self._ask(verb, to, body, timeout, functools.partial(_set_result, future, to))
+        future.add_done_callback(lambda _: self._drop(number))
+        return future
+
+    def post(self, verb: Literal["cast", "send"], to: SandboxAddress, message: Any) -> None:
+        """Send a message that gets no response."""
+        self._out(verb, 0, to, dumps(message, "the message"), None)
+
+    def watch(self, to: SandboxAddress, on_down: OnDown) -> Callable[[], None]:
+        """Monitor a process; return a function that removes the monitor."""
+        number = self._ask("watch", to, b"", None, functools.partial(_report_down, on_down))
+        return functools.partial(self._drop, number)
+
+    def whereis(self, to: SandboxAddress) -> asyncio.Future[Pid | None]:
+        """Look up the pid of a registered name."""
+        future: asyncio.Future[Pid | None] = self._loop.create_future()
+        body = dumps(((to.target,), {}))
+        command = SandboxAddress(to.sandbox, "whereis")
+        number = self._ask("command", command, body, None, functools.partial(_set_pid, future, to))
+        future.add_done_callback(lambda _: self._drop(number))
+        return future
+
+    def _ask(
+        self, verb: str, to: SandboxAddress, body: bytes, timeout: float | None, then: OnResponse
+    ) -> int:
+        number = next(self._numbers)
+        self._out(verb, number, to, body, timeout)
+        self._waiting[number] = then
+        return number
+
+    def _out(self, verb: str, number: int, to: SandboxAddress, body: bytes, timeout: float | None) -> None:
+        try:
+            self._write(["out", verb, number, to.sandbox, to.target, body, timeout])
+        except FrameError as error:
+            raise NotSerializable("the message", error) from None
+        except (TypeError, ValueError, OverflowError) as error:
+            raise NotSerializable(f"the address {str(to)!r}", error) from None
+
+    def _drop(self, number: int) -> None:
+        if self._waiting.pop(number, None) is not None:
+            self._write(["out", "drop", number, "", None, b"", None])
+
+    def answered(self, number: int, status: int, body: Any) -> None:
+        """Handle a response from another sandbox."""
+        then = self._waiting.pop(number, None)
+        if then is not None:
+            then(status, body)
+
+    # -- Incoming: monitors on processes here
+
+    def add_monitor(self, kernel: Kernel, number: int, target: Any, key: int) -> None:
+        """Monitor `target` for a process of another sandbox; the response to `number` is sent when `target` ends."""
+
+        def tell(pid: Pid | None, reason: Any) -> None:
+            self._watched.pop(key, None)
+            self._write([number, 0, _dump_exit(pid, reason)])
+
+        try:
+            self._watched[key] = (number, kernel.watch(target, tell))
+        except NoProcess:
+            tell(None, "noproc")
+
+    def remove_monitor(self, key: int) -> None:
+        """Remove a monitor; like every numbered request it gets a response, which is ignored."""
+        number, end = self._watched.pop(key, (0, None))
+        if end is not None:
+            end()
+            self._write([number, 0, b""])
+
+
+def _set_result(future: asyncio.Future[Any], to: SandboxAddress, status: int, body: Any) -> None:
+    if future.done():
+        return
+    try:
+        future.set_result(unpack(status, body, str(to)))
+    except (NoProcess, CallTimeout) as error:
+        # The callee's sandbox reports the target without the sandbox's name.
+        own = type(error) in (NoProcess, CallTimeout) and error.target == to.target
+        future.set_exception(type(error)(str(to), *error.args[1:]) if own else error)
+    except Exception as error:
+        future.set_exception(error)
+
+
+def _set_pid(future: asyncio.Future[Pid | None], to: SandboxAddress, status: int, body: Any) -> None:
+    if future.done():
+        return
+    try:
+        future.set_result(unpack(status, body, str(to)))
+    except (NoProcess, SandboxFailed):
+        future.set_result(None)
+    except SuperlearnerError as error:
+        future.set_exception(error)
+
+
+def _report_down(on_down: OnDown, status: int, body: Any) -> None:
+    """Report the end of a monitored process as OTP does: any other failure means ``noconnection``."""
+    try:
+        pid, text, reason = unpack(status, body)
+    except (NoProcess, SandboxFailed):
+        on_down(None, "noproc")
+    except SuperlearnerError:
+        on_down(None, "noconnection")
+    else:
+        try:
+            on_down(pid, loads(reason, "the exit reason"))
+        except NotSerializable:
+            on_down(pid, text)
+
+
+def _dump_exit(pid: Pid | None, reason: Any) -> bytes:
+    """Serialise an exit; if the reason cannot be pickled here or unpickled there, its text is sent instead."""
+    text = cut(one_line(reason))
+    try:
+        data = dumps(reason, "the exit reason")
+    except NotSerializable:
+        data = dumps(text)
+    return dumps((pid, text, data if len(data) <= _LONGEST_REASON else dumps(text)))

@@ -1,0 +1,189 @@
+"""Calls with a request id: each takes effect once, however often it is sent.
+
+Such a call has a special `Sender`, which records the reply in the same step in which the server gets its next state. No
+checkpoint can fall between the two, so stored states and stored request ids always agree. Other calls do not use this
+module.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import io
+import pickle
+from collections.abc import Callable
+from typing import Any
+from weakref import WeakValueDictionary
+
+from superlearner._util.clocks import monotonic
+from superlearner.core.durability.request_ids import Kept, Remembered, RequestMemory
+from superlearner.errors import RequestIdTaken
+from superlearner.otp._kernel import Kernel
+from superlearner.otp._pid import Pid
+from superlearner.otp._process import Sender
+from superlearner.sandbox.host.checkpointed_responses import running_handler
+
+#: Status and body of a response.
+Response = tuple[int, bytes]
+#: Serialises a value or an exception.
+Encode = Callable[[Any, BaseException | None], Response]
+
+
+class OnceSender(Sender):
+    """The caller of a call with a request id. One that is stored in a state can still reply after a restore."""
+
+    __slots__ = ("calls", "id")
+
+    def __init__(
+        self,
+        id: str,
+        calls: OnceCalls | None,
+        pid: Pid,
+        future: asyncio.Future[Any] | None = None,
+        callee: Any = None,
+        request: Any = None,
+    ) -> None:
+        super().__init__(pid, future, callee, request)
+        self.id = id
+        self.calls = calls
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return OnceSender, (self.id, None, self.pid)
+
+    def answer(self, value: Any) -> None:
+        """Record the reply, and send it to all callers waiting for it."""
+        calls = self.calls or _calls_here()
+        if calls is not None:
+            calls.answered(self.id, value, None, running_handler())
+        super().answer(None)
+
+    def fail(self, error: BaseException) -> None:
+        """Record the error; a call that was still in the mailbox has had no effect."""
+        calls = self.calls or _calls_here()
+        if calls is not None and self.request is not None:
+            calls.undone(self.id, error)
+        elif calls is not None:
+            calls.answered(self.id, None, error, None)
+        super().answer(None)
+
+    def on_deferred(self) -> None:
+        """Record that the call has had its effect, although the reply comes later."""
+        calls = self.calls or _calls_here()
+        if calls is not None:
+            calls.memory.owed(self.id, monotonic())
+
+
+#: The calls of each host by the id of its event loop, for restored senders. Simulated hosts share an interpreter.
+_hosts: WeakValueDictionary[int, OnceCalls] = WeakValueDictionary()
+
+
+def _calls_here() -> OnceCalls | None:
+    return _hosts.get(id(asyncio.get_running_loop()))
+
+
+class OnceCalls:
+    """The calls with request ids of one sandbox.
+
+    Parameters
+    ----------
+    limit, age
+        As for `RequestMemory`.
+    encode
+        Serialises a reply.
+    """
+
+    def __init__(self, limit: int, age: float, encode: Encode) -> None:
+        _hosts[id(asyncio.get_running_loop())] = self
+        self.memory = RequestMemory(limit, age)
+        self._encode = encode
+        self._waiting: dict[str, list[asyncio.Future[Response]]] = {}
+        #: Replies sent by handlers that are still running: they are recorded when the new state is there.
+        self._early: dict[str, tuple[asyncio.Task[None], Response]] = {}
+
+    def call(
+        self, kernel: Kernel, id: str, target: Any, request: Any, caller: Pid, body: bytes
+    ) -> asyncio.Future[Response]:
+        """Start a call, wait for a running one with this id, or return a recorded response; `body` is the raw request.
+
+        Raises
+        ------
+        RequestIdTaken, NoProcess
+            Nothing was done.
+        """
+        future: asyncio.Future[Response] = kernel.loop.create_future()
+        match self.memory.ask(id, _digest(target, request, body), monotonic()):
+            case Kept(status=int(status), body=answer):
+                if kernel.tracer is not None:
+                    kernel.tracer.note_duplicate(target, request, caller, id)
+                future.set_result((status, answer))
+                return future
+            case "another":
+                raise RequestIdTaken(id, target)
+            case "new":
+                self._start(kernel, id, target, request, caller)
+        others = [waiting for waiting in self._waiting.get(id, ()) if not waiting.done()]
+        self._waiting[id] = [*others, future]
+        return future
+
+    def _start(self, kernel: Kernel, id: str, target: Any, request: Any, caller: Pid) -> None:
+        try:
+            callee = kernel.find(target)
+            kernel.deliver_call(OnceSender(id, self, caller, kernel.loop.create_future(), callee, request))
+        except BaseException:
+            self.memory.undone(id)
+            raise
+
+    def answered(
+        self, id: str, value: Any, error: BaseException | None, task: asyncio.Task[None] | None
+    ) -> None:
+        """Record a reply; if `task` is given, only when that handler has returned."""
+        outcome = self._encode(value, error)
+        if task is None:
+            self._record(id, outcome)
+        elif id not in self._early:
+            self._early[id] = (task, outcome)
+            task.add_done_callback(lambda _: self._record_finished())
+
+    def _record_finished(self) -> None:
+        for id, (task, outcome) in list(self._early.items()):
+            if task.done():
+                del self._early[id]
+                self._record(id, outcome)
+
+    def _record(self, id: str, outcome: Response) -> None:
+        self.memory.answered(id, *outcome, monotonic())
+        self._resolve(id, outcome)
+
+    def undone(self, id: str, error: BaseException) -> None:
+        """Record that a call will have no effect, because of `error`."""
+        self.memory.undone(id)
+        self._resolve(id, self._encode(None, error))
+
+    def _resolve(self, id: str, outcome: Response) -> None:
+        for waiting in self._waiting.pop(id, ()):
+            if not waiting.done():
+                waiting.set_result(outcome)
+
+    # -- Checkpoints
+
+    def snapshot(self) -> Remembered | None:
+        """Return the recorded requests for a checkpoint, in the same step as the states; None if there are none."""
+        self._record_finished()
+        return self.memory.snapshot(monotonic()) if self.memory else None
+
+    def restore(self, remembered: Remembered) -> None:
+        """Restore the recorded requests from a checkpoint."""
+        self.memory.restore(remembered, monotonic())
+
+
+def _digest(target: Any, request: Any, body: bytes) -> bytes:
+    """Return a hash that is equal for equal requests, even if they share objects in different ways."""
+    written = io.BytesIO()
+    try:
+        pickler = pickle.Pickler(written, 5)
+        pickler.fast = True
+        pickler.dump((target, request))
+        body = written.getvalue()
+    except Exception:  # the value contains itself, or its class is pickled by value: use the raw bytes
+        return hashlib.blake2b(body, digest_size=16).digest()
+    return hashlib.blake2b(body, digest_size=16).digest()

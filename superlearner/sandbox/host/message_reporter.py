@@ -1,0 +1,143 @@
+"""Reports the messages of a traced sandbox as they happen; see `superlearner.core.message_reports`."""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+from typing import Any
+
+from superlearner._util.clocks import unix_time
+from superlearner.core.history import Event
+from superlearner.core.message_reports import MESSAGE, MessageReport, Phase, message_text
+from superlearner.otp._kernel import Kernel, label
+from superlearner.otp._pid import Pid
+from superlearner.otp._process import CALL, CAST, INFO, Entry, Process, Sender
+from superlearner.otp.messages import Down, ExitSignal
+from superlearner.otp.tracing import Tracer
+
+#: Maximum burst of messages, and messages per second after that. Each makes up to two reports, which count against the
+#: larger limit of the `EventSender`.
+BURST, RATE = 600, 100
+_VERBS = {CALL: "call", CAST: "cast", INFO: "send"}
+
+
+class MessageReporter(Tracer):
+    """A tracer that stays installed, and passes each report to the kernel's event listener."""
+
+    permanent = True
+
+    def __init__(self, kernel: Kernel) -> None:
+        super().__init__(kernel)
+        assert kernel.on_event is not None
+        self._emit = kernel.on_event
+        self._prefix = f"{kernel.sandbox} {unix_time()}"
+        self._numbers = itertools.count()
+        self._budget, self._filled_at = float(BURST), kernel.loop.time()
+        self._warned_at = float("-inf")
+        #: When the current call to another sandbox began; it may arrive before `note_call` runs.
+        self._sending_since: float | None = None
+        #: The report ids of the newest calls that have no reply yet.
+        self._unanswered: dict[Sender, str] = {}
+        self._report(MessageReport("started", unix_time(), "", target=f"{kernel.sandbox}/"))
+
+    def sent(self, target: Process, entry: Entry) -> Entry:
+        """Report a message that enters a worker's mailbox."""
+        kind, message = entry
+        if kind in _VERBS and target.type != "supervisor":
+            source = message.pid if isinstance(message, Down | ExitSignal) else self._sender(entry)
+            address = self._address(target)
+            if kind == CALL:
+                self._call_delivered(message, address)
+            elif source != target.pid:  # not its own timers
+                self._begin("delivered", source, address, message, _VERBS[kind])
+        return super().sent(target, entry) if self.collectors else entry
+
+    def _call_delivered(self, sender: Sender, address: str) -> None:
+        if sender.pid in self._kernel.processes and sender.future is not None:
+            self.note_call(address, sender.request, sender.pid, None, sender.future)
+        if id := self._begin("delivered", sender.pid, address, sender.request):
+            self._unanswered[sender] = id
+            if len(self._unanswered) > BURST:
+                del self._unanswered[next(iter(self._unanswered))]
+
+    def sent_remote(self, address: str, entry: Entry) -> None:
+        """Report a message without a reply to another sandbox."""
+        if entry[0] == CALL:
+            self._sending_since = unix_time()
+        else:
+            self._begin("sent", self._sender(entry), address, entry[1], _VERBS[entry[0]])
+        if self.collectors:
+            super().sent_remote(address, entry)
+
+    def note_call(
+        self, address: str, request: Any, caller: Pid, request_id: str | None, reply: asyncio.Future[Any]
+    ) -> None:
+        """Report a call by a process of this sandbox, and later its outcome."""
+        if id := self._begin("sent", caller, address, request, request_id=request_id):
+            reply.add_done_callback(lambda _: self._call_ended(id, reply))
+
+    def _call_ended(self, id: str, reply: asyncio.Future[Any]) -> None:
+        error = asyncio.CancelledError() if reply.cancelled() else reply.exception()
+        if error is None:
+            self._report(MessageReport("returned", unix_time(), id, message_text(reply.result())))
+        else:
+            self._report(MessageReport("failed", unix_time(), id, type(error).__name__))
+
+    def note_duplicate(self, target: Any, request: Any, caller: Pid, request_id: str) -> None:
+        """Report a repeated request that gets the stored reply."""
+        self._begin("duplicate", caller, f"{self._kernel.sandbox}/{target}", request, request_id=request_id)
+
+    def note_reply(self, callee: Pid, sender: Sender, value: Any) -> None:
+        """Report a reply."""
+        if id := self._unanswered.pop(sender, None):
+            self._report(MessageReport("replied", unix_time(), id, message_text(value)))
+        if self.collectors:
+            super().note_reply(callee, sender, value)
+
+    def _begin(
+        self,
+        phase: Phase,
+        source: Any,
+        target: str,
+        message: Any,
+        verb: str = "call",
+        request_id: str | None = None,
+    ) -> str | None:
+        """Make the first report about a message and return its id; None above the rate limit."""
+        at, self._sending_since = self._sending_since or unix_time(), None
+        if not self._admit():
+            return None
+        id = f"{self._prefix} {next(self._numbers)}"
+        process = self._kernel.processes.get(source) if isinstance(source, Pid) else None
+        pid = "" if source == self._kernel.outside else str(source)
+        name = "" if process is None else self._address(process)
+        text = message_text(message)
+        if isinstance(message, Down | ExitSignal):
+            verb, text = "signal", f"{type(message).__name__}({message_text(message.reason)})"
+        report = MessageReport(phase, at, id, text, pid, target, verb, request_id, name)
+        if verb == "call":
+            self._report(report)
+        else:  # no reply follows: let the handler run first, so that the new state is reported too
+            self._kernel.loop.call_soon(self._report, report)
+        return id
+
+    def _admit(self) -> bool:
+        now = self._kernel.loop.time()
+        self._budget, self._filled_at = min(BURST, self._budget + RATE * (now - self._filled_at)), now
+        if self._budget >= 1:
+            self._budget -= 1
+            return True
+        if now - self._warned_at >= 1:
+            self._warned_at = now
+            self._report(MessageReport("skipped", unix_time(), "", target=f"{self._kernel.sandbox}/"))
+        return False
+
+    def _address(self, process: Process) -> str:
+        return f"{self._kernel.sandbox}/{label(process)}"
+
+    def _report(self, report: MessageReport) -> None:
+        kernel = self._kernel
+        detail = report._asdict()
+        self._emit(
+            Event(MESSAGE, sandbox=kernel.sandbox, node=kernel.node, epoch=kernel.epoch, detail=detail)
+        )

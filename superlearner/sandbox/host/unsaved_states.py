@@ -1,0 +1,84 @@
+"""Handles states that cannot be saved: names the attribute, and keeps the last version that could be."""
+
+from __future__ import annotations
+
+import pickle
+from collections.abc import Mapping
+from typing import Any
+
+from superlearner.otp._kernel import Kernel
+from superlearner.otp._server import ServerProcess
+from superlearner.otp._snapshot import describe_failure, dumps
+from superlearner.sandbox.pickling.payload import cut
+from superlearner.sandbox.pickling.unpicklable import find_unpicklable
+
+#: Maximum size in bytes of a pickled state that is kept in memory until the next checkpoint.
+_MAX_KEPT = 2**20
+
+
+def path_name(path: tuple[Any, ...]) -> str:
+    """Return a process's path in the supervision tree as a string."""
+    return "/".join(map(str, path))
+
+
+class UnsavedStates:
+    """The states that are missing from a host's last checkpoint. Each is searched only once, as that takes time."""
+
+    def __init__(self, kernel: Kernel) -> None:
+        self._kernel = kernel
+        #: By path in the tree: the error, and its explanation.
+        self._known: dict[Any, tuple[str, str]] = {}
+        #: By path: the pickle in the last checkpoint; None if this process does not have it.
+        self._previous: dict[Any, bytes | None] = {}
+
+    def explain(self, skipped: Mapping[Any, str]) -> dict[Any, str]:
+        """Return an explanation for each skipped state."""
+        self._known = {path: known for path, known in self._known.items() if path in skipped}
+        for path, error in skipped.items():
+            if self._known.get(path, ("",))[0] != error:
+                self._known[path] = error, self._explain(path, error)
+        return {path: self._known[path][1] for path in skipped}
+
+    def _explain(self, path: Any, error: str) -> str:
+        process = next((one for one in self._kernel.processes.values() if one.path == path), None)
+        if not isinstance(process, ServerProcess):
+            return cut(error)
+
+        def dump(part: Any) -> None:
+            try:
+                dumps(part)
+            except Exception as raised:
+                # A part that fails differently is not the cause: __getstate__ may leave it out.
+                if describe_failure(raised) == error:
+                    raise
+
+        where, part = find_unpicklable(process.state, dump)
+        return cut(f"{where.removeprefix('.') or 'it'} is of type {type(part).__name__} ({error})")
+
+    def carry_forward(self, snapshot: Mapping[str, Any]) -> None:
+        """Give each skipped state its previous pickle, so that this checkpoint may replace the previous one.
+
+        Raises
+        ------
+        pickle.PicklingError
+            Only the previous checkpoint has such a pickle, so it must remain the newest.
+        """
+        for path, why in snapshot["skipped"].items():
+            if (previous := self._previous.get(path, b"")) is None:
+                raise pickle.PicklingError(f"the state of {path_name(path)!r} cannot be saved: {why}")
+            if previous:
+                snapshot["states"][path] = previous
+        self.remember(snapshot)
+
+    def remember(self, snapshot: Mapping[str, Any]) -> None:
+        """Record the states of the newest checkpoint."""
+        self._previous = {
+            path: state if isinstance(state, bytes) and len(state) <= _MAX_KEPT else None
+            for path, state in snapshot["states"].items()
+        }
+
+    def saved_by_child(self, skipped: Mapping[str, str]) -> None:
+        """Record that a forked child has saved all states except those named in `skipped`."""
+        for process in self._kernel.processes.values():
+            if isinstance(process, ServerProcess) and process.path and path_name(process.path) not in skipped:
+                self._previous[process.path] = None

@@ -1,0 +1,89 @@
+"""The request queue for ``durability="reply"``: holds each response until its effect is stored."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Any
+
+from superlearner.core.durability.replies import ReplyGate
+from superlearner.sandbox.instance.host_connection import HostConnection
+from superlearner.sandbox.instance.request_queue import RequestQueue
+from superlearner.sandbox.instance.services import ResponseCallback
+
+
+class DurableRequestQueue(RequestQueue):
+    """Holds each response until a checkpoint taken after it is stored; see `superlearner.core.durability.replies`.
+
+    Parameters
+    ----------
+    sandbox, epoch
+        As for `RequestQueue`.
+    """
+
+    def __init__(self, sandbox: str, epoch: int) -> None:
+        super().__init__(sandbox, epoch)
+        #: Number, status and payload of each held response.
+        self._gate: ReplyGate[tuple[int, int, bytes]] = ReplyGate()
+        #: Whether the next frame to the host must be preceded by ``stored``, which allows its next checkpoint.
+        self._confirm_pending = False
+
+    def hold_response(self, host: HostConnection, number: int, status: int, payload: bytes) -> None:
+        """Hold a response of the host."""
+        self._gate.hold((number, status, payload))
+        if self._confirm_pending:
+            self._confirm(host)
+
+    def mark(self) -> int:
+        """Record that the host has taken a checkpoint, which covers all responses held so far; return its mark."""
+        return self._gate.mark()
+
+    def settle(self, mark: int, trouble: str | None) -> None:
+        """Release the responses covered by the checkpoint with this mark, or refuse them if `trouble` is given."""
+        if trouble is None:
+            self._gate.stored(mark)
+            self._release()
+            return
+        for number, status, _ in self._gate.lost(mark):
+            _, _, target, _ = self._inflight.get(number, (None, None, None, None))
+            self.reply(number, 2, ["not_durable", False, trouble, target, status == 0])
+
+    def _release(self) -> None:
+        for answer in self._gate.due():
+            self.reply(*answer)
+
+    def allow_checkpoint(self, host: HostConnection) -> None:
+        """Allow the host's next checkpoint: now if responses wait for it, else with the next request."""
+        if self._gate.wants_more:
+            self._confirm(host)
+        else:
+            self._confirm_pending = True
+
+    def _confirm(self, host: HostConnection) -> None:
+        self._confirm_pending = False
+        host.write(["stored"])
+
+    def _send(self, host: HostConnection, frame: list[Any], answer: ResponseCallback, came: float) -> None:
+        if self._confirm_pending:
+            self._confirm(host)
+        super()._send(host, frame, answer, came)
+
+    def _send_batch(self, host: HostConnection, frame: list[Any], answer: ResponseCallback) -> bool:
+        if self._confirm_pending:
+            self._confirm(host)
+        return super()._send_batch(host, frame, answer)
+
+    def freeze(self) -> None:
+        """Release no response: another instance will start from a checkpoint that may lack its effect."""
+        self._gate.freeze()
+
+    def thaw(self) -> None:
+        """Release responses again: no other instance will start."""
+        self._gate.thaw()
+        self._release()
+
+    def fail(self, reason: Any, handled: Collection[int] = ()) -> None:
+        """Respond to all requests in flight, and to those with a held response, that the host has died."""
+        # An error may tell that the process itself has ended, and its host with it.
+        held = {number for number, status, _ in self._gate.lost(self._gate.mark()) if status == 0}
+        self._gate.clear()
+        super().fail(reason, held.union(handled))

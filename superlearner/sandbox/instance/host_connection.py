@@ -1,0 +1,437 @@
+"""An instance's connection to its host: the host's frames, output, health and exit."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import signal
+import socket
+from collections.abc import Callable, Mapping
+from dataclasses import asdict
+from typing import Any, Protocol
+
+from superlearner._util.clocks import unix_time
+from superlearner.core.durability.checkpoints import CheckpointVersion, LargeState
+from superlearner.core.durability.overdue_changes import OverdueChanges
+from superlearner.core.history import Event
+from superlearner.core.instance.decisions import Interrupted, Saved
+from superlearner.core.spec import SandboxSpec
+from superlearner.errors import CheckpointFailed, StaleEpoch, StartFailed
+from superlearner.sandbox.instance.output import Output
+from superlearner.sandbox.instance.services import OutgoingMessages, ResponseCallback
+from superlearner.sandbox.instance.watchdog import Watchdog
+from superlearner.sandbox.protocol.frames import FrameError, FrameStream, pack
+from superlearner.sandbox.spawn.forkserver import ForkServer, HostProcess
+from superlearner.sandbox.spawn.limits import (
+    EXIT_BROKEN,
+    EXIT_FENCED,
+    EXIT_ORPHANED,
+    SHOW_BLOCKING,
+    ExitStatus,
+    name_exit,
+)
+
+#: Seconds to read the remaining frames of a host that has ended.
+_DRAIN_TIMEOUT = 5.0
+#: Seconds until a host that has closed its frame stream is killed.
+_LINGER_TIMEOUT = 2.0
+
+
+class HostCallbacks(Protocol):
+    """Receives what the host sends; implemented by the instance. Called on the event loop; must not block."""
+
+    def on_response(self, number: int, status: int, payload: bytes) -> None:
+        """Handle the response to request `number`."""
+
+    def on_reply_batch(self, numbers: list[int], payloads: list[bytes]) -> None:
+        """Handle a batch of responses, all of them successful."""
+
+    def on_durable_response(self, number: int, status: int, payload: bytes) -> None:
+        """Handle a response that must be held until a later checkpoint is stored."""
+
+    def on_ending(self) -> None:
+        """Send the host nothing more: its application has ended, and it ends, too."""
+
+    def take_state(self, written: list[Any]) -> LargeState:
+        """Take over a large state, which the host has written to a file; raise `CheckpointFailed` if it is damaged."""
+
+    def on_checkpoint_taken(self) -> int:
+        """Record that the host has taken a checkpoint, or failed to; return its mark for held responses."""
+
+    def on_events(self, events: list[dict[str, Any]], tree: dict[str, Any] | None) -> None:
+        """Handle the host's events, and changes of its process tree."""
+
+    def keep(self, saved: Saved) -> CheckpointVersion:
+        """Number and store a checkpoint; raise `StaleEpoch` or `CheckpointFailed` if it is refused."""
+
+    def on_checkpoint(self, saved: Saved) -> None:
+        """Handle a checkpoint that the host took by its policy."""
+
+    def on_not_saved(self, reason: str, mark: int) -> None:
+        """Handle a failed checkpoint of the host's policy."""
+
+    def on_health(self, *, responsive: bool) -> None:
+        """Handle a change: the host has stopped responding to pings, or responds again."""
+
+    def open_outgoing(self, answer: ResponseCallback, wait: Callable[[bool], None]) -> OutgoingMessages:
+        """Return the object that sends the host's messages to other sandboxes; `wait` pauses and resumes the host."""
+
+
+#: Exit codes with an external cause: unknown, SIGKILL, an expired lease, a lost instance.
+_EXTERNAL_EXITS = frozenset({None, -signal.SIGKILL, EXIT_FENCED, EXIT_ORPHANED})
+
+
+def _send_now(sock: socket.socket, data: bytes) -> int:
+    """Send the first data on a socket without waiting; return the number of bytes sent."""
+    try:
+        return sock.send(data)
+    except OSError:  # the host has ended; its stream reports that
+        return 0
+
+
+def load_frame(spec: SandboxSpec) -> bytes:
+    """Return the first frame for a host: it has to load the application, within the limits of the sandbox."""
+    return pack(["load", f"sl:{spec.id}", asdict(spec.resources), spec.application])
+
+
+class HostConnection:
+    """A running host process, its frame stream and its output. Create one with `HostConnection.open`."""
+
+    def __init__(
+        self, spec: SandboxSpec, process: HostProcess, fork_server: ForkServer, owner: HostCallbacks
+    ) -> None:
+        loop = asyncio.get_running_loop()
+        self.pid = process.pid
+        self._spec = spec
+        self._process = process
+        self._fork_server = fork_server
+        self._owner = owner
+        self._loop = loop
+        self._output: Output | None = None
+        self._stream: FrameStream
+        #: Set when the streams are open, or opening them has failed.
+        self._opened = asyncio.Event()
+        self._drained: asyncio.Future[None] = loop.create_future()
+        self._ready: asyncio.Future[None] = loop.create_future()
+        self._saves: dict[int, asyncio.Future[tuple[Saved, CheckpointVersion]]] = {}
+        self._next_save = 0
+        #: Sends the host's messages to other sandboxes; None until the first one.
+        self.outgoing: OutgoingMessages | None = None
+        self._cause: str | None = None
+        self._lingered = False
+        self._reported_reason: Any = None
+        self._linger_timer: asyncio.TimerHandle | None = None
+        self._watchdog = Watchdog(process, spec, self.ping, self._kill_now, self._on_health)
+        self._overdue = OverdueChanges(spec.checkpoint.every)
+        #: The sandbox, node and epoch, for events.
+        self._origin: dict[str, Any] = {}
+        #: Number of handled messages at the last pong.
+        self.handled = 0
+        #: Number of messages waiting in mailboxes at the last pong.
+        self.mailbox = 0
+        #: Number of processes at the last pong; None before the first.
+        self.processes: int | None = None
+        #: Done, with the exit reason, when the process has ended and all its frames have been read.
+        self.ended: asyncio.Task[Any] = loop.create_task(self._wait_for_end(), name=f"end of host {self.pid}")
+
+    @classmethod
+    async def open(
+        cls,
+        spec: SandboxSpec,
+        fork_server: ForkServer,
+        owner: HostCallbacks,
+        config: Mapping[str, Any],
+    ) -> HostConnection:
+        """Take a host from the fork server and send it its configuration; then await `started`."""
+        load = load_frame(spec)
+        if (process := fork_server.take_spare(load)) is not None:
+            load = b""  # it has been sent
+        else:
+            process = await fork_server.host()
+        connection = cls(spec, process, fork_server, owner)
+        connection._origin = {key: config[key] for key in ("sandbox", "node", "epoch")}
+        try:
+            order = load + pack(["start", dict(config)])
+            # Send now, so that the host starts while this process prepares others.
+            sent = _send_now(process.socket, order)
+            connection._stream = await FrameStream.open(
+                process.socket, connection._on_frame, connection._on_close
+            )
+            connection._stream.send(order[sent:])
+            connection._output = await process.open_output()
+        finally:
+            connection._opened.set()
+        connection._watchdog.limit_lifetime()
+        connection._watchdog.limits(process.shared)
+        return connection
+
+    async def started(self, timeout: float) -> None:
+        """Wait until the application runs.
+
+        Raises
+        ------
+        StartFailed
+            If it cannot start, or not in time; nothing is left of the host. `Interrupted` if it was killed meanwhile.
+        """
+        await asyncio.wait((self._ready, self.ended), timeout=timeout, return_when=asyncio.FIRST_COMPLETED)
+        if self._ready.done() and self._ready.exception() is None and not self.ended.done():
+            return
+        if not self._ready.done() and not self.ended.done():
+            self._cause = f"start timed out after {timeout:g} s"
+        await self.kill()
+        if self._ready.done() and isinstance(error := self._ready.exception(), StartFailed):
+            # Not the error itself: its traceback would refer to this object, and to the checkpoint, until a collection.
+            raise StartFailed(error.reason)
+        reason = await self.ended
+        if self._cause is None and self._process.exited.result().code in _EXTERNAL_EXITS:
+            raise Interrupted(reason)
+        raise StartFailed(reason if self._cause is not None else self._with_last_words(reason))
+
+    # -- Requests
+
+    def write(self, frame: list[Any]) -> None:
+        """Send a frame to the host."""
+        self._stream.write(frame)
+
+    @property
+    def queued(self) -> int:
+        """Number of bytes that the host has not read yet."""
+        return self._stream.queued
+
+    async def save(self, timeout: float, settle: float = 0) -> tuple[Saved, CheckpointVersion]:
+        """Have the host take a checkpoint: now, or when its mailboxes are empty, after at most `settle` seconds.
+
+        The checkpoint is stored as soon as it arrives, before any later one, so that the newest has the highest number.
+
+        Raises
+        ------
+        CheckpointFailed
+            If the host cannot take it, has died, or does not respond in time.
+        StaleEpoch
+            If it is refused because this instance no longer owns the sandbox.
+        """
+        self._next_save += 1
+        number = self._next_save
+        saved: asyncio.Future[tuple[Saved, CheckpointVersion]] = self._loop.create_future()
+        self._saves[number] = saved
+        try:
+            self.write(["save", number, settle])
+            async with asyncio.timeout(timeout):
+                return await saved
+        except TimeoutError:
+            raise CheckpointFailed(None, f"the sandbox did not answer within {timeout:g} s") from None
+        finally:
+            self._saves.pop(number, None)
+
+    # -- The end
+
+    async def stop(self, reason: str, timeout: float) -> Any:
+        """Stop the host in an orderly way, by force after `timeout` seconds; return the exit reason.
+
+        Afterwards nothing of the host is left.
+        """
+        self.write(["stop", reason, timeout])
+        await asyncio.wait((self.ended,), timeout=timeout)
+        if not self.ended.done():
+            self._cause = f"killed: it had not stopped within {timeout:g} s"
+        await self.kill()
+        return await self.ended
+
+    async def kill(self, cause: str | None = None) -> None:
+        """Kill the host's whole process group; afterwards nothing of it is left."""
+        if cause is not None and self._cause is None:
+            self._cause = cause
+        await self._fork_server.kill_group(self.pid)
+        await asyncio.wait((self.ended,))
+
+    def signal(self, number: int) -> None:
+        """Send a signal to the host."""
+        self._process.signal(number)
+
+    def _kill_now(self, cause: str) -> None:
+        """Kill the host at once for breaking the limit named by `cause`."""
+        if self._cause is None and not self.ended.done():
+            self._cause = cause
+            # Until `exited` is done, the pid still belongs to the host.
+            if not self._process.exited.done():
+                with contextlib.suppress(ProcessLookupError):
+                    self._process.signal(signal.SIGKILL)
+
+    async def _wait_for_end(self) -> Any:
+        status = await asyncio.shield(self._process.exited)
+        await self._opened.wait()
+        # Read its last frames: they contain used serials and responses.
+        await asyncio.wait((self._drained,), timeout=_DRAIN_TIMEOUT)
+        self._watchdog.close()
+        if self._linger_timer is not None:
+            self._linger_timer.cancel()
+        for saved in self._saves.values():
+            if not saved.done():
+                saved.set_exception(CheckpointFailed(None, "the sandbox died meanwhile"))
+        if self.outgoing is not None:
+            self.outgoing.close()
+        if hasattr(self, "_stream"):
+            self._stream.close()
+        if self._output is not None:
+            self._output.close()
+        return self._reason(status)
+
+    def _reason(self, status: ExitStatus) -> Any:
+        if self._cause is not None:
+            return self._cause
+        if self._reported_reason is not None and (status.code == 0 or self._lingered):
+            return self._reported_reason
+        reason = name_exit(status, self._spec.resources)
+        return self._with_last_words(reason) if status.code == EXIT_BROKEN else reason
+
+    def _with_last_words(self, reason: Any) -> Any:
+        last = "" if self._output is None else self._output.last_line
+        return f"{reason} ({last})" if last and last not in str(reason) else reason
+
+    # -- Frames from the host
+
+    def _on_frame(self, frame: list[Any]) -> None:
+        if type(frame[0]) is int:
+            self._owner.on_response(*frame)
+            return
+        if type(frame[0]) is list:
+            self._owner.on_reply_batch(frame[0], frame[2])
+            return
+        match frame:
+            case ["out", *message]:
+                if self.outgoing is None:
+                    self.outgoing = self._owner.open_outgoing(self._send_response, self._pause_host)
+                self.outgoing.take(message)
+            case ["events", events, tree]:
+                self._owner.on_events(events, tree)
+            case ["pong", handled, mailbox, processes, delay]:
+                self.handled, self.mailbox, self.processes = handled, mailbox, processes
+                self._watchdog.pong()
+                if delay is not None:
+                    self._overdue.unsaved(delay, self._loop.time())
+            case ["durable", number, status, payload]:
+                self._owner.on_durable_response(number, status, payload)
+            case ["saved", number, payload, _, next_serial, skipped]:
+                try:
+                    state = self._owner.take_state(payload) if isinstance(payload, list) else payload
+                except CheckpointFailed as error:
+                    self._on_not_saved(number, error.reason)
+                    return
+                missing = tuple((a, b) for a, b in skipped)
+                self._on_saved(number, Saved(state, next_serial, missing, self._owner.on_checkpoint_taken()))
+            case ["not_saved", number, reason]:
+                self._on_not_saved(number, reason)
+            case ["ready"]:
+                self._watchdog.health()
+                self._set_started(None)
+            case ["failed", reason]:
+                self._set_started(StartFailed(reason))
+            case ["ended", reason]:
+                self._reported_reason = tuple(reason) if isinstance(reason, list) else reason
+                self._owner.on_ending()
+
+    def _pause_host(self, wait: bool) -> None:
+        if wait:
+            self._stream.pause_reading()
+        else:
+            self._stream.resume_reading()
+
+    def _send_response(self, answer: list[Any]) -> None:
+        """Pass the response from another sandbox to the host."""
+        try:
+            self.write(["in", *answer])
+        except FrameError as error:
+            self.write(["in", answer[0], 2, ["not_serializable", False, "the reply", str(error)]])
+
+    def _set_started(self, error: StartFailed | None) -> None:
+        if self._ready.done():
+            return
+        if error is None:
+            self._ready.set_result(None)
+        else:
+            self._ready.set_exception(error)
+            # Mark the exception as retrieved; after a timeout nobody awaits it.
+            self._ready.exception()
+
+    def _on_saved(self, number: int, saved: Saved) -> None:
+        if saved.skipped:
+            self.checkpoint_kept()  # an incomplete checkpoint has its own alert
+        else:
+            self._overdue.unsaved("the node has not stored its checkpoint", self._loop.time())
+        waiting = self._saves.get(number)
+        if waiting is None:
+            self._owner.on_checkpoint(saved)
+        elif not waiting.done():
+            try:
+                waiting.set_result((saved, self._owner.keep(saved)))
+            except (StaleEpoch, CheckpointFailed) as error:
+                # Its traceback would refer to the refused state until a garbage collection.
+                waiting.set_exception(error.with_traceback(None))
+
+    def _on_not_saved(self, number: int, reason: str) -> None:
+        if self._ready.done():
+            self._overdue.unsaved(reason, self._loop.time())
+        waiting = self._saves.get(number)
+        if waiting is None:
+            self._owner.on_not_saved(reason, self._owner.on_checkpoint_taken())
+        elif not waiting.done():
+            waiting.set_exception(CheckpointFailed(None, reason))
+
+    def _on_close(self, error: Exception | None) -> None:
+        if not self._drained.done():
+            self._drained.set_result(None)
+        # Kill a host that sends invalid frames. One that has closed the stream should exit by itself.
+        if error is not None and not isinstance(error, OSError):
+            self._kill_now(f"its frames broke: {error}")
+        elif not self._process.exited.done():
+            self._linger_timer = self._loop.call_later(_LINGER_TIMEOUT, self._kill_lingering)
+
+    def _kill_lingering(self) -> None:
+        """Kill a host that has closed its stream but has not exited."""
+        if self._process.exited.done() or self._process.has_ended():
+            return
+        if self._reported_reason is None:
+            self._kill_now("it closed the connection to its node (file descriptor 3)")
+        else:
+            self._lingered = True
+            with contextlib.suppress(ProcessLookupError):
+                self._process.signal(signal.SIGKILL)
+
+    # -- Health
+
+    @property
+    def responsive(self) -> bool:
+        """Whether the host responds to pings."""
+        return self._watchdog.responsive
+
+    def ping(self, lease: float | None = None) -> None:
+        """Ask the host whether it responds; `lease` is the end of its extended lease."""
+        self._watchdog.pinged = True
+        self.write(["ping", lease])
+        if (reason := self._overdue.check(self._loop.time())) is not None and not self.ended.done():
+            self._report_overdue("state_at_risk", reason)
+
+    def checkpoint_kept(self) -> None:
+        """Record that the node has stored the host's latest checkpoint."""
+        if self._overdue.saved():
+            self._report_overdue("state_safe")
+
+    def _report_overdue(self, kind: str, reason: str | None = None) -> None:
+        detail = {"risk": "overdue", "until_restart": True}
+        event = Event(kind, at=unix_time(), reason=reason, detail=detail, **self._origin)
+        self._owner.on_events([event.as_dict()], None)
+
+    def _on_health(self, responsive: bool) -> None:
+        if not responsive:
+            with contextlib.suppress(ProcessLookupError):
+                self._process.signal(SHOW_BLOCKING)
+        self._owner.on_health(responsive=responsive)
+
+    def measure(self) -> tuple[int, float]:
+        """Return the memory that the host adds to the machine's use, in bytes, and its CPU time in seconds."""
+        return self._process.own_memory(), self._process.usage().cpu_time
+
+    @property
+    def output(self) -> bytes:
+        """The last 64 KiB of the sandbox's standard output and error."""
+        return b"" if self._output is None else self._output.tail

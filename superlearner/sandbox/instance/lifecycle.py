@@ -1,0 +1,496 @@
+"""One instance of a sandbox on one node: runs the host process and passes requests to it.
+
+An `Instance` lives on the worker's event loop. It does not use Dask, only the node's `NodeServices`. Requests, replies,
+applications and states are opaque bytes to it.
+
+The rules are in `superlearner.core.instance`: when the host is restarted, from which checkpoint, and when a durable
+reply may be sent. The simulator uses the same rules. An instance only carries out their decisions.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+from collections import defaultdict
+from collections.abc import Callable, Coroutine, Mapping, Sequence
+from typing import Any, TypeVar
+
+from superlearner import setting
+from superlearner._util.clocks import monotonic, unix_time
+from superlearner.core.control.instructions import StartInstance
+from superlearner.core.durability.checkpoints import CheckpointVersion, LargeState
+from superlearner.core.history import Event
+from superlearner.core.instance import decisions, quiescing
+from superlearner.core.instance.decisions import Decision, Interrupted, Saved, Steps
+from superlearner.core.instance.state import InstanceState
+from superlearner.core.message_reports import TRACED
+from superlearner.core.supervision.restart import RESTART
+from superlearner.errors import CheckpointFailed, StartFailed, in_words
+from superlearner.sandbox.instance.durable_replies import DurableRequestQueue
+from superlearner.sandbox.instance.host_connection import HostConnection
+from superlearner.sandbox.instance.output import join_output, with_exit_line
+from superlearner.sandbox.instance.request_queue import RequestQueue
+from superlearner.sandbox.instance.services import (
+    NODES,
+    NodeServices,
+    OutgoingMessages,
+    Peer,
+    ResponseCallback,
+)
+from superlearner.sandbox.pickling.payload import cut
+from superlearner.sandbox.state_files import StateFile
+
+__all__ = ["NODES", "Instance", "NodeServices", "Peer", "ResponseCallback"]
+
+T = TypeVar("T")
+#: Timeout in seconds for a requested checkpoint, and the bytes of the last one for which a second is added.
+SAVE_TIMEOUT, SAVED_IN_A_SECOND = 10.0, 10 * 2**20
+#: Maximum length of an exit reason in the message that a supervisor gave up.
+MAX_REASON = 200
+#: Maximum bytes of a dead host's output in the event of its exit.
+MAX_LAST_OUTPUT = 2048
+
+
+class Instance:
+    """One instance of a sandbox; see the module. Creating it has no effect before `start`.
+
+    Parameters
+    ----------
+    order
+        What to start.
+    services
+        The node's services; None: those in `NODES` for the order's node.
+    """
+
+    def __init__(self, order: StartInstance, services: NodeServices | None = None) -> None:
+        self.spec = order.spec
+        self.node = order.node
+        self.epoch = order.epoch
+        self._given = services
+        #: The rules and their state.
+        self._state = InstanceState(order)
+        self._checkpoints = self._state.checkpoints
+        #: The request queue, if it holds responses until checkpoints are stored.
+        self._durable_requests = (
+            DurableRequestQueue(order.spec.id, order.epoch) if self._checkpoints.durable else None
+        )
+        self._requests = self._durable_requests or RequestQueue(order.spec.id, order.epoch)
+        self._host: HostConnection | None = None
+        #: The tail of the output of earlier hosts.
+        self._earlier_output = b""
+        self._serial = order.first_serial
+        #: A lock for each name of `InTurn`.
+        self._turns: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
+        self._stopping = asyncio.Event()
+        self._tasks: set[asyncio.Task[Any]] = set()
+        self._recovery: asyncio.Task[None] | None = None
+        self._last_cpu = (0.0, 0.0)
+        #: When `traffic` was last read, and the number of answered calls then.
+        self._last_traffic = (monotonic(), 0)
+
+    def _node_services(self) -> NodeServices:
+        return NODES[self.node] if self._given is None else self._given
+
+    @property
+    def status(self) -> str:
+        """``starting running restarting migrating stopping stopped failed``."""
+        return self._state.status
+
+    # -- Operations
+
+    async def start(self) -> dict[str, Any]:
+        """Start the host, and restore it from the newest valid checkpoint.
+
+        Returns
+        -------
+        dict
+            ``pid`` of the host, and ``restored``: ``[epoch, seq]`` of the checkpoint, or None.
+
+        Raises
+        ------
+        StartFailed
+            If the application does not start from any checkpoint that it may use; nothing is left behind.
+        """
+        return await self._run(self._state.start())
+
+    async def stop(self, reason: str = "shutdown") -> dict[str, Any]:
+        """Stop in an orderly way, by force after the spec's ``shutdown`` seconds; idempotent.
+
+        Afterwards no process, file or descriptor of the sandbox is left on the node.
+
+        Returns
+        -------
+        dict
+            The host's exit ``reason``, and ``turned_away``: how many requests were refused since the queue was open.
+        """
+        await self._run(self._state.stop(reason))
+        for task in list(self._tasks):
+            task.cancel()
+        await asyncio.gather(*self._tasks, return_exceptions=True)
+        self._checkpoints.release()
+        return {"reason": self._state.reason, "turned_away": self._requests.turned_away}
+
+    async def fence(self) -> None:
+        """Kill the host at once: the lease has expired, and another instance may have taken over."""
+        reason = "its node's lease has run out"
+        await self._run(self._state.fence(reason))
+        await self.stop(reason)
+
+    async def restart(self, reason: str = RESTART) -> dict[str, Any]:
+        """Restart the host, see `InstanceState.restart`; return the same as `start`."""
+        return await self._run(self._state.restart(reason))
+
+    async def restore(self, epoch: int, seq: int) -> dict[str, Any]:
+        """Go back to an existing checkpoint, see `InstanceState.restore`; return the same as `checkpoint`."""
+        return await self._run(self._state.restore(epoch, seq))
+
+    async def checkpoint(self, settle: float = 0) -> dict[str, Any]:
+        """Take a checkpoint now and store it on the node and its peers, see `InstanceState.checkpoint`."""
+        return await self._run(self._state.checkpoint(settle))
+
+    async def quiesce(self, target: str | None = None) -> dict[str, Any]:
+        """Pause for a migration to the node `target`, see `moves.quiesce`; return the same as `checkpoint`."""
+        return await self._run(quiescing.quiesce(self._state, target))
+
+    async def leave(self, uncopied: int) -> None:
+        """Take a last checkpoint, as the node is about to end, see `moves.leave`."""
+        await self._run(quiescing.leave(self._state, uncopied))
+
+    async def resume(self) -> None:
+        """Continue after a migration that was rolled back."""
+        await self._run(quiescing.resume(self._state))
+
+    async def set_peers(self, peers: Sequence[Peer]) -> None:
+        """Set the nodes that store copies of the newest checkpoint and of every later one."""
+        await self._run(self._checkpoints.set_peers(peers))
+
+    async def complete_copies(self) -> None:
+        """Copy the newest checkpoint to where it could not be stored before."""
+        await self._run(self._checkpoints.complete())
+
+    def request(self, frame: list[Any], answer: ResponseCallback) -> None:
+        """Pass a client's request to the host; call `answer` with the response, once for each call or command.
+
+        Parameters
+        ----------
+        frame
+            ``[verb, call_id, epoch, target, payload, timeout]``, where verb is ``call``, ``once`` (a call with a
+            request id), ``cast``, ``send`` or ``command``. A cast or send gets no response, unless it has a call_id and
+            is refused. With the verb ``calls``, a batch, call_id and payload are sequences.
+        answer
+            Receives ``[call_id, status, payload]``: 0 and the value, 1 and the exception, or 2 and a refusal:
+            ``["stale_epoch", True, word, sandbox, epoch, current]``,
+            ``["process_died", False, reason, target]``, which ends with `BYSTANDER` if it died under another request,
+            ``["not_durable", False, reason, target, succeeded]`` (its effect is not stored as required),
+            ``["call_timeout", True, message, target, timeout]`` (it was never sent to the host),
+            ``["not_serializable", True, what, message]`` or ``["overloaded", True, message]``. Successful responses to
+            calls with the same `answer` may be batched: then call_id and payload are lists.
+        """
+        if self._checkpoints.on_trial and frame[2] == self.epoch:
+            # Clients only know this epoch if this instance is the owner, although `set_peers` has not arrived yet.
+            self._spawn(self._run(self._checkpoints.end_trial()))
+        self._requests.request(frame, answer)
+
+    def forget(self, answer: ResponseCallback) -> None:
+        """Drop the request with this callback: its response is no longer needed."""
+        self._requests.forget(answer)
+
+    # -- Decisions
+
+    async def _run(self, steps: Steps[T]) -> T:
+        return await decisions.run(steps, self._execute_now, self._execute)
+
+    async def _execute(self, decision: Decision) -> Any:
+        """Carry out a decision that takes time, and return the result."""
+        services, host = self._node_services(), self._host
+        match decision:
+            case decisions.InTurn(name, steps):
+                async with self._turns[name]:
+                    return await self._run(steps)
+            case decisions.CopyVersion(version, to, answers_wait, written):
+                return await services.replicate(version, to, answers_wait=answers_wait, written=written)
+            case decisions.StartHost(version, dirty, strict):
+                return await self._start_host(version, dirty=dirty, strict=strict)
+            case decisions.StopHost(reason):
+                return None if host is None else await host.stop(reason, self.spec.shutdown)
+            case decisions.KillHost(reason):
+                return None if host is None else await host.kill(reason)
+            case decisions.SaveState(settle):
+                if host is None or host.ended.done():
+                    raise CheckpointFailed(self.spec.id, f"the sandbox is {self.status}")
+                last = 0 if self._checkpoints.stored is None else self._checkpoints.stored["size"]
+                return await host.save(settle + SAVE_TIMEOUT + last / SAVED_IN_A_SECOND, settle)
+            case decisions.FetchVersions(sources):
+                return await services.fetch(self.spec.id, sources)
+            case decisions.ReportsTaken(seconds):
+                return await services.settled(seconds)
+            case decisions.RequestsEnded(seconds):
+                return await self._requests.idle(seconds)
+            case decisions.RecoveryEnded():
+                return self._recovery and await asyncio.wait((self._recovery,))
+            case decisions.Pause(seconds):
+                with contextlib.suppress(TimeoutError):
+                    await asyncio.wait_for(self._stopping.wait(), seconds)
+                return not self._stopping.is_set()
+        return None
+
+    def _execute_now(self, decision: Decision) -> Any:
+        """Carry out a decision that takes no time, and return the result."""
+        services, host, owing = self._node_services(), self._host, self._durable_requests
+        match decision:
+            # The first five cases are needed for each durable reply, so they come first.
+            case decisions.StoreVersion(version):
+                services.checkpoints.put(version, version.kept(self.spec.checkpoint.keep))
+                if host is not None:
+                    host.checkpoint_kept()
+            case decisions.Begin(steps, recovers):
+                task = self._spawn(self._run(steps))
+                self._recovery = task if recovers else self._recovery
+            case decisions.Now():
+                return asyncio.get_running_loop().time()
+            case decisions.SettleAnswers(mark, trouble) if owing is not None:
+                owing.settle(mark, trouble)
+            case decisions.AllowCheckpoint() if owing is not None and host is not None:
+                owing.allow_checkpoint(host)
+            case decisions.EndCheckpoint() if host is not None:
+                host.write(["copied"])
+            case decisions.HoldRequests():
+                self._requests.hold()
+            case decisions.PassRequests() if host is not None:
+                self._requests.open(host)
+            case decisions.RefuseRequests(why):
+                self._requests.close(why)
+            case decisions.FailRequests(reason):
+                self._requests.fail(reason)
+            case decisions.FreezeAnswers():
+                self._requests.freeze()
+            case decisions.ThawAnswers():
+                self._requests.thaw()
+            case decisions.ReadVersions():
+                return services.own_checkpoints(self.spec.id)
+            case decisions.Report(kind, fields):
+                self._report(kind, **fields)
+            case decisions.RecordEvent(kind, reason, detail):
+                self._event(kind, reason=reason, detail=detail)
+            case decisions.HoldsLease():
+                until = services.lease_until
+                return until is None or asyncio.get_running_loop().time() < until
+            case decisions.HostResponds():
+                return host is not None and not host.ended.done() and host.responsive
+            case decisions.EndPauses():
+                self._stopping.set()
+            case decisions.WatchHost() if host is not None:
+                host.ended.add_done_callback(functools.partial(self._on_ended, host))
+        return None
+
+    async def _start_host(self, version: CheckpointVersion | None, *, dirty: bool, strict: bool) -> int:
+        policy, states = self.spec.checkpoint, self._node_services().states
+        settings = {
+            "sandbox": self.spec.id,
+            "node": self.node,
+            "epoch": self.epoch,
+            "restore": None if version is None else _as_frame(version.payload),
+            "states": None if states is None else states.path,
+            # A durable reply must not wait for a checkpoint that began before it.
+            "forks": states is not None and not self._checkpoints.durable,
+            "first_serial": max(self._serial, 0 if version is None else version.next_serial),
+            "every": policy.every,
+            "messages": policy.messages,
+            "durable": self._checkpoints.durable,
+            "request_ids": [setting.get("request-ids.limit"), setting.get("request-ids.age")],
+            "lease": self._node_services().lease_until,
+            "limit": setting.get("message-limit"),
+            "dirty": dirty,
+            "strict": strict,
+            "traced": self.spec.labels.get(TRACED) == "yes",
+        }
+        try:
+            host = await HostConnection.open(self.spec, self._node_services().fork_server, self, settings)
+        except OSError as error:
+            # The node may lack file descriptors or disk space: the next attempt may succeed.
+            raise Interrupted(f"{type(error).__name__}: {error}", self.spec.id) from error
+        except StartFailed as error:
+            raise Interrupted(error.reason, self.spec.id) from error  # no host was started
+        self._host = host
+        host.ended.add_done_callback(functools.partial(self._keep_output, host))
+        if self._stopping.is_set():
+            await host.kill("it was stopped meanwhile")
+        await host.started(self.spec.start_timeout)
+        return host.pid
+
+    def renew(self) -> None:
+        """Send the extended lease of the node to the host."""
+        if self._host is not None:
+            self._host.ping(self._node_services().lease_until)
+
+    def _on_ended(self, host: HostConnection, ended: asyncio.Task[Any]) -> None:
+        if host is self._host and not ended.cancelled():
+            detail = {"os_pid": host.pid, "output": host.output[-MAX_LAST_OUTPUT:].decode(errors="replace")}
+            decisions.run_now(self._state.host_ended(ended.result(), detail), self._execute_now)
+
+    # -- Checkpoints from the host
+
+    def keep(self, saved: Saved) -> CheckpointVersion:
+        """Number and store a checkpoint from the host."""
+        return decisions.run_now(self._state.keep(saved, unix_time()), self._execute_now)
+
+    def on_checkpoint(self, saved: Saved) -> None:
+        """Handle a checkpoint that the host took by its policy, or for durable replies."""
+        decisions.run_now(self._state.saved(saved, unix_time()), self._execute_now)
+
+    def on_not_saved(self, reason: str, mark: int) -> None:
+        """Record that such a checkpoint failed."""
+        decisions.run_now(self._state.not_saved(reason, mark), self._execute_now)
+
+    def on_durable_response(self, number: int, status: int, payload: bytes) -> None:
+        """Hold a response until its effect is stored."""
+        if self._durable_requests is not None and self._host is not None:
+            self._durable_requests.hold_response(self._host, number, status, payload)
+
+    def take_state(self, written: list[Any]) -> LargeState:
+        """Take over the file in which the host has written a large state."""
+        states = self._node_services().states
+        if states is None:
+            raise CheckpointFailed(self.spec.id, "the node keeps no states as files")
+        return states.adopt(*written)
+
+    def on_checkpoint_taken(self) -> int:
+        """Record that the host has taken a checkpoint; return its mark for held responses."""
+        return 0 if self._durable_requests is None else self._durable_requests.mark()
+
+    # -- Responses and information
+
+    def on_response(self, number: int, status: int, payload: bytes) -> None:
+        """Pass on a response of the host."""
+        self._requests.reply(number, status, payload)
+
+    def on_reply_batch(self, numbers: list[int], payloads: list[bytes]) -> None:
+        """Pass on a batch of responses of the host."""
+        self._requests.reply_batch(numbers, payloads)
+
+    def on_ending(self) -> None:
+        """Hold new requests until the next host runs, or the sandbox has ended."""
+        if self._state.status == "running":
+            self._requests.hold()
+
+    def open_outgoing(self, answer: ResponseCallback, wait: Callable[[bool], None]) -> OutgoingMessages:
+        """Return the object through which the host sends messages to other sandboxes."""
+        return self._node_services().outgoing(self.spec.id, answer, wait)
+
+    @property
+    def outgoing(self) -> OutgoingMessages | None:
+        """The object through which the host sends messages to other sandboxes; None before the first message."""
+        return None if self._host is None else self._host.outgoing
+
+    async def info(self) -> dict[str, Any]:
+        """Return the state of the instance and its host, measured now."""
+        host = self._host
+        known: dict[str, Any] = {
+            "sandbox": self.spec.id,
+            "node": self.node,
+            "epoch": self.epoch,
+            "status": self.status,
+            "restarts": self._state.restarts,
+            "reason": self._state.reason,
+            "in_flight": self._requests.in_flight,
+            "waiting": self._requests.waiting,
+            "checkpoint": self._checkpoints.stored,
+            "output": await self.logs(),
+        }
+        if host is None or host.ended.done():
+            return known | {"pid": None, "memory": None, "cpu": None, "mailbox": 0, "responsive": False}
+        memory, cpu_time = host.measure()
+        now = monotonic()
+        (before, used), self._last_cpu = self._last_cpu, (now, cpu_time)
+        # After a restart the CPU time is lower than before, so no rate can be computed yet.
+        cpu = (cpu_time - used) / (now - before) if before and cpu_time >= used and now > before else None
+        return known | {
+            "pid": host.pid,
+            "memory": memory,
+            "cpu": cpu,
+            "cpu_time": cpu_time,
+            "mailbox": host.mailbox,
+            "handled": host.handled,
+            "responsive": host.responsive,
+        }
+
+    def counts(self) -> dict[str, int | None]:
+        """Return the numbers of processes and of messages in their mailboxes, from the host's last pong."""
+        host = self._host
+        if host is None or host.processes is None:
+            return {"processes": None, "mailbox": None}
+        return {"processes": host.processes, "mailbox": host.mailbox}
+
+    def traffic(self) -> dict[str, float | None]:
+        """Return the calls answered: all, those with an error, per second since the last reading, and their latency."""
+        (since, before), requests = self._last_traffic, self._requests
+        self._last_traffic = now, answered = monotonic(), requests.answered
+        rate = (answered - before) / (now - since) if now > since else None
+        return {"answered": answered, "errors": requests.errors, "calls": rate, **requests.latency.take()}
+
+    @property
+    def responsive(self) -> bool | None:
+        """Whether the host responds to pings; None without a host."""
+        return None if self._host is None or self._host.ended.done() else self._host.responsive
+
+    async def logs(self) -> str:
+        """Return the last 64 KiB of the sandbox's standard output and error.
+
+        The output of earlier hosts comes first, each followed by a line with its exit reason.
+        """
+        present = b"" if self._host is None or self._host.ended.done() else self._host.output
+        return join_output(self._earlier_output, present)
+
+    def _keep_output(self, host: HostConnection, ended: asyncio.Task[Any]) -> None:
+        if (states := self._node_services().states) is not None:
+            states.forget_host(host.pid)
+        if not ended.cancelled():
+            self._earlier_output = with_exit_line(self._earlier_output, host.output, host.pid, ended.result())
+
+    def on_events(self, events: list[dict[str, Any]], tree: dict[str, Any] | None) -> None:
+        """Report the host's events and changes of its process tree; track the highest serial used in a pid."""
+        for event in events:
+            if event["kind"] in ("process_started", "events_dropped") and event["pid"]:
+                serial = str(event["pid"]).rstrip(">").rpartition(".")[2]
+                if serial.isdecimal():
+                    self._serial = max(self._serial, int(serial) + 1)
+            elif event["kind"] == "supervisor_gave_up":
+                self._state.gave_up = _describe_give_up(event)
+        self._report("events", events=events, tree=tree)
+
+    def on_health(self, *, responsive: bool) -> None:
+        """Record an event: the host has stopped responding, or responds again."""
+        self._event("sandbox_responsive" if responsive else "sandbox_unresponsive")
+
+    def _event(self, kind: str, *, reason: Any = None, detail: Mapping[str, Any] | None = None) -> None:
+        event = Event(
+            kind,
+            at=unix_time(),
+            sandbox=self.spec.id,
+            node=self.node,
+            epoch=self.epoch,
+            reason=reason,
+            detail=detail or {},
+        )
+        self._report("events", events=[event.as_dict()])
+
+    def _report(self, kind: str, **fields: Any) -> None:
+        self._node_services().report(kind, **{"sandbox": self.spec.id, "epoch": self.epoch, **fields})
+
+    def _spawn(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+        task = asyncio.get_running_loop().create_task(work, name=f"sandbox {self.spec.id}")
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+        return task
+
+
+def _as_frame(payload: bytes | LargeState) -> Any:
+    """Return a checkpoint's payload as the host gets it: large ones as a file and its checksum."""
+    return [payload.path, payload.checksum] if isinstance(payload, StateFile) else payload
+
+
+def _describe_give_up(gave_up: Mapping[str, Any]) -> str:
+    """Describe which supervisor gave up, and why."""
+    child, reason = gave_up["detail"].get("child"), cut(in_words(gave_up["reason"]), MAX_REASON)
+    return f"{gave_up['name']!r} gave up, its child {child!r} ended too often, at last with {reason!r}"

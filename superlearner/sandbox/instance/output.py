@@ -1,0 +1,116 @@
+"""Reads a host's standard output and error, at a limited rate, and keeps the tail."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+from collections import deque
+
+from superlearner._util.stderr_tail import last_words
+
+#: Maximum bytes of output kept.
+OUTPUT_KEPT = 64 * 1024
+#: Maximum bytes of them from earlier hosts.
+PAST_KEPT = 16 * 1024
+#: Bytes after which reading pauses, and the length of the pause in seconds. A host that writes more has to wait, so
+#: that it cannot use up its node's time: 20 MiB/s at most.
+BURST = 2**20
+PAUSE = 0.05
+#: Maximum bytes read after the host has ended; a pipe holds less.
+_REST = 2**20
+
+
+class Output(asyncio.Protocol):
+    """The output of one host. Create one with `open`; `close` it when the host has ended."""
+
+    def __init__(self, pipe: int) -> None:
+        self._pipe = pipe
+        self._loop = asyncio.get_running_loop()
+        self._kept: deque[bytes] = deque()
+        self._size = 0
+        self._burst = 0
+        self._transport: asyncio.ReadTransport | None = None
+        self._timer: asyncio.TimerHandle | None = None
+
+    @classmethod
+    async def open(cls, pipe: int) -> Output:
+        """Read from the read end of a pipe, and take ownership of it."""
+        loop = asyncio.get_running_loop()
+        _, output = await loop.connect_read_pipe(lambda: cls(pipe), os.fdopen(pipe, "rb", buffering=0))
+        return output
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        """Called by the transport: the pipe is open."""
+        assert isinstance(transport, asyncio.ReadTransport)
+        self._transport = transport
+
+    @property
+    def tail(self) -> bytes:
+        """The last 64 KiB."""
+        return b"".join(self._kept)[-OUTPUT_KEPT:]
+
+    @property
+    def last_line(self) -> str:
+        """The line that best explains the host's end, cut to 500 characters."""
+        return last_words(self.tail.decode(errors="replace"))[:500]
+
+    def data_received(self, data: bytes) -> None:
+        """Called by the transport."""
+        self._keep(data)
+        self._burst += len(data)
+        if self._timer is None:
+            # Each pause resets the count, so a host that writes little never waits.
+            self._timer = self._loop.call_later(PAUSE, self._resume)
+        if self._burst > BURST and self._transport is not None:
+            self._transport.pause_reading()
+
+    def _resume(self) -> None:
+        self._timer, self._burst = None, 0
+        if self._transport is not None and not self._transport.is_closing():
+            self._transport.resume_reading()
+
+    def _keep(self, data: bytes) -> None:
+        self._kept.append(data)
+        self._size += len(data)
+        while self._size - len(self._kept[0]) >= OUTPUT_KEPT:
+            self._size -= len(self._kept.popleft())
+
+    def close(self) -> None:
+        """Read the rest without waiting, and close the pipe; idempotent."""
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+        transport, self._transport = self._transport, None
+        if transport is None:
+            return
+        if not transport.is_closing():
+            left = _REST
+            # A non-blocking pipe raises when it is empty.
+            with contextlib.suppress(BlockingIOError):
+                while left > 0 and (data := os.read(self._pipe, 65536)):
+                    left -= len(data)
+                    self._keep(data)
+        transport.close()
+
+
+def join_output(past: bytes, present: bytes) -> str:
+    r"""Return a sandbox's output: the tail of earlier hosts, then that of the present one.
+
+    >>> join_output(b"before\n", b"now\n")
+    'before\nnow\n'
+    """
+    past = past[-PAST_KEPT:]
+    text = past + present[-(OUTPUT_KEPT - len(past)) :]
+    return text.decode(errors="replace")
+
+
+def with_exit_line(past: bytes, output: bytes, pid: int, reason: object) -> bytes:
+    r"""Append a host's output to that of earlier ones, with a line that reports its end; return the tail.
+
+    >>> with_exit_line(b"", b"good bye", 77, "exit code 3")
+    b'good bye\n--- OS process 77 ended: exit code 3 ---\n'
+    """
+    text = past + output
+    newline = b"" if not text or text.endswith(b"\n") else b"\n"
+    return (text + newline + f"--- OS process {pid} ended: {reason} ---\n".encode())[-PAST_KEPT:]

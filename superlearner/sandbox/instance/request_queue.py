@@ -1,0 +1,295 @@
+"""The request queue of one instance: requests waiting for the host to start, and requests in flight."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import itertools
+import logging
+import time
+from collections import deque
+from collections.abc import Callable, Collection
+from typing import Any
+
+from superlearner.core.health.latency import LatencyHistogram
+from superlearner.sandbox.instance.host_connection import HostConnection
+from superlearner.sandbox.instance.services import ResponseCallback
+from superlearner.sandbox.protocol.frames import FrameError, response_frame
+from superlearner.sandbox.protocol.responses import BYSTANDER
+
+logger = logging.getLogger(__name__)
+
+#: Maximum number of queued requests, and of requests in flight; more are refused.
+MAX_REQUESTS = 200_000
+#: Maximum number of bytes that the host has not read yet; more requests are refused.
+MAX_QUEUED_BYTES = 256 * 2**20
+_OVERLOADED = ["overloaded", True, "Too many requests wait for this sandbox: nothing was done."]
+
+
+class RequestQueue:
+    """Passes requests to the host in order, and responds to each call exactly once.
+
+    A new queue holds its requests until `open` is called with a host.
+
+    Parameters
+    ----------
+    sandbox, epoch
+        The instance. Requests for another epoch are refused.
+    """
+
+    def __init__(self, sandbox: str, epoch: int) -> None:
+        self._sandbox = sandbox
+        self._epoch = epoch
+        # Virtual time on a simulated cluster; looked up once, because every call reads it twice.
+        loop = asyncio._get_running_loop()  # noqa: SLF001 - raises no error where there is none
+        self._clock: Callable[[], float] = getattr(loop, "unix_time", time.monotonic)
+        self._host: HostConnection | None = None
+        self._closed: str | None = None
+        self._numbers = itertools.count(1)
+        #: Id, callback and target of each request, and when it came: monotonic time; 0.0 for commands.
+        self._inflight: dict[int, tuple[Any, ResponseCallback, Any, float]] = {}
+        #: Monitors held by processes of other sandboxes; the response is sent when the monitored process ends.
+        self._watches: dict[int, tuple[Any, ResponseCallback, Any, float]] = {}
+        self._waiting: deque[_QueuedRequest] = deque()
+        self._idle: asyncio.Event | None = None
+        #: Responses since `freeze`; None: they are passed on.
+        self._frozen: list[tuple[int, int, Any]] | None = None
+        #: Number of requests for this epoch refused since the queue was last open; their clients retry elsewhere.
+        self.turned_away = 0
+        #: Number of answered calls, and of those whose answer was an error.
+        self.answered = self.errors = 0
+        #: How long calls took, including their wait for the host.
+        self.latency = LatencyHistogram()
+
+    @property
+    def in_flight(self) -> int:
+        """Number of requests without a response yet."""
+        return len(self._inflight)
+
+    @property
+    def waiting(self) -> int:
+        """Number of requests waiting for the host to start."""
+        return len(self._waiting)
+
+    # -- State
+
+    def open(self, host: HostConnection) -> None:
+        """Send the queued requests to the host, in order, and pass on new ones."""
+        self._host, self._closed, self.turned_away = host, None, 0
+        waiting, self._waiting = self._waiting, deque()
+        for entry in waiting:
+            self._send(host, entry.release(), entry.respond, entry.came)
+
+    def hold(self) -> None:
+        """Queue new requests."""
+        self._host, self._closed = None, None
+
+    def close(self, word: str) -> None:
+        """Refuse queued and new requests; `word` is the reason: ``moving``, ``stopped``, ``failed``."""
+        self._host, self._closed = None, word
+        waiting, self._waiting = self._waiting, deque()
+        for entry in waiting:
+            self._refuse(entry.release(), entry.respond, self._stale_refusal(entry.frame, word))
+
+    def fail(self, reason: Any, handled: Collection[int] = ()) -> None:
+        """Respond to all requests in flight, and to all monitors, that the host has died.
+
+        A process handles its calls in order. So of those for one target it has died at most under the first that is not
+        among the `handled` ones.
+        """
+        first: dict[str, int] = {}
+        for number, (_, _, target, came) in self._inflight.items():
+            if came and number not in handled:
+                first.setdefault(str(target), number)
+        unanswered, self._inflight, self._watches = {**self._inflight, **self._watches}, {}, {}
+        for number, (call_id, respond, target, came) in unanswered.items():
+            bystander = came and first.get(str(target)) != number
+            why = ["process_died", False, reason, target, *([BYSTANDER] if bystander else [])]
+            _deliver(respond, [call_id, 2, why])
+        if self._idle is not None:
+            self._idle.set()
+
+    def freeze(self) -> None:
+        """Hold all responses: another instance may start from a checkpoint that lacks their effect."""
+        self._frozen = self._frozen or []
+
+    def thaw(self) -> None:
+        """Pass on the held responses, and new ones: no other instance will start."""
+        held, self._frozen = self._frozen or [], None
+        for response in held:
+            self.reply(*response)
+
+    async def idle(self, timeout: float) -> bool:
+        """Wait until no request is in flight; return False after `timeout` seconds."""
+        if self._inflight:
+            self._idle = asyncio.Event()
+            with contextlib.suppress(TimeoutError):
+                await asyncio.wait_for(self._idle.wait(), timeout)
+            self._idle = None
+        return not self._inflight
+
+    # -- Requests
+
+    def request(self, frame: list[Any], respond: ResponseCallback) -> None:
+        """Handle one request, or a batch of calls; see `Instance.request`."""
+        if frame[0] == "calls":
+            self._request_batch(frame, respond)
+        elif frame[2] != self._epoch or self._closed is not None:
+            self.turned_away += frame[2] == self._epoch
+            self._refuse(frame, respond, self._stale_refusal(frame, self._closed or "another epoch"))
+        elif self._host is not None:
+            self._send(self._host, frame, respond, self._clock())
+        elif len(self._waiting) >= MAX_REQUESTS:
+            self._refuse(frame, respond, _OVERLOADED)
+        else:
+            self._waiting.append(_QueuedRequest(frame, respond, self._clock(), self._expire))
+
+    def _request_batch(self, frame: list[Any], respond: ResponseCallback) -> None:
+        """Send a batch of calls as one frame if possible, else one by one."""
+        _, ids, epoch, target, payloads, timeout = frame
+        free = epoch == self._epoch and self._closed is None
+        if not (free and self._host is not None and self._send_batch(self._host, frame, respond)):
+            for id, payload in zip(ids, payloads, strict=True):
+                self.request(["call", id, epoch, target, payload, timeout], respond)
+
+    def _send_batch(self, host: HostConnection, frame: list[Any], respond: ResponseCallback) -> bool:
+        _, ids, _, target, payloads, timeout = frame
+        if host.queued > MAX_QUEUED_BYTES or len(self._inflight) + len(ids) > MAX_REQUESTS:
+            return False
+        numbers = list(itertools.islice(self._numbers, len(ids)))
+        try:
+            host.write(["calls", numbers[0], target, payloads, timeout])
+        except FrameError:
+            return False
+        came = self._clock()
+        self._inflight.update(zip(numbers, ((id, respond, target, came) for id in ids), strict=True))
+        return True
+
+    def _send(self, host: HostConnection, frame: list[Any], respond: ResponseCallback, came: float) -> None:
+        verb, call_id, _, target, payload, timeout = frame
+        if host.queued > MAX_QUEUED_BYTES or len(self._inflight) >= MAX_REQUESTS:
+            self._refuse(frame, respond, _OVERLOADED)
+            return
+        number = 0
+        if verb == "call" or verb == "ask" or verb == "once":  # noqa: PLR1714 - the hot path: a tuple costs more
+            number = next(self._numbers)
+            self._inflight[number] = (call_id, respond, target, came)
+        elif verb == "command":
+            number = next(self._numbers)
+            self._inflight[number] = (call_id, respond, target, 0.0)
+        elif verb == "watch":
+            number = next(self._numbers)
+            self._watches[number] = (call_id, respond, target, 0.0)
+        try:
+            host.write([verb, number, target, payload, timeout])
+        except FrameError as error:
+            self._inflight.pop(number, None)
+            self._watches.pop(number, None)
+            self._refuse(frame, respond, ["not_serializable", True, "the request", str(error)])
+
+    def reply(self, number: int, status: int, payload: Any) -> None:
+        """Pass on a response of the host."""
+        if self._frozen is not None:
+            self._frozen.append((number, status, payload))
+            return
+        found = self._inflight.pop(number, None)
+        if found is None and (found := self._watches.pop(number, None)) is None:
+            return
+        if found[3]:
+            self.answered += 1
+            self.errors += status == 1
+            self.latency.add(self._clock() - found[3])
+        if self._idle is not None and not self._inflight:
+            self._idle.set()
+        _deliver(found[1], [found[0], status, payload])
+
+    def reply_batch(self, numbers: list[int], payloads: list[bytes]) -> None:
+        """Pass on the host's responses to a batch of calls; consecutive ones for the same client stay batched."""
+        if self._frozen is not None:
+            self._frozen += [(number, 0, payload) for number, payload in zip(numbers, payloads, strict=True)]
+            return
+        ids: list[Any] = []
+        bodies: list[bytes] = []
+        way: ResponseCallback | None = None
+        now = self._clock()
+        for number, payload in zip(numbers, payloads, strict=True):
+            found = self._inflight.pop(number, None)
+            if found is None:
+                continue
+            if found[1] is not way:
+                if way is not None:
+                    _deliver(way, response_frame(ids, bodies))
+                ids, bodies, way = [], [], found[1]
+            self.answered += 1
+            self.latency.add(now - found[3])
+            ids.append(found[0])
+            bodies.append(payload)
+        if way is not None:
+            _deliver(way, response_frame(ids, bodies))
+        if self._idle is not None and not self._inflight:
+            self._idle.set()
+
+    def forget(self, respond: ResponseCallback) -> None:
+        """Drop the request with this callback; the host may still handle it."""
+        for entry in self._waiting:
+            if entry.respond is respond:
+                entry.release()
+                self._waiting.remove(entry)
+                return
+        for number, (_, hold_response, *_) in self._inflight.items():
+            if hold_response is respond:
+                del self._inflight[number]
+                break
+        if self._idle is not None and not self._inflight:
+            self._idle.set()
+
+    def _refuse(self, frame: list[Any], respond: ResponseCallback, why: list[Any]) -> None:
+        if frame[0] in ("call", "command") or frame[1] is not None:
+            _deliver(respond, [frame[1], 2, why])
+
+    def _stale_refusal(self, frame: list[Any], word: str) -> list[Any]:
+        return ["stale_epoch", True, word, self._sandbox, frame[2], self._epoch]
+
+    def _expire(self, entry: _QueuedRequest) -> None:
+        self._waiting.remove(entry)
+        # It was never sent to the host, so it certainly had no effect.
+        why = ["call_timeout", True, "the sandbox was still starting", entry.frame[3], entry.frame[5]]
+        self._refuse(entry.frame, entry.respond, why)
+
+
+def _deliver(respond: ResponseCallback, frame: list[Any]) -> None:
+    try:
+        respond(frame)
+    except Exception:
+        # One client's broken connection must not affect the host's other clients.
+        logger.exception("A response could not be delivered.")
+
+
+class _QueuedRequest:
+    """A request that waits for the host to start, until its own timeout."""
+
+    __slots__ = ("_deadline", "_timer", "came", "frame", "respond")
+
+    def __init__(
+        self,
+        frame: list[Any],
+        respond: ResponseCallback,
+        came: float,
+        expire: Callable[[_QueuedRequest], None],
+    ) -> None:
+        self.frame = frame
+        self.respond = respond
+        self.came = came
+        self._deadline: float | None = None
+        self._timer: asyncio.TimerHandle | None = None
+        if frame[5] is not None:
+            loop = asyncio.get_running_loop()
+            self._deadline = loop.time() + frame[5]
+            self._timer = loop.call_at(self._deadline, expire, self)
+
+    def release(self) -> list[Any]:
+        """Cancel the timer; return the frame with the remaining timeout."""
+        if self._timer is None or self._deadline is None:
+            return self.frame
+        self._timer.cancel()
+        return [*self.frame[:5], max(0.0, self._deadline - asyncio.get_running_loop().time())]

@@ -1,0 +1,90 @@
+"""The interface between an instance and its node."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Any, Protocol
+
+from superlearner.core.durability.checkpoints import CheckpointStore, CheckpointVersion
+from superlearner.core.durability.replies import Copies
+from superlearner.sandbox.spawn.forkserver import ForkServer
+from superlearner.sandbox.state_files import StateFolder
+
+#: ``(node, address)``.
+Peer = tuple[str, str]
+#: Receives ``[call_id, status, payload]``, exactly once for each call or command.
+ResponseCallback = Callable[[list[Any]], None]
+
+
+class OutgoingMessages(Protocol):
+    """Sends messages of one host to other sandboxes."""
+
+    def take(self, frame: list[Any]) -> None:
+        """Send ``[verb, number, sandbox, target, payload, timeout]``; see `superlearner.sandbox.host.main`."""
+
+    def after(self, sandbox: str, then: Callable[[], None]) -> None:
+        """Call `then` once all casts and sends of this host to `sandbox` so far have arrived."""
+
+    def close(self) -> None:
+        """Cancel the requests and monitors of a host that has died; its casts and sends are still delivered."""
+
+
+class NodeServices(Protocol):
+    """What an instance uses of its node; implemented by the node agent."""
+
+    #: The node's name.
+    node: str
+    #: The node's fork server.
+    fork_server: ForkServer
+    #: The node's own checkpoint store.
+    checkpoints: CheckpointStore
+    #: The node's files for large states; None: all states are kept as bytes.
+    states: StateFolder | None = None
+
+    @property
+    def lease_until(self) -> float | None:
+        """When the node's lease expires, on the monotonic clock that all processes of a machine share.
+
+        After that the hosts end by themselves, as another node may have taken over. None: never.
+        """
+
+    def report(self, kind: str, **fields: Any) -> None:
+        """Send a report to the control plane, at once and in order; each has ``sandbox`` and ``epoch``."""
+
+    async def settled(self, patience: float) -> bool:
+        """Wait until the control plane has handled all reports so far; return False after `patience` seconds."""
+
+    async def replicate(
+        self,
+        version: CheckpointVersion,
+        peers: Sequence[Peer],
+        *,
+        answers_wait: bool = False,
+        written: bool = True,
+    ) -> Copies:
+        """Store a checkpoint on the peers, and in the state directory; return where it is stored.
+
+        Unless it is to be `written`, the state directory gets it only if no peer takes it.
+
+        With `answers_wait`, once one copy is stored, slow peers are not waited for.
+        """
+
+    def outgoing(
+        self, sandbox: str, answer: ResponseCallback, wait: Callable[[bool], None]
+    ) -> OutgoingMessages:
+        """Return the object through which one host of `sandbox` sends messages to other sandboxes.
+
+        `answer` receives ``[number, status, payload]``. `wait` is called with True when the host must pause because it
+        sends faster than the messages arrive, and with False when it may continue.
+        """
+
+    def own_checkpoints(self, sandbox: str) -> list[CheckpointVersion]:
+        """Return the checkpoints in the node's own store, newest first; none if the state directory has a newer one."""
+        return self.checkpoints.newest(sandbox)
+
+    async def fetch(self, sandbox: str, sources: Sequence[Peer]) -> list[CheckpointVersion]:
+        """Return the checkpoints in the node's own store and those of `sources`, newest first."""
+
+
+#: The services of the nodes in this OS process, by node name; the default for a new `Instance`.
+NODES: dict[str, NodeServices] = {}

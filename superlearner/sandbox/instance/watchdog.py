@@ -1,0 +1,136 @@
+"""Checks regularly that a host responds and stays within its limits."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+
+from superlearner._util.clocks import on_grid
+from superlearner.core.spec import SandboxSpec
+from superlearner.sandbox.spawn.forkserver import HostProcess
+from superlearner.sandbox.spawn.limits import broken_limit, name_disk
+
+#: Seconds between checks of the limits that the kernel does not enforce, and maximum seconds between pings.
+TICK = 1.0
+#: Minimum number of consecutive unanswered pings after which a host counts as unresponsive.
+MISSED_PINGS = 5
+
+
+class Watchdog:
+    """Checks one host. Creating one has no effect before `limits` and `health`.
+
+    Parameters
+    ----------
+    process
+        The host.
+    spec
+        Its limits, and the time after which it counts as unresponsive.
+    ping
+        Sends a ping, and sets `pinged`; `pong` must be called when the response arrives.
+    kill
+        Kills the host, for the given cause.
+    on_health
+        Called with False when the host has stopped responding, with True when it responds again.
+    """
+
+    def __init__(
+        self,
+        process: HostProcess,
+        spec: SandboxSpec,
+        ping: Callable[[], None],
+        kill: Callable[[str], None],
+        on_health: Callable[[bool], None],
+    ) -> None:
+        self._process = process
+        self._spec = spec
+        self._ping = ping
+        self._kill_now = kill
+        self._on_health = on_health
+        self._loop = asyncio.get_running_loop()
+        self._timers: dict[str, asyncio.TimerHandle] = {}
+        self._disk: asyncio.Task[None] | None = None
+        self._shared = 0
+        self._interval = min(TICK, spec.unresponsive_after / MISSED_PINGS)
+        self._unanswered = 0
+        #: Whether a ping has been sent since the last check; the node sends one with each extended lease.
+        self.pinged = False
+        #: Whether the host responds.
+        self.responsive = True
+
+    def limit_lifetime(self) -> None:
+        """Start the timer for the wall clock limit, if there is one."""
+        limit = self._spec.resources.wall_clock
+        if limit is not None:
+            self._later("life", limit, lambda: self._kill_now(f"wall clock limit {limit:g} s"))
+
+    def limits(self, shared: int) -> None:
+        """Start checking the limits.
+
+        Parameters
+        ----------
+        shared
+            Memory of the host when it was forked, in bytes.
+        """
+        self._shared = shared
+        resources = self._spec.resources
+        if (resources.memory, resources.processes, resources.cpu_time) != (None, None, None):
+            self._every("limits", TICK, self._check_limits)
+        if resources.disk is not None:
+            self._later("disk", TICK, self._check_disk)
+
+    def health(self) -> None:
+        """Start sending pings."""
+        self._every("health", self._interval, self._check_health)
+
+    def pong(self) -> None:
+        """Handle the response to a ping."""
+        self._unanswered = 0
+        if not self.responsive:
+            self.responsive = True
+            self._on_health(True)
+
+    def close(self) -> None:
+        """Stop all checks."""
+        for timer in self._timers.values():
+            timer.cancel()
+        if self._disk is not None:
+            self._disk.cancel()
+
+    def _later(self, what: str, delay: float, look: Callable[[], None]) -> None:
+        self._timers[what] = self._loop.call_later(delay, look)
+
+    def _every(self, what: str, interval: float, look: Callable[[], None]) -> None:
+        """Schedule the next of the periodic checks, together with those of other hosts unless they are frequent."""
+        now = self._loop.time()
+        due = on_grid(now + interval / 2, interval) if interval >= TICK else now + interval
+        self._timers[what] = self._loop.call_at(due, look)
+
+    def _check_health(self) -> None:
+        self._every("health", self._interval, self._check_health)
+        # Count checks, not seconds: if the worker itself was frozen, its hosts are not to blame.
+        silent = self._unanswered * self._interval
+        if silent >= self._spec.unresponsive_after - self._interval / 2 and self.responsive:
+            self.responsive = False
+            self._on_health(False)
+            if self._spec.on_unresponsive == "restart":
+                self._kill_now(f"unresponsive for {self._spec.unresponsive_after:g} s")
+        self._unanswered += 1
+        if self.responsive and not self.pinged:
+            self._ping()
+        self.pinged = False
+
+    def _check_limits(self) -> None:
+        self._every("limits", TICK, self._check_limits)
+        broken = broken_limit(self._process.usage(), self._spec.resources, self._shared)
+        if broken is not None:
+            self._kill_now(broken)
+
+    def _check_disk(self) -> None:
+        self._disk = self._loop.create_task(self._measure_disk(), name=f"disk of host {self._process.pid}")
+
+    async def _measure_disk(self) -> None:
+        limit = self._spec.resources.disk_bytes or 0
+        began = self._loop.time()
+        if await self._process.disk_usage(limit) > limit:
+            self._kill_now(name_disk(self._spec.resources))
+        self._later("disk", max(TICK, 10 * (self._loop.time() - began)), self._check_disk)

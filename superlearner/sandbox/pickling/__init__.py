@@ -1,0 +1,1 @@
+"""Serialises messages, states and code that travel between processes."""

@@ -1,0 +1,355 @@
+"""Serialises values between clients and the processes of sandboxes.
+
+Only the two ends read a payload; scheduler, worker and instance pass it on as bytes. Plain pickle is tried first, as it
+is several times as fast. cloudpickle handles the rest: lambdas, and code defined in a notebook cell or in a module
+beside it, which the other side could not import.
+
+>>> loads(dumps({"answer": 42}))
+{'answer': 42}
+>>> loads(dumps(lambda x: x + 1))(41)
+42
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import os
+import pickle
+import re
+import sys
+import sysconfig
+import threading
+import traceback
+from collections.abc import Iterable, Iterator, Mapping
+from pathlib import Path
+from types import ModuleType
+from typing import Any
+
+import cloudpickle
+
+from superlearner.errors import NotSerializable, ProcessDied, SuperlearnerError, in_words
+from superlearner.otp import _snapshot
+from superlearner.otp.messages import explain
+from superlearner.sandbox.pickling import by_value
+from superlearner.sandbox.pickling.pickled_imports import PickledImports
+from superlearner.sandbox.pickling.unpicklable import unpicklable_path
+
+#: Maximum length of an exception's text, and of its traceback.
+LONGEST_TEXT = 64 * 1024
+_PROTOCOL = 5
+#: Types whose pickle contains no class, and so no module that must be pickled by value.
+_PLAIN_TYPES = frozenset({bool, bytes, float, int, str, type(None)})
+_PACKAGE = str(Path(__file__).parents[2])
+
+
+def dumps(value: Any, what: str = "the request") -> bytes:
+    """Serialise a value.
+
+    Parameters
+    ----------
+    value
+        Any picklable value; classes and functions of a notebook, or of a module beside it, are pickled by value.
+    what
+        What it is, for the error message.
+
+    Raises
+    ------
+    NotSerializable
+        If neither pickle nor cloudpickle can serialise it.
+    """
+    try:
+        data = pickle.dumps(value, _PROTOCOL)
+    except Exception:
+        # Plain pickle refuses lambdas and local classes; cloudpickle accepts them, or gives a better reason.
+        return _by_value(value, what)
+    if type(value) in _PLAIN_TYPES:
+        return data
+    # A false match, for example "__main__" in a text, only costs time.
+    return _by_value(value, what) if has_local_code(data) else data
+
+
+def has_local_code(data: bytes) -> bool:
+    """Tell whether a pickle refers to a module that the other side cannot import, or has its code."""
+    # The opcode of a class or function. Most messages have none, and to find the modules takes ten milliseconds.
+    return b"\x93" in data and _local_module_pattern().search(data) is not None
+
+
+def loads(data: bytes | memoryview, what: str = "the message") -> Any:
+    """Deserialise a value from `dumps`.
+
+    Raises
+    ------
+    NotSerializable
+        If a module or class is missing here, or deserialising fails.
+    """
+    try:
+        return pickle.loads(data)
+    except by_value.PythonVersionMismatch as error:
+        refused = NotSerializable(what, str(error))
+        refused.advice = "Run clients and workers with the same version of Python."
+        raise refused from None
+    except Exception as error:
+        raise NotSerializable(what, f"it cannot be rebuilt here: {_one_line(error)}") from error
+
+
+def dumps_error(error: BaseException, what: str = "the error") -> bytes:
+    """Serialise an exception with its cause, and with its traceback as a note; `loads` restores it.
+
+    An exception that cannot be pickled becomes a `SuperlearnerError` with its text. Texts are cut at 64 KiB. This never
+    raises.
+    """
+    cause = error.__cause__
+    # For our own errors the message suffices; a traceback of internal code would only distract.
+    own_error = cause is None and isinstance(error, SuperlearnerError)
+    note = "" if own_error else _traceback_note(cause if cause is not None else error)
+    plain = _WithoutInit(error)
+    for candidate, its_cause in (
+        *((error, cause), (plain, cause)),
+        *((error, None), (plain, None)),
+        (_as_text(error), None),
+    ):
+        data = _try_error(candidate, its_cause, note, what)
+        if data is not None:
+            return data
+    return pickle.dumps(SuperlearnerError(f"{type(error).__name__} (its text could not be read)."), _PROTOCOL)
+
+
+def _try_error(
+    error: BaseException | _WithoutInit, cause: BaseException | None, note: str, what: str
+) -> bytes | None:
+    try:
+        if len(str(error)) > LONGEST_TEXT:
+            if isinstance(error, _WithoutInit):
+                return None
+            error = _shortened(error)
+        if cause is not None and len(str(cause)) > LONGEST_TEXT:
+            cause = _shortened(cause)
+        data = dumps(_Raised(error, cause, note), what)
+        # An exception whose __init__ takes other arguments than its args can be pickled but not unpickled as it is.
+        return data if isinstance(pickle.loads(data), BaseException) else None
+    except Exception:
+        # The caller tries a simpler exception next; the last one can always be pickled.
+        return None
+
+
+class _WithoutInit:
+    """Pickles as the exception itself, which is rebuilt without its ``__init__``."""
+
+    def __init__(self, error: BaseException) -> None:
+        self._error = error
+
+    def __str__(self) -> str:
+        return str(self._error)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return _new_error, (type(self._error), self._error.args, vars(self._error))
+
+
+def _new_error(cls: type[BaseException], args: tuple[Any, ...], attributes: dict[str, Any]) -> BaseException:
+    error = cls.__new__(cls, *args)
+    vars(error).update(attributes)
+    return error
+
+
+class _Raised:
+    """Pickles as the exception itself, with the cause and the note, which plain pickle would drop."""
+
+    def __init__(self, error: BaseException | _WithoutInit, cause: BaseException | None, note: str) -> None:
+        self.parts = (error, cause, note)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return _rebuild, self.parts
+
+
+def _rebuild(error: BaseException, cause: BaseException | None, note: str) -> BaseException:
+    error.__cause__ = cause
+    notes = getattr(error, "__notes__", ())
+    if note and note not in notes:
+        error.add_note(note)
+    return error
+
+
+def _traceback_note(error: BaseException) -> str:
+    if error.__traceback__ is None:
+        return ""
+    frames = traceback.extract_tb(error.__traceback__)
+    # Skip the frames of this package before the first frame of user code.
+    users = [number for number, frame in enumerate(frames) if not frame.filename.startswith(_PACKAGE)]
+    lines = "".join(traceback.format_list(frames[users[0] if users else -1 :]))
+    return cut("In the sandbox (most recent call last):\n" + lines.rstrip())
+
+
+def _shortened(error: BaseException) -> BaseException:
+    """Return an error of the same class with a shorter text, if a text is its only argument."""
+    if isinstance(error, ProcessDied):
+        return ProcessDied(cut(in_words(error.reason)), error.target)
+    match error.args:
+        case (str(text),):
+            return type(error)(cut(text))
+    return _as_text(error)
+
+
+def _as_text(error: BaseException) -> BaseException:
+    text = cut(_one_line(error))
+    return ProcessDied(text) if isinstance(error, ProcessDied) else SuperlearnerError(text)
+
+
+def _one_line(error: BaseException) -> str:
+    try:
+        return f"{type(error).__name__}: {error}".removesuffix(": ")
+    except Exception:
+        # If the user's __str__ raises, at least name the class.
+        return f"{type(error).__name__} (its text could not be read)"
+
+
+def cut(text: str, longest: int = LONGEST_TEXT) -> str:
+    """Return `text`, or its beginning with the number of missing characters.
+
+    >>> cut("abcdef", 3)
+    'abc... (3 more characters)'
+    """
+    return text if len(text) <= longest else f"{text[:longest]}... ({len(text) - longest} more characters)"
+
+
+# -- By value -----------------------------------------------------------------------------------------
+
+_lock = threading.Lock()
+_module_count = 0
+_local_modules: dict[str, ModuleType] = {}
+_pattern = re.compile(b"")
+_by_value_enabled = True
+
+
+def pickle_modules_by_reference() -> None:
+    """Pickle modules by reference in this process and those forked from it: clients can import what hosts can.
+
+    Code that the host received by value is still pickled by value, as plain pickle does not find it.
+    """
+    global _by_value_enabled, _module_count  # set once for the whole OS process
+    _by_value_enabled, _module_count = False, 0
+    installed = _prefixes(_INSTALLED)
+    sys.meta_path.insert(0, PickledImports((dumps, _snapshot.dumps), lambda file: file.startswith(installed)))
+
+
+def _by_value(value: Any, what: str) -> bytes:
+    with _lock:
+        _local_module_pattern()
+        # Registered for this call only: Dask uses the same registry in this process.
+        mine = [
+            m for name, m in _local_modules.items() if name not in cloudpickle.list_registry_pickle_by_value()
+        ]
+        folders = sorted({str(folder) for folder in _local_folders()}) if _by_value_enabled else []
+        try:
+            with _pickled_by_value(mine):
+                return by_value.dumps(value, _PROTOCOL, folders)
+        except Exception as error:
+            # A module that contains a lock cannot be copied. The same machine can import it from its folder.
+            with contextlib.suppress(Exception):
+                return by_value.dumps(value, _PROTOCOL, folders, modules_by_name=True)
+            explain(error)
+            reason = _one_line(error)
+            with _pickled_by_value(mine):
+                if where := unpicklable_path(value, functools.partial(cloudpickle.dumps, protocol=_PROTOCOL)):
+                    reason += f" (it is at {where})"
+            # Omit the pickler's traceback, which is long and adds nothing.
+            raise NotSerializable(what, reason) from None
+
+
+@contextlib.contextmanager
+def _pickled_by_value(modules: Iterable[ModuleType]) -> Iterator[None]:
+    """Have cloudpickle pickle these modules by value within the block."""
+    registered = []
+    try:
+        for module in modules:
+            cloudpickle.register_pickle_by_value(module)
+            registered.append(module)
+        yield
+    finally:
+        for module in registered:
+            cloudpickle.unregister_pickle_by_value(module)
+
+
+def _local_module_pattern() -> re.Pattern[bytes]:
+    """Return a pattern that matches the names of modules that the other side cannot import, in a pickle."""
+    global _module_count, _pattern  # noqa: PLW0603 - a cache, renewed when modules were imported
+    if len(sys.modules) != _module_count:
+        modules = dict(sys.modules)
+        _local_modules.clear()
+        _local_modules.update(_find_local_modules(modules) if _by_value_enabled else {})
+        names = (name.encode() for name in ("__main__", "__mp_main__", *_local_modules))
+        # pickle writes a module's name as an opcode, its length and its text; other data rarely matches.
+        _pattern = re.compile(
+            b"|".join(re.escape(b"\x8c%c%s" % (len(name), name)) for name in names if len(name) < 256)
+        )
+        _module_count = len(modules)
+    return _pattern
+
+
+def _find_local_modules(modules: Mapping[str, ModuleType]) -> dict[str, ModuleType]:
+    folders = _local_folders()
+    # If the notebook itself is inside an environment, the environment's prefix does not mark modules as installed.
+    roots = (root for root in _PREFIXES if not any(_is_below(here, (root,)) for here in folders))
+    # Compare strings: with thousands of modules, creating path objects would take most of the time.
+    local, installed = _prefixes(folders), _prefixes((*_INSTALLED, *roots))
+    found = {}
+    for name, module in modules.items():
+        file = getattr(module, "__file__", None)
+        here = isinstance(file, str) and file.startswith(local) and not file.startswith(installed)
+        if here and name.split(".", maxsplit=1)[0] not in ("superlearner", "__main__", "__mp_main__"):
+            found[name] = module
+    return found
+
+
+def _prefixes(folders: Iterable[Path]) -> tuple[str, ...]:
+    return tuple(str(folder).rstrip(os.sep) + os.sep for folder in folders)
+
+
+def _local_folders() -> tuple[Path, ...]:
+    main = getattr(sys.modules.get("__main__"), "__file__", None)
+    here = None
+    # The folder may have been deleted: then no module is below it.
+    with contextlib.suppress(FileNotFoundError):
+        here = os.getcwd()  # noqa: PTH109 - needed for each message with code; making paths takes longer
+    return _folders_of(here, main if isinstance(main, str) else None, tuple(sys.path))
+
+
+@functools.lru_cache(maxsize=1)
+def _folders_of(here: str | None, main: str | None, path: tuple[str, ...]) -> tuple[Path, ...]:
+    folders = (*([Path(here)] if here else []), *([Path(main).resolve().parent] if main else []))
+    # Folders that this process has added to its path are missing from a node's path.
+    installed = (*_INSTALLED, *_PREFIXES)
+    entries = (Path(entry) for entry in path if entry)
+    added = (e for e in entries if e not in _configured_folders() and not _is_below(e / "module", installed))
+    return (*folders, *added)
+
+
+@functools.cache
+def _configured_folders() -> frozenset[Path]:
+    """Return the folders on the path of every Python in this environment, including editable installations."""
+    named = os.environ.get("PYTHONPATH", "").split(os.pathsep)
+    for folder in {sysconfig.get_path("purelib"), sysconfig.get_path("platlib")}:
+        for file in Path(folder).glob("*.pth"):
+            named += file.read_text(encoding="utf-8", errors="replace").splitlines()
+    return frozenset(Path(line) for line in named if line and Path(line).is_absolute())
+
+
+@functools.lru_cache(maxsize=256)
+def is_library_file(file: str) -> bool:
+    """Return whether a source file belongs to Python, to an installed package or to this one."""
+    return file.startswith(("<frozen ", _PACKAGE + os.sep, *_prefixes(_INSTALLED)))
+
+
+def _is_below(path: Path, roots: tuple[Path, ...]) -> bool:
+    return any(root in path.parents for root in roots)
+
+
+_INSTALLED = tuple(
+    Path(folder)
+    for folder in {
+        *(sysconfig.get_path(key) for key in ("stdlib", "platstdlib", "purelib", "platlib")),
+        *(str(Path(p)) for p in sys.path if "site-packages" in p or "dist-packages" in p),
+    }
+    if folder
+)
+_PREFIXES = tuple({Path(sys.prefix), Path(sys.base_prefix)})

@@ -1,0 +1,1 @@
+"""The protocol between an instance and its host: frames, statuses and responses."""

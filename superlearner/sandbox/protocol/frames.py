@@ -1,0 +1,311 @@
+r"""Frames between an instance and its host: a 4-byte length, then a msgpack array.
+
+They use msgpack, not pickle, so that a corrupted sandbox cannot run code in the worker. Frames written in one iteration
+of the event loop are sent together. If the peer does not read, `FrameStream.drained` waits.
+
+>>> pack(["ping", 1])
+b'\x00\x00\x00\x07\x92\xa4ping\x01'
+"""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+import struct
+from collections.abc import Callable
+from typing import Any
+
+import msgpack
+
+from superlearner.errors import SuperlearnerError
+from superlearner.sandbox.protocol.batch_policy import Turn
+
+#: Default maximum size of a frame in bytes.
+MAX_FRAME = 256 * 2**20
+#: Bytes buffered in the transport above which the stream counts as blocked.
+HIGH_WATER = 2**20
+_BUFFER = 2**16
+#: Number of frames after which the stream is flushed before the end of the iteration.
+_TOGETHER = 64
+_LENGTH = struct.Struct(">I")
+#: Size in bytes from which copying costs more than a second write.
+MUCH = 2**16
+#: Size in bytes after which the packer is replaced, as its buffer never shrinks.
+_LARGE = 2**20
+
+
+def response_frame(ids: list[Any], payloads: list[bytes]) -> list[Any]:
+    """Return the frame of successful responses: a batch, or the plain frame of a single one.
+
+    >>> response_frame([7], [b"a"]), response_frame([7, 8], [b"a", b"b"])
+    ([7, 0, b'a'], [[7, 8], 0, [b'a', b'b']])
+    """
+    return [ids, 0, payloads] if len(ids) > 1 else [ids[0], 0, payloads[0]]
+
+
+def _packer() -> Callable[[Any], bytes]:
+    return msgpack.Packer(use_bin_type=True, autoreset=True).pack  # type: ignore[no-any-return]
+
+
+_pack = _packer()
+
+
+class FrameError(SuperlearnerError):
+    """A frame is too large or invalid; its stream is closed."""
+
+    code = "frame_error"
+
+
+def packed(thing: Any) -> bytes:
+    """Return a value as msgpack; raise TypeError, ValueError or OverflowError for unsupported values."""
+    global _pack  # noqa: PLW0603 - one packer serves all streams: creating one costs more than packing
+    body = _pack(thing)
+    if len(body) > _LARGE:
+        _pack = _packer()
+    return body
+
+
+def pack(frame: list[Any], limit: int = MAX_FRAME) -> bytes:
+    """Return the bytes of a frame; raise `FrameError` if it is larger than `limit`."""
+    return b"".join(_pieces(frame, limit))
+
+
+def pieces(head: bytes, body: bytes) -> list[bytes]:
+    """Return the pieces to write for a message: two if copying them into one would cost more than a second write.
+
+    >>> pieces(b"h", b"body")
+    [b'hbody']
+    >>> [len(piece) for piece in pieces(b"h", bytes(MUCH))]
+    [1, 65536]
+    """
+    return [head + body] if len(body) < MUCH else [head, body]
+
+
+def _pieces(frame: list[Any], limit: int) -> list[bytes]:
+    body = packed(frame)
+    if len(body) > limit:
+        raise FrameError(
+            f"A message of {len(body):,} bytes is above the limit of {limit:,}: send less at once"
+        )
+    return pieces(_LENGTH.pack(len(body)), body)
+
+
+class FrameStream(asyncio.BufferedProtocol):
+    """One end of a stream of frames.
+
+    Parameters
+    ----------
+    on_frame
+        Called with each frame; it must not block. If it raises, the stream is closed.
+    on_close
+        Called once when the stream has ended, with the error; None if either side has closed it.
+    limit
+        Maximum size of a frame in bytes, in both directions.
+    lists
+        Whether sequences arrive as lists; otherwise as tuples.
+    """
+
+    def __init__(
+        self,
+        on_frame: Callable[[Any], None],
+        on_close: Callable[[Exception | None], None],
+        limit: int = MAX_FRAME,
+        *,
+        lists: bool = True,
+    ) -> None:
+        self._on_frame = on_frame
+        self._on_close = on_close
+        #: May be changed between two frames.
+        self.limit = limit
+        self._lists = lists
+        self._loop = asyncio.get_running_loop()
+        self._transport: asyncio.Transport | None = None
+        self._buffer = bytearray(_BUFFER)
+        self._start = 0
+        self._end = 0
+        self._needed = 4
+        self._outgoing: list[bytes] = []
+        self._turn = Turn(self._flush)
+        self._waiters: list[asyncio.Future[None]] = []
+        self._error: Exception | None = None
+        #: Bytes written but not yet passed to the transport.
+        self.queued = 0
+        #: Whether the peer reads too slowly.
+        self.blocked = False
+        #: Whether the stream is closed for writing.
+        self.closed = False
+
+    @classmethod
+    async def open(
+        cls,
+        sock: socket.socket,
+        on_frame: Callable[[Any], None],
+        on_close: Callable[[Exception | None], None],
+        limit: int = MAX_FRAME,
+        *,
+        lists: bool = True,
+    ) -> FrameStream:
+        """Open a stream on a connected socket, and take ownership of the socket."""
+        loop = asyncio.get_running_loop()
+        _, stream = await loop.create_unix_connection(
+            lambda: cls(on_frame, on_close, limit, lists=lists), sock=sock
+        )
+        return stream
+
+    # -- Writing
+
+    def write(self, frame: list[Any]) -> None:
+        """Send a frame at the end of this iteration of the event loop at the latest; on a closed stream, drop it.
+
+        Raises
+        ------
+        FrameError
+            If the frame is larger than the limit; the stream stays open.
+        """
+        self._send(_pieces(frame, self.limit))
+
+    def send(self, data: bytes) -> None:
+        """Send bytes from `pack`, or the rest of them."""
+        if data:
+            self._send([data])
+
+    def _send(self, pieces: list[bytes]) -> None:
+        if self.closed:
+            return
+        self._outgoing += pieces
+        self.queued += sum(map(len, pieces))
+        if self._turn.take() or len(self._outgoing) >= _TOGETHER:
+            self._flush()  # the peer can start while this side continues
+
+    def _flush(self) -> None:
+        if self._outgoing and not self.blocked and not self.closed and self._transport is not None:
+            pieces = self._outgoing if self.queued >= MUCH else [b"".join(self._outgoing)]
+            self._outgoing = []
+            self.queued = 0
+            for piece in pieces:
+                self._transport.write(piece)
+
+    def push(self) -> None:
+        """Send all written frames now, so that the peer can start while this side continues."""
+        self._flush()
+
+    def pause_writing(self) -> None:
+        """Called by the transport: the peer reads too slowly."""
+        self.blocked = True
+
+    def resume_writing(self) -> None:
+        """Called by the transport: the peer has caught up."""
+        self.blocked = False
+        self._flush()
+        if not self.blocked:
+            self._wake()
+
+    async def drained(self) -> None:
+        """Wait until the peer has caught up, or the stream has ended."""
+        self._flush()
+        if self.blocked and not self.closed:
+            waiter = self._loop.create_future()
+            self._waiters.append(waiter)
+            await waiter
+
+    def _wake(self) -> None:
+        waiters, self._waiters = self._waiters, []
+        for waiter in waiters:
+            if not waiter.done():
+                waiter.set_result(None)
+
+    # -- Reading
+
+    def pause_reading(self) -> None:
+        """Stop reading, so that the peer has to wait."""
+        if self._transport is not None and not self.closed:
+            self._transport.pause_reading()
+
+    def resume_reading(self) -> None:
+        """Continue reading."""
+        if self._transport is not None and not self.closed:
+            self._transport.resume_reading()
+
+    def get_buffer(self, sizehint: int) -> memoryview:
+        """Called by the transport: return the buffer for the next bytes."""
+        if self._start:
+            # Move the incomplete frame to the front; this copies at most one frame.
+            self._buffer[: self._end - self._start] = self._buffer[self._start : self._end]
+            self._end -= self._start
+            self._start = 0
+        if self._needed > len(self._buffer):
+            grown = bytearray(self._needed)
+            grown[: self._end] = self._buffer[: self._end]
+            self._buffer = grown
+        return memoryview(self._buffer)[self._end :]
+
+    def buffer_updated(self, nbytes: int) -> None:
+        """Called by the transport: handle the complete frames."""
+        self._end += nbytes
+        try:
+            self._parse()
+        except Exception as error:
+            # After an invalid frame the rest of the stream is unusable; on_close receives the error.
+            self._fail(error)
+
+    def _parse(self) -> None:
+        start, end = self._start, self._end
+        view = memoryview(self._buffer)
+        try:
+            while end - start >= 4:
+                size = _LENGTH.unpack_from(view, start)[0]
+                if size > self.limit:
+                    raise FrameError(f"A message of {size:,} bytes came, above the limit of {self.limit:,}.")
+                stop = start + 4 + size
+                if stop > end:
+                    self._needed = 4 + size
+                    break
+                frame = msgpack.unpackb(view[start + 4 : stop], use_list=self._lists, strict_map_key=False)
+                self._start = start = stop
+                self._needed = 4
+                self._on_frame(frame)
+        finally:
+            view.release()
+        if start == end:
+            self._start = self._end = 0
+            if len(self._buffer) > _BUFFER and self._needed <= _BUFFER:
+                self._buffer = bytearray(_BUFFER)
+
+    def _fail(self, error: Exception) -> None:
+        self._error = error
+        self.abort()
+
+    # -- Opening and closing
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        """Called by the transport: the stream is open."""
+        assert isinstance(transport, asyncio.Transport)
+        self._transport = transport
+        transport.set_write_buffer_limits(high=HIGH_WATER)
+        if self.closed:
+            transport.abort()
+
+    def eof_received(self) -> bool:
+        """Called by the transport: the peer has closed the stream; close this end, too."""
+        return False
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        """Called by the transport: the stream has ended."""
+        self.closed = True
+        self._outgoing.clear()
+        self.queued = 0
+        self._wake()
+        self._on_close(self._error or exc)
+
+    def close(self) -> None:
+        """Send all written frames, then close the stream."""
+        self._flush()
+        self.closed = True
+        if self._transport is not None:
+            self._transport.close()
+
+    def abort(self) -> None:
+        """Close the stream at once; what is not written is dropped."""
+        self.closed = True
+        if self._transport is not None:
+            self._transport.abort()

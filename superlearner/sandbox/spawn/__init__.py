@@ -1,0 +1,1 @@
+"""Creates, limits and kills the OS processes of sandboxes, through a fork server."""

@@ -1,0 +1,198 @@
+"""The limits of a sandbox: how each is enforced, and the exit reason that names it.
+
+- ``memory``: ``RLIMIT_DATA``, above the memory at the fork, raises ``MemoryError`` in the handler that allocates too
+  much, so only its process crashes, with a reason that names the limit. Shared mappings and child processes are
+  measured by the instance every second; above the limit the host is killed: ``memory limit 64 MiB``.
+- ``cpu_time``: ``RLIMIT_CPU``, in whole seconds rounded up, ends the host: ``CPU time limit 2 s``. The instance adds
+  up the CPU time of child processes every second.
+- ``wall_clock``: the instance kills the host: ``wall clock limit 60 s``.
+- ``open_files``: ``RLIMIT_NOFILE`` raises ``OSError: Too many open files (open file limit 64)`` in the handler.
+- ``processes``: an audit hook (`superlearner.sandbox.host.audit_hook`) raises
+  ``BlockingIOError: child process limit 4`` in the handler. The instance counts programs without the hook every second,
+  and kills the host with the same reason.
+- ``disk``: ``RLIMIT_FSIZE`` raises ``OSError: File too large (disk limit 16 MiB)`` in the handler that writes a larger
+  file; the instance measures the temporary directory every second: ``disk limit 16 MiB``.
+
+``RLIMIT_AS`` cannot be used, as a fork shares its parent's whole address space; nor can ``RLIMIT_NPROC``, as it counts
+all processes of a user and does not apply to root.
+"""
+
+from __future__ import annotations
+
+import errno
+import math
+import os
+import signal
+import sys
+import threading
+
+from superlearner._util.immutable import immutable
+from superlearner.core.spec import Resources
+from superlearner.sandbox.host.audit_hook import install_audit_hook
+from superlearner.sandbox.spawn.usage import Usage, private_memory
+
+#: The signal at which a host writes what keeps it from responding.
+SHOW_BLOCKING = signal.SIGUSR2
+#: Exit code of a host whose own code ran out of memory.
+EXIT_MEMORY = 213
+#: Exit code of a host whose instance is gone.
+EXIT_ORPHANED = 214
+#: Exit code of a host whose node's lease has expired.
+EXIT_FENCED = 215
+#: Exit code of a host whose own code raised; the last line of its output contains the error.
+EXIT_BROKEN = 70
+#: Stack size of threads in a host with a memory limit: all of glibc's 8 MiB would count for ``RLIMIT_DATA``.
+THREAD_STACK = 2**20
+_PAGE = os.sysconf("SC_PAGE_SIZE")
+#: Seconds that the kernel has to enforce the CPU time limit of the host itself.
+_CPU_GRACE = 0.5
+
+
+@immutable
+class ExitStatus:
+    """How an OS process ended, as reported by the fork server."""
+
+    #: Its exit code; ``-n`` if signal ``n`` killed it; None if unknown.
+    code: int | None
+    #: CPU time in seconds.
+    cpu_time: float = 0.0
+    #: Peak memory in bytes, including shared memory.
+    peak_memory: int = 0
+
+
+def apply_limits(limits: Resources) -> None:
+    """Set the limits of this process, a newly configured host."""
+    import resource  # not on every platform; the fork server has loaded it
+
+    _lower(resource.RLIMIT_CORE, 0)
+    _lower(resource.RLIMIT_NOFILE, limits.open_files)
+    if limits.cpu_time is not None:
+        seconds = math.ceil(limits.cpu_time)
+        # SIGKILL follows a second later, for programs that handle or ignore SIGXCPU.
+        _lower(resource.RLIMIT_CPU, seconds, seconds + 1)
+    if limits.memory_bytes is not None and sys.platform == "linux":
+        threading.stack_size(THREAD_STACK)
+        _lower(resource.RLIMIT_DATA, data_size() + limits.memory_bytes)
+    if limits.disk_bytes is not None:
+        # Python ignores the accompanying signal SIGXFSZ.
+        _lower(resource.RLIMIT_FSIZE, limits.disk_bytes)
+    install_audit_hook(limits.processes)
+
+
+def _lower(kind: int, soft: int, hard: int | None = None) -> None:
+    import resource
+
+    _, ceiling = resource.getrlimit(kind)
+    wanted = soft if hard is None else hard
+    if ceiling != resource.RLIM_INFINITY:
+        soft, wanted = min(soft, ceiling), min(wanted, ceiling)
+    resource.setrlimit(kind, (soft, wanted))
+
+
+def data_size() -> int:
+    """Return the private writable memory of this process, as counted by ``RLIMIT_DATA``."""
+    with open("/proc/self/statm", "rb") as file:  # noqa: PTH123 - pathlib is slower, and this is on the start path
+        return int(file.read().split()[5]) * _PAGE
+
+
+# -- Exit reasons --------------------------------------------------------------------------------------
+
+
+def name_exit(status: ExitStatus, limits: Resources) -> str:
+    """Return the exit reason of an OS process, which names the limit that it exceeded, if any.
+
+    >>> name_exit(ExitStatus(-9), Resources()), name_exit(ExitStatus(3), Resources())
+    ('killed (SIGKILL)', 'exit code 3')
+    >>> name_exit(ExitStatus(-signal.SIGXCPU, cpu_time=2.0), Resources(cpu_time=2))
+    'CPU time limit 2 s'
+    """
+    code = status.code
+    if code is None:
+        return "lost with the fork server"
+    if code == EXIT_MEMORY and limits.memory is not None:
+        return name_memory(limits)
+    if code == EXIT_ORPHANED:
+        return "its instance was gone"
+    if code == EXIT_FENCED:
+        return "its node's lease has run out"
+    if code == EXIT_BROKEN:
+        return "its own machinery broke"
+    if code >= 0:
+        return f"exit code {code}"
+    cpu_time = limits.cpu_time
+    used_up = cpu_time is not None and status.cpu_time >= math.ceil(cpu_time) - 0.05
+    if -code == signal.SIGXCPU or (-code == signal.SIGKILL and used_up):
+        return f"CPU time limit {cpu_time:g} s" if cpu_time is not None else "killed (SIGXCPU)"
+    try:
+        return f"killed ({signal.Signals(-code).name})"
+    except ValueError:
+        return f"killed (signal {-code})"
+
+
+def name_memory(limits: Resources) -> str:
+    """Return the exit reason for the memory limit.
+
+    >>> name_memory(Resources(memory="64 MiB"))
+    'memory limit 64 MiB'
+    """
+    return f"memory limit {(limits.memory_bytes or 0) / 2**20:g} MiB"
+
+
+def name_disk(limits: Resources) -> str:
+    """Return the exit reason for the disk limit.
+
+    >>> name_disk(Resources(disk="16 MiB"))
+    'disk limit 16 MiB'
+    """
+    return f"disk limit {(limits.disk_bytes or 0) / 2**20:g} MiB"
+
+
+def name_in(error: BaseException, limits: Resources) -> None:
+    """Add the name of the exceeded limit to an exception, if it was caused by one.
+
+    >>> error = MemoryError()
+    >>> name_in(error, Resources(memory="64 MiB"))
+    >>> error
+    MemoryError('memory limit 64 MiB')
+    """
+    if isinstance(error, MemoryError):
+        if not error.args and limits.memory is not None:
+            error.args = (name_memory(limits),)
+    elif isinstance(error, OSError):
+        name = _limit_of(error, limits)
+        if name is not None and name not in str(error):
+            error.strerror = f"{error.strerror} ({name})"
+            error.args = (error.errno, error.strerror)
+
+
+def _limit_of(error: OSError, limits: Resources) -> str | None:
+    if error.errno == errno.EMFILE:
+        return f"open file limit {limits.open_files}"
+    if error.errno == errno.ENOMEM and limits.memory is not None:
+        return name_memory(limits)
+    return name_disk(limits) if error.errno == errno.EFBIG and limits.disk is not None else None
+
+
+def broken_limit(now: Usage, limits: Resources, shared: int) -> str | None:
+    """Return the name of a limit that is exceeded now, if any.
+
+    Parameters
+    ----------
+    now
+        The host's present usage.
+    limits
+        The limits.
+    shared
+        Memory at the fork in bytes, which the host shares with the fork server.
+    """
+    # The host's audit hook enforces this limit; above it are programs without the hook.
+    if limits.processes is not None and now.processes > limits.processes:
+        return f"child process limit {limits.processes}"
+    if limits.cpu_time is not None and now.cpu_time > math.ceil(limits.cpu_time) + _CPU_GRACE:
+        return f"CPU time limit {limits.cpu_time:g} s"
+    if limits.memory_bytes is not None and now.resident - shared > limits.memory_bytes:
+        # `resident` counts memory shared between host and children for each of them. This is exact, but slower.
+        private = private_memory(now.pids)
+        if private is None or private > limits.memory_bytes:
+            return name_memory(limits)
+    return None

@@ -1,0 +1,249 @@
+"""Memory, CPU time and disk space used by a process and its descendants, from ``/proc`` or else psutil."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import sys
+
+from superlearner._util.immutable import immutable
+
+PAGE = os.sysconf("SC_PAGE_SIZE")
+_TICKS = os.sysconf("SC_CLK_TCK")
+#: A shorter answer of ``/proc`` is a whole one: nothing that is read here has entries of this size.
+_FULL = PAGE // 2
+#: Maximum number of processes and threads counted: a fork bomb must not keep its node busy.
+MOST_COUNTED = 2000
+
+
+@immutable
+class Usage:
+    """What a host and its descendants use now."""
+
+    #: Resident memory in bytes, including memory shared with other hosts.
+    resident: int = 0
+    #: CPU time in seconds, including that of children that have ended.
+    cpu_time: float = 0.0
+    #: Number of OS processes and threads, without the host's main thread.
+    processes: int = 0
+    #: The pids of the OS processes.
+    pids: tuple[int, ...] = ()
+
+
+def usage(pid: int) -> Usage:
+    """Measure a process and its descendants; those that end meanwhile are ignored.
+
+    >>> usage(os.getpid()).resident > 0
+    True
+    """
+    if sys.platform != "linux":
+        return _usage_elsewhere(pid)
+    memory, ticks, processes, waiting, found = 0, 0, -1, [pid], []
+    while waiting and processes < MOST_COUNTED:
+        current = waiting.pop()
+        with contextlib.suppress(OSError):
+            fields = _stat(current)
+            memory += int(fields[21]) * PAGE
+            # User and system time, of the process and of the children that it has reaped.
+            ticks += sum(map(int, fields[11:15]))
+            if fields[0] == b"Z":
+                continue  # a zombie, usually a detached program
+            threads = [current] if fields[17] == b"1" else _threads(current)
+            processes += len(threads)
+            found.append(current)
+            for thread in threads:
+                waiting.extend(map(int, _read(f"/proc/{current}/task/{thread}/children").split()))
+    return Usage(memory, ticks / _TICKS, max(0, processes), tuple(found))
+
+
+@immutable
+class Work:
+    """What one process has done until now, as the kernel counts it anyway."""
+
+    #: CPU time in seconds, without children.
+    cpu_time: float
+    #: Page faults. Each may have added a page to the process's memory.
+    faults: int
+    #: Resident memory in bytes, including shared memory.
+    resident: int
+
+
+def work(pid: int) -> Work:
+    """Return what a process has done; raise `ProcessLookupError` if it has ended.
+
+    >>> work(os.getpid()).cpu_time > 0
+    True
+    """
+    if sys.platform != "linux":
+        return _work_elsewhere(pid)
+    try:
+        fields = _stat(pid)
+    except FileNotFoundError:
+        raise ProcessLookupError from None
+    ticks, faults = int(fields[11]) + int(fields[12]), int(fields[7]) + int(fields[9])
+    return Work(ticks / _TICKS, faults, int(fields[21]) * PAGE)
+
+
+def resident(pid: int) -> int:
+    """Return the resident memory of a process in bytes, including shared memory.
+
+    >>> resident(os.getpid()) > 0
+    True
+    """
+    if sys.platform != "linux":
+        return _usage_elsewhere(pid).resident
+    return int(_read(f"/proc/{pid}/statm").split()[1]) * PAGE
+
+
+def own_memory(pid: int) -> int:
+    """Return the memory that a process adds to the machine's use in bytes: its proportional set size (PSS).
+
+    >>> own_memory(os.getpid()) > 0
+    True
+    """
+    rollup = _rollup(pid)
+    return usage(pid).resident if rollup is None else rollup["Pss"]
+
+
+def private_memory(pids: tuple[int, ...]) -> int | None:
+    """Return the memory in bytes that only these processes use; None if the system does not report it.
+
+    Memory that they share with each other is counted only if it is shared memory. Pages unchanged since the fork belong
+    to the fork server.
+    """
+    private, shared = 0, 0
+    for pid in pids:
+        rollup = _rollup(pid)
+        if rollup is None:
+            if _state(pid) in (None, b"Z"):
+                continue
+            return None
+        private += rollup.get("Private_Clean", 0) + rollup.get("Private_Dirty", 0)
+        shared += rollup.get("Pss_Shmem", 0)
+    return max(private, shared)
+
+
+def disk_usage(directory: str, most: int) -> int:
+    """Return the disk space in bytes used below a directory; stop counting above `most`.
+
+    Every name counts as at least 4 KiB, so that a million empty files count too, and counting ends.
+
+    >>> disk_usage("/no/such/directory", most=1)
+    0
+    """
+    total, waiting = 0, [directory]
+    while waiting and total <= most:
+        with contextlib.suppress(OSError), os.scandir(waiting.pop()) as entries:
+            for entry in entries:
+                with contextlib.suppress(OSError):
+                    total += max(4096, entry.stat(follow_symlinks=False).st_blocks * 512)
+                    if entry.is_dir(follow_symlinks=False):
+                        waiting.append(entry.path)
+    return total
+
+
+def is_below(pid: int, ancestor: int) -> bool:
+    """Tell whether a process is `ancestor` or descends from it; True if it has ended.
+
+    >>> is_below(os.getpid(), os.getppid()), is_below(os.getppid(), os.getpid())
+    (True, False)
+    """
+    while pid > 1 and pid != ancestor:
+        try:
+            pid = _parent(pid)
+        except ProcessLookupError:
+            return True
+    return pid == ancestor
+
+
+def has_ended(pid: int) -> bool:
+    """Tell whether a process has ended; a zombie has."""
+    return _state(pid) in (None, b"Z", b"X") if sys.platform == "linux" else False
+
+
+def is_waiting(pid: int) -> bool:
+    """Return whether a process sleeps or is stopped, rather than waiting for a CPU or a disk; True if unknown."""
+    return _state(pid) not in (b"R", b"D")
+
+
+def _state(pid: int) -> bytes | None:
+    try:
+        return _stat(pid)[0]
+    except OSError:
+        return None
+
+
+def _parent(pid: int) -> int:
+    if sys.platform != "linux":
+        return _parent_elsewhere(pid)
+    try:
+        return int(_stat(pid)[1])
+    except FileNotFoundError:
+        raise ProcessLookupError from None
+
+
+def _stat(pid: int) -> list[bytes]:
+    """Return the fields of ``/proc/PID/stat``, starting with the state."""
+    # The process's name, in parentheses before the state, may contain spaces and parentheses.
+    return _read(f"/proc/{pid}/stat").rpartition(b")")[2].split()
+
+
+def _threads(pid: int) -> list[str]:
+    return os.listdir(f"/proc/{pid}/task")  # noqa: PTH208 - measured every second: takes half the time
+
+
+def _rollup(pid: int) -> dict[str, int] | None:
+    """Return the fields of ``smaps_rollup`` in bytes; None if it does not exist."""
+    with contextlib.suppress(OSError):
+        lines = _read(f"/proc/{pid}/smaps_rollup").splitlines()[1:]
+        fields = [line.split() for line in lines]
+        return {name.rstrip(b":").decode(): int(kib) * 1024 for name, kib, *_ in fields} or None
+    return None
+
+
+def _read(path: str) -> bytes:
+    descriptor = os.open(path, os.O_RDONLY)
+    try:
+        text = part = os.read(descriptor, 65536)
+        while len(part) > _FULL:  # the kernel gives a page at a time
+            part = os.read(descriptor, 65536)
+            text += part
+        return text
+    finally:
+        os.close(descriptor)
+
+
+def _usage_elsewhere(pid: int) -> Usage:
+    import psutil
+
+    resident, seconds, processes, found = 0, 0.0, -1, []
+    with contextlib.suppress(psutil.Error):
+        root = psutil.Process(pid)
+        for process in (root, *root.children(recursive=True)):
+            with contextlib.suppress(psutil.Error):
+                times = process.cpu_times()
+                resident += process.memory_info().rss
+                seconds += times.user + times.system
+                processes += process.num_threads()
+                found.append(process.pid)
+    return Usage(resident, seconds, max(0, processes), tuple(found))
+
+
+def _work_elsewhere(pid: int) -> Work:
+    import psutil
+
+    try:
+        process = psutil.Process(pid)
+        times = process.cpu_times()
+        return Work(times.user + times.system, 0, process.memory_info().rss)
+    except psutil.Error:
+        raise ProcessLookupError from None
+
+
+def _parent_elsewhere(pid: int) -> int:
+    import psutil
+
+    try:
+        return psutil.Process(pid).ppid()
+    except psutil.NoSuchProcess:
+        raise ProcessLookupError from None

@@ -1,0 +1,81 @@
+"""Warms up the fork server: runs a host in it before hosts are forked.
+
+CPython specialises the bytecode of a function in place during its first runs, and caches lookups. What the fork server
+has run before the fork is shared by all hosts; otherwise each host would repeat the work and have its own copies of the
+pages. This takes some ten milliseconds per node, and saves about a sixth of the cost of a start.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from typing import Any
+
+from superlearner.errors import StartFailed
+from superlearner.otp import GenServer, Reply, child, supervisor
+from superlearner.sandbox.host.main import Host
+from superlearner.sandbox.pickling.payload import dumps
+from superlearner.sandbox.protocol.frames import FrameStream
+
+#: CPython 3.11 specialises a function after eight runs; see PEP 659.
+_RUNS = 10
+_NAME = "rehearsal"
+
+
+class _Echo(GenServer):
+    def init(self) -> Any:
+        return 0
+
+    def handle_call(self, request: Any, sender: Any, state: Any) -> Any:
+        return Reply(request, state)
+
+
+def warm_up(times: int = _RUNS) -> None:
+    """Start an application, call it, take a checkpoint and stop it; then repeat that from the checkpoint."""
+    application = dumps(supervisor([child(_Echo, id=_NAME, name=_NAME)]))
+    checkpoint = None
+    for _ in range(times):
+        checkpoint = asyncio.run(_run_host(application, checkpoint))
+
+
+async def _run_host(application: bytes, checkpoint: bytes | None) -> bytes:
+    ours, theirs = socket.socketpair()
+    frames: asyncio.Queue[list[Any]] = asyncio.Queue()
+    stream = await FrameStream.open(ours, frames.put_nowait, lambda _: None)
+    host = Host(lambda _title, _limits: None)
+    life = asyncio.create_task(host.run(theirs))
+
+    async def wait_for(first: Any) -> list[Any]:
+        while (frame := await frames.get())[0] != first:
+            if frame[0] == "failed":
+                raise StartFailed(frame[1], "the warm-up of the fork server")
+        return frame
+
+    config = {
+        "sandbox": _NAME,
+        "node": _NAME,
+        "epoch": 1,
+        "restore": checkpoint,
+        "first_serial": 1,
+        "every": 1.0,
+        "messages": None,
+        "durable": False,
+        "request_ids": [1, 1.0],
+        "lease": asyncio.get_running_loop().time() + 60,
+        "limit": 2**20,
+        "dirty": False,
+        "states": None,
+        "forks": False,
+    }
+    stream.write(["load", _NAME, {}, application])
+    stream.write(["start", config])
+    await wait_for("ready")
+    stream.write(["call", 1, _NAME, dumps("a request"), 5.0])
+    await wait_for(1)
+    host.report_tree()
+    stream.write(["save", 1, 0])
+    saved = await wait_for("saved")
+    stream.write(["stop", "shutdown", 5.0])
+    await life
+    stream.close()
+    return bytes(saved[2])

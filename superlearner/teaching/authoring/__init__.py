@@ -1,0 +1,1 @@
+"""Tools for lesson authors: create, lint, preview, self-test and build lessons."""

@@ -1,0 +1,209 @@
+"""From ``lessons/NN_topic/lesson.md`` to ``notebooks/NN_topic.ipynb``: the same text always gives the same bytes."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import re
+import sys
+from collections import Counter
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Any
+
+from superlearner.teaching.authoring.lint import problems
+from superlearner.teaching.lesson import InvalidLesson, Lesson, find_lessons
+from superlearner.teaching.new_files import create_numbered
+
+#: Tags a cell that asserts what the lesson says, in the order of its text. Learners, who have an order of their own,
+#: do not get it.
+PROOF = "proof"
+#: Above what a lesson says about an experiment.
+_READ_ON = "Have you run it? Then open this."
+_METADATA: dict[str, Any] = {
+    "kernelspec": {"display_name": "Python 3 (ipykernel)", "language": "python", "name": "python3"},
+    "language_info": {"name": "python"},
+}
+_IN_BROWSER: dict[str, Any] = {
+    "kernelspec": {"display_name": "Python (Pyodide)", "language": "python", "name": "python"}
+}
+_SIMULATED = (
+    "> **Simulated.** This lesson runs in your browser. Its nodes, operating system processes and network are "
+    "simulated; what becomes of them is decided as in a real cluster. With superlearner installed, "
+    "`superlearner lab` opens the same lesson on real processes."
+)
+
+
+def notebook(
+    lesson: Lesson, *, solution: bool = False, simulated: bool = sys.platform == "emscripten"
+) -> dict[str, Any]:
+    """Return a lesson as a notebook (nbformat 4.5, as plain data), without outputs.
+
+    Parameters
+    ----------
+    lesson
+        The lesson.
+    solution
+        False: as the learner gets it: solutions and proofs cut, starters in place. True: solved, and proving itself.
+    simulated
+        Whether it is for a browser, and says first that its cluster is simulated. Default: whether this is a browser.
+    """
+    seen: Counter[str] = Counter()
+    note: dict[str, Any] = {
+        "cell_type": "markdown",
+        "id": "simulated",
+        "metadata": {},
+        "source": [_SIMULATED],
+    }
+    cells: list[dict[str, Any]] = [note] if simulated else []
+    after_experiment = False
+    for cell in lesson.cells():
+        if PROOF in cell.tags and not solution:
+            continue
+        source = lesson.cut(cell, solution=solution)
+        if cell.kind == "code":
+            after_experiment = after_experiment or "with q.experiment(" in source
+        elif after_experiment:
+            source, after_experiment = folded(source), False
+        metadata = {"tags": sorted(cell.tags)} if cell.tags else {}
+        plain: dict[str, Any] = {
+            "cell_type": cell.kind,
+            "id": _cell_id(lesson.name, cell.kind, source, seen),
+            "metadata": metadata,
+            "source": source.splitlines(keepends=True),
+        }
+        if cell.kind == "code":
+            plain |= {"execution_count": None, "outputs": []}
+        cells.append(plain)
+    metadata = _METADATA | _IN_BROWSER if simulated else _METADATA
+    return {"cells": cells, "metadata": metadata, "nbformat": 4, "nbformat_minor": 5}
+
+
+def folded(text: str) -> str:
+    r"""Fold the beginning of a text that comes after an experiment, up to its first heading: it tells the result.
+
+    A last paragraph that ends in a colon stays: it leads to the next cell.
+
+    >>> print(folded("Nobody noticed.\n\n## 2. A rope\n\nSo somebody must."))
+    <details><summary><b>Have you run it? Then open this.</b></summary>
+    <BLANKLINE>
+    Nobody noticed.
+    <BLANKLINE>
+    </details>
+    <BLANKLINE>
+    ## 2. A rope
+    <BLANKLINE>
+    So somebody must.
+    >>> folded("This shows the run once more:")
+    'This shows the run once more:'
+    """
+    heading = re.search(r"^#|^\*\*Keep this|^(?:.+\n)*.*:\Z", text, re.MULTILINE)
+    end = heading.start() if heading else len(text)
+    result, rest = text[:end].strip(), text[end:]
+    if not result:
+        return text
+    summary = f"<summary><b>{_READ_ON}</b></summary>"
+    return f"<details>{summary}\n\n{result}\n\n</details>\n\n{rest}".rstrip()
+
+
+def render(lesson: Lesson, *, solution: bool = False) -> str:
+    """Return the text of a lesson's notebook file."""
+    return (
+        json.dumps(notebook(lesson, solution=solution), indent=1, sort_keys=True, ensure_ascii=False) + "\n"
+    )
+
+
+def target(lesson: Lesson, notebooks: Path | None = None) -> Path:
+    """Return where a lesson's notebook belongs: in `notebooks`, by default the folder beside ``lessons``."""
+    return (notebooks or lesson.folder.parent.parent / "notebooks") / f"{lesson.name}.ipynb"
+
+
+def build(lessons: Iterable[Lesson], notebooks: Path | None = None) -> list[Path]:
+    """Write the notebooks of `lessons`; return the files that changed.
+
+    A notebook in which somebody has changed a cell is kept: it gets a name with a number. A lesson that `unbuildable`
+    names is left out: its notebook might show what is to be hidden.
+    """
+    changed = []
+    for lesson in lessons:
+        path, text = target(lesson, notebooks), _rendered(lesson)
+        if text is not None and _text(path) != text:
+            path.parent.mkdir(parents=True, exist_ok=True)
+            if path.exists() and edited(path):
+                changed.append(create_numbered(path, path.read_bytes()))
+            path.write_text(text, encoding="utf-8")
+            changed.append(path)
+    return changed
+
+
+def edited(path: Path) -> bool:
+    """Tell whether a cell of a built notebook was changed or added since. Running it is no change."""
+    seen: Counter[str] = Counter()
+    try:
+        cells = json.loads(path.read_bytes())["cells"]
+        return any(
+            source and cell.get("id") != _cell_id(path.stem, cell["cell_type"], source, seen)
+            for cell in cells
+            for source in ["".join(cell["source"])]
+        )
+    except (ValueError, LookupError, TypeError, AttributeError):  # no notebook, or one of another format
+        return True
+
+
+def stale(lessons: Iterable[Lesson], notebooks: Path | None = None) -> list[Path]:
+    """Return the notebooks that are missing or do not say what their lesson says; nothing is written."""
+    return [
+        target(lesson, notebooks)
+        for lesson in lessons
+        if _text(target(lesson, notebooks)) != _rendered(lesson)
+    ]
+
+
+def unbuildable(lessons: Iterable[Lesson]) -> list[str]:
+    """Return why some of `lessons` cannot become notebooks, each with file and line."""
+    found = []
+    for lesson in lessons:
+        try:
+            render(lesson)
+        except InvalidLesson as error:
+            found.append(str(error))
+    return found
+
+
+def _rendered(lesson: Lesson) -> str | None:
+    try:
+        return render(lesson)
+    except InvalidLesson:
+        return None
+
+
+def lessons_in(folder: Path) -> list[Lesson]:
+    """Return the lessons in a folder, or the one that it is."""
+    return [Lesson(folder)] if (folder / "lesson.md").exists() else find_lessons(folder)
+
+
+def check(folder: Path, notebooks: Path | None = None) -> list[str]:
+    """Return everything that ``superlearner lessons check`` complains about; an empty list is good.
+
+    `folder` holds lessons, or is a lesson itself.
+    """
+    lessons = lessons_in(folder)
+    if not lessons:
+        return [f"{folder} holds no lesson: a lesson is a folder with a file lesson.md."]
+    found = {lesson: problems(lesson) for lesson in lessons}
+    sound = [lesson for lesson, wrong in found.items() if not wrong]
+    return [problem for wrong in found.values() for problem in wrong] + [
+        f"{path.name} is not what its lesson says: run `superlearner lessons build`."
+        for path in stale(sound, notebooks)
+    ]
+
+
+def _cell_id(lesson: str, kind: str, source: str, seen: Counter[str]) -> str:
+    # From the content, not from the place: a cell that is put in between changes no other cell's id.
+    digest = hashlib.sha256(f"{lesson}\0{kind}\0{source}".encode()).hexdigest()[:12]
+    seen[digest] += 1
+    return digest if seen[digest] == 1 else f"{digest}-{seen[digest]}"
+
+
+def _text(path: Path) -> str | None:
+    return path.read_text(encoding="utf-8") if path.exists() else None

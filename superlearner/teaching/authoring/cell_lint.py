@@ -1,0 +1,93 @@
+"""What is wrong with the code cells of a lesson, found without running them: code, ids and choices."""
+
+from __future__ import annotations
+
+import ast
+import re
+from collections.abc import Iterator, Mapping
+
+from superlearner.teaching.check import ChartQuestion, Exercise, Prediction, Question
+from superlearner.teaching.lesson import InvalidLesson, Lesson
+from superlearner.teaching.lesson_text import Cell
+
+#: The methods of a lesson's notebook that are given a question's id, and the kinds of question that they take.
+_ASKS: Mapping[str, tuple[type[Question], ...]] = {
+    "predict": (Prediction,),
+    "experiment": (Prediction,),
+    "ask": (ChartQuestion,),
+    "check": (Exercise,),
+    "use": (Exercise,),
+    "solution": (Exercise,),
+}
+#: A line that IPython reads, and Python does not.
+_MAGIC = re.compile(r"\s*[%!?]|.*\?\s*$")
+
+
+def cell_problems(lesson: Lesson, cells: list[Cell], questions: Mapping[str, Question]) -> Iterator[str]:
+    """Yield what is wrong with the code cells of `lesson`, each with its line."""
+    for cell in cells:
+        if cell.kind != "code" or any(_MAGIC.match(line) for line in cell.source.splitlines()):
+            continue
+        for solution in (True, False):
+            try:
+                tree = compile(
+                    lesson.cut(cell, solution=solution), "", "exec",
+                    ast.PyCF_ONLY_AST | ast.PyCF_ALLOW_TOP_LEVEL_AWAIT,
+                )  # fmt: skip
+            except SyntaxError as error:
+                which, line = "" if solution else ", as the learner gets it,", (error.text or "").strip()
+                yield f"{_place(lesson, cell)}: this cell{which} is no Python: {error.msg} in {line!r}."
+                break
+            except InvalidLesson:  # `problems` reports it
+                break
+            if solution:
+                yield from (f"{_place(lesson, cell)}: {wrong}" for wrong in _calls(lesson, tree, questions))
+            exercise = questions.get(cell.exercise or "")
+            if isinstance(exercise, Exercise) and exercise.defines:
+                yield from (
+                    f"{_place(lesson, cell)}: {wrong}" for wrong in _defined(exercise, tree, solution)
+                )
+
+
+def _place(lesson: Lesson, cell: Cell) -> str:
+    return f"{lesson.name}/lesson.md:{cell.line}"
+
+
+def _calls(lesson: Lesson, tree: ast.AST, questions: Mapping[str, Question]) -> Iterator[str]:
+    for node in ast.walk(tree):
+        match node:
+            case ast.Call(
+                func=ast.Attribute(value=ast.Name("sl"), attr="lesson"), args=[ast.Constant(str(name)), *_]
+            ) if name != lesson.name:
+                yield f"sl.lesson({name!r}) is another lesson: this one is {lesson.name!r}."
+            case ast.Call(
+                func=ast.Attribute(value=ast.Name("q"), attr=method), args=[ast.Constant(str(id)), *more]
+            ) if method in _ASKS:
+                known = {id: one for id, one in questions.items() if isinstance(one, _ASKS[method])}
+                if id not in known:
+                    there = f"; there are: {', '.join(known)}" if known else ""
+                    yield f"q.{method}({id!r}): check.py has no such question{there}."
+                    continue
+                choices = getattr(known[id], "choices", {})
+                match more:
+                    case [ast.Constant(str(choice)), *_] if choices and choice not in choices:
+                        yield f"q.{method}({id!r}, {choice!r}): there are the choices {', '.join(choices)}."
+
+
+def _defined(exercise: Exercise, tree: ast.Module, solution: bool) -> Iterator[str]:
+    """Yield why the cell of an exercise cannot be checked."""
+    names = {
+        name
+        for one in tree.body
+        for name in (
+            [one.name]
+            if isinstance(one, ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef)
+            else [target.id for target in ast.walk(one) if isinstance(target, ast.Name)]
+        )
+    }
+    if exercise.defines not in names:
+        yield f"the exercise {exercise.id} is to define {exercise.defines}, and this cell does not."
+    if not solution and not any(
+        isinstance(node, ast.Constant) and node.value is ... for node in ast.walk(tree)
+    ):
+        yield f"the starter of {exercise.id} has no ..., which tells what was not tried from what is wrong."

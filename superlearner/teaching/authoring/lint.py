@@ -1,0 +1,101 @@
+"""What is wrong with a lesson, in sentences for its author, each with file and line."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterator
+
+from superlearner.teaching.authoring.cell_lint import cell_problems
+from superlearner.teaching.check import Exercise
+from superlearner.teaching.lesson import InvalidLesson, Lesson, solved, starter
+from superlearner.teaching.lesson_text import Cell, prose, unclosed
+
+#: A picture in a file.
+_PICTURE = re.compile(r"!\[[^]]*\]\((?!\w+:)([^)\s]+)")
+
+
+def problems(lesson: Lesson) -> list[str]:
+    """Return what is wrong with `lesson`: its encoding, markers, tags, checks, hints and examples."""
+    found: list[str] = []
+    try:
+        found += _text_problems(lesson)
+        cells = lesson.cells()
+    except InvalidLesson as error:
+        return [str(error)]
+    for cell in cells:
+        for solution in (True, False):
+            try:
+                lesson.cut(cell, solution=solution)
+            except InvalidLesson as error:
+                found.append(str(error))
+                break
+    try:
+        questions = lesson.questions()
+    except InvalidLesson as error:
+        return [*found, str(error)]
+    exercises = {id: question for id, question in questions.items() if isinstance(question, Exercise)}
+    return found or [
+        *_tag_problems(lesson, cells, exercises),
+        *_question_problems(lesson, exercises),
+        *cell_problems(lesson, cells, questions),
+    ]
+
+
+def _text_problems(lesson: Lesson) -> Iterator[str]:
+    if (lesson.folder / "lesson.md").read_bytes().startswith(b"\xef\xbb\xbf"):
+        yield f"{lesson.name}/lesson.md:1: it begins with a byte order mark: save it as UTF-8 without one."
+    if (open_since := unclosed(lesson.text())) is not None:
+        yield f"{lesson.name}/lesson.md:{open_since}: nothing closes this fence, so all that follows is in it."
+    notebooks = lesson.folder.parent.parent / "notebooks"
+    for number, line in prose(lesson.text()):
+        for picture in _PICTURE.findall(line):
+            if not (notebooks / picture).exists():
+                yield (
+                    f"{lesson.name}/lesson.md:{number}: the notebook would not find the picture {picture!r}: put it "
+                    f"into {notebooks}, and write its path from there."
+                )
+        if re.match(r"#+[^\S \t]", line):
+            yield (
+                f"{lesson.name}/lesson.md:{number}: behind the # stands a non-breaking space, so this is no heading: "
+                "type a plain one."
+            )
+
+
+def _tag_problems(lesson: Lesson, cells: list[Cell], exercises: dict[str, Exercise]) -> Iterator[str]:
+    tagged: dict[str, Cell] = {}
+    for cell in cells:
+        place, id = f"{lesson.name}/lesson.md:{cell.line}", cell.exercise
+        if id is None:
+            continue
+        if id in tagged:
+            yield f"{place}: the exercise {id} has a cell on line {tagged[id].line} already."
+        elif id not in exercises:
+            yield f"{place}: the cell tagged exercise-{id} has no check."
+        elif starter(cell.source) == solved(cell.source):
+            yield f"{place}: the exercise {id} has no worked solution between markers."
+        tagged.setdefault(id, cell)
+    for id in exercises:
+        if id not in tagged:
+            yield f"{_place(lesson, id)}: no cell is tagged exercise-{id}."
+
+
+def _question_problems(lesson: Lesson, exercises: dict[str, Exercise]) -> Iterator[str]:
+    for id, exercise in exercises.items():
+        hints = Counter(mistake.hint for mistake in exercise.mistakes)
+        for hint, times in hints.items():
+            if times > 1:
+                yield f"{_place(lesson, hint)}: two mistakes of {id} share the hint {hint!r}."
+        if not exercise.hints:
+            yield f"{_place(lesson, id)}: the exercise {id} has no hints."
+        for mistake in exercise.mistakes:
+            if not mistake.example:
+                yield f"{_place(lesson, mistake.id)}: the mistake {mistake.id} of {id} has no example."
+
+
+def _place(lesson: Lesson, text: str) -> str:
+    """Return the file, and the first line of ``check.py`` that holds `text` in quotes."""
+    lines = (lesson.folder / "check.py").read_text(encoding="utf-8").splitlines()
+    quoted = (f'"{text}"', f"'{text}'")
+    number = next((n for n, line in enumerate(lines, 1) if any(text in line for text in quoted)), 1)
+    return f"{lesson.name}/check.py:{number}"

@@ -1,0 +1,90 @@
+"""A lesson proves itself: starters are not tried, solutions pass, each likely mistake earns its own hint.
+
+>>> from superlearner.teaching.lesson import find_lesson
+>>> complaints(find_lesson("01"))       # doctest: +SKIP
+[]
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
+from typing import Any
+
+from superlearner.teaching.authoring.exercise_script import run_source, standalone
+from superlearner.teaching.check import Exercise, Mistake, Observation, Outcome, Raised, Verdict, judge
+from superlearner.teaching.lesson import InvalidLesson, Lesson
+from superlearner.teaching.schedules import try_work
+
+
+@dataclass(frozen=True)
+class Case:
+    """One cell that a learner might have written, and the verdict that it must get."""
+
+    exercise: Exercise
+    #: ``starter``, ``solution`` or the id of a mistake.
+    name: str
+    source: str = field(repr=False)
+    outcomes: tuple[Outcome, ...]
+    mistake: str | None = None
+
+    def observe(self, cluster: Any = None) -> Observation:
+        """Run the cell, and the exercise's script on what it defines: on `cluster`, or on this machine alone."""
+        try:
+            given = run_source(self.source, f"<{self.exercise.id}: {self.name}>")[self.exercise.defines]
+        except Exception as error:
+            return Observation(crash=Raised.of(error))
+        return try_work(self.exercise, given, cluster, f"prove-{self.exercise.id}")
+
+    def complaint(self, verdict: Verdict) -> str | None:
+        """Say what is wrong with `verdict` on this case; None when it is the right one."""
+        if verdict.outcome in self.outcomes and verdict.mistake == self.mistake:
+            return None
+        wanted = f"{' or '.join(self.outcomes)} (mistake: {self.mistake})"
+        got = f"{verdict.outcome} (mistake: {verdict.mistake}): {verdict.message}"
+        return f"{self.exercise.id}, {self.name}: {wanted} was expected, got {got}"
+
+
+def cases(lesson: Lesson) -> Iterator[Case]:
+    """Yield every case by which `lesson` proves its exercises, in order."""
+    for exercise in lesson.questions().values():
+        if not isinstance(exercise, Exercise) or not exercise.script:
+            continue
+        yield Case(exercise, "starter", standalone(lesson, exercise.id, solution=False), ("not tried",))
+        yield Case(exercise, "solution", standalone(lesson, exercise.id), ("passed",))
+        for mistake in exercise.mistakes:
+            source = _example(standalone(lesson, exercise.id), mistake)
+            yield Case(exercise, mistake.id, source, ("wrong", "crashed"), mistake.id)
+
+
+def _example(solution: str, mistake: Mistake) -> str:
+    """Return the cell that makes a mistake."""
+    if isinstance(mistake.example, str):
+        return mistake.example
+    for right, wrong in mistake.example.items():
+        if right not in solution:
+            raise InvalidLesson(
+                f"The example of {mistake.id} replaces {right!r}, which the solution does not have."
+            )
+        solution = solution.replace(right, wrong)
+    return solution
+
+
+def simulated_complaints(lessons: Iterable[Lesson]) -> list[str]:
+    """Return the complaints of lessons, each tried on a simulated cluster of its own."""
+    from superlearner.testing import VirtualCluster
+
+    found = []
+    for lesson in lessons:
+        with VirtualCluster() as cluster:
+            try:
+                found += [f"{lesson.name}: {complaint}" for complaint in complaints(lesson, cluster)]
+            except InvalidLesson as error:
+                found.append(f"{lesson.name}: {error}")
+    return found
+
+
+def complaints(lesson: Lesson, cluster: Any = None) -> list[str]:
+    """Return a sentence for each case of `lesson` that gets a wrong verdict; an empty list is good."""
+    found = (case.complaint(judge(case.exercise, case.observe(cluster))) for case in cases(lesson))
+    return [complaint for complaint in found if complaint is not None]

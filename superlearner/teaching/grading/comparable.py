@@ -1,0 +1,58 @@
+"""What a learner's code answers, made safe to compare: an array or a data frame has no plain ``==``."""
+
+from __future__ import annotations
+
+import reprlib
+from typing import Any
+
+from superlearner._util.immutable import immutable
+
+_SHORT = reprlib.Repr()
+_SHORT.maxstring = _SHORT.maxother = 80
+
+
+@immutable
+class Opaque:
+    """A value that cannot be compared with one truth value, kept as its type and a short text."""
+
+    type: str
+    text: str
+
+    def __repr__(self) -> str:
+        return self.text
+
+
+def comparable(value: Any) -> Any:
+    """Return `value` if ``==`` on it and on all it contains gives one truth value, else an `Opaque`.
+
+    >>> comparable((1, ["a", None]))
+    (1, ['a', None])
+    >>> class Array:
+    ...     def __eq__(self, other): return [True, False]
+    ...     def __repr__(self): return "Array(1, 2)"
+    >>> comparable(Array()), comparable([1, Array()]) == [1, 2]
+    (Array(1, 2), False)
+    """
+    try:
+        if type(value) in (list, tuple, set, frozenset):
+            return type(value)(map(comparable, value))
+        if type(value) is dict:
+            return {key: comparable(item) for key, item in value.items()}
+        same = value == value  # noqa: PLR0124 - only the type of the result counts
+        if isinstance(same, bool) or getattr(same, "ndim", None) == 0:  # a NumPy scalar has no dimensions
+            return value
+    except Exception:  # noqa: S110 - a learner's own __eq__ may raise anything
+        pass
+    return Opaque(type(value).__name__, short(value))
+
+
+def short(value: Any) -> str:
+    """Return a text of one line for any value, also for one whose ``repr`` raises.
+
+    >>> short("x" * 1000)[:12], len(short("x" * 1000))
+    ("'xxxxxxxxxxx", 80)
+    """
+    try:
+        return " ".join(_SHORT.repr(value).split())
+    except Exception:
+        return f"<{type(value).__name__}>"

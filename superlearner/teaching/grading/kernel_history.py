@@ -1,0 +1,240 @@
+"""What the learner's notebook has done since its kernel was started: the one record that verdicts rest on.
+
+A notebook's cells are run twice, left out, or run in another order, and ``q = lesson(...)`` is run again. So none of
+this is kept in `q`, and none of it is read from a variable of the notebook.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import platform
+import re
+import time
+import traceback
+from collections import deque
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from typing import Any
+
+from superlearner._util.immutable import immutable
+from superlearner.core.checking.operations import Operation
+from superlearner.errors import did_you_mean
+from superlearner.teaching.check import Observation, Verdict
+from superlearner.teaching.lesson import Lesson
+from superlearner.teaching.ui.replay import Replay
+
+#: How many calls are remembered.
+CALLS = 10_000
+#: The names that a cell defines at its top level.
+_DEFINES = re.compile(r"^(?:async\s+def|def|class)\s+(\w+)|^(\w+)\s*=[^=]", re.MULTILINE)
+#: Whose kernel this is: the user of a JupyterHub, else the computer.
+_LEARNER = os.environ.get("JUPYTERHUB_USER") or platform.node()
+_IMPORTS = re.compile(r"^(?:from \S+ )?import (\w.*?)\s*$", re.MULTILINE)
+
+
+@immutable
+class Choice:
+    """A prediction, and when it was made."""
+
+    key: str
+    at: float
+
+
+@dataclass
+class Memory:
+    """What one lesson has been told in this kernel."""
+
+    predicted: dict[str, Choice] = field(default_factory=dict)
+    #: How sure the learner is of each prediction, in a word of `choices.SURE`.
+    sure: dict[str, str] = field(default_factory=dict)
+    #: The newest experiment on each prediction.
+    seen: dict[str, Observation] = field(default_factory=dict)
+    verdicts: dict[str, Verdict] = field(default_factory=dict)
+    hints_read: dict[str, list[str]] = field(default_factory=dict)
+    #: What the learner made, by the exercise that it has passed.
+    passed: dict[str, Any] = field(default_factory=dict)
+    #: The newest recorded run of each question, the newest of all at the end.
+    replays: dict[str, Replay] = field(default_factory=dict)
+    #: The question that was asked last.
+    last: str | None = None
+
+    def choose(self, about: str, key: str) -> Choice:
+        """Note a prediction, and return it. The same one again, as when a cell is run twice, keeps its time."""
+        known = self.predicted.get(about)
+        if known is None or known.key != key:
+            self.predicted[about] = Choice(key, time.time())
+        return self.predicted[about]
+
+
+class Notebook:
+    """The notebook of this kernel, or the program of this process."""
+
+    def __init__(self) -> None:
+        #: Its calls to sandboxes, oldest first.
+        self.calls: deque[Operation] = deque(maxlen=CALLS)
+        #: Names that their cell should have made when it was run last, and did not; with a sentence that says why.
+        self.failed: dict[str, str] = {}
+        #: By its name, the cell that each thing of the learner's is made in.
+        self._made_in: dict[str, str] = {}
+        #: The keys of all choices that predictions offer.
+        self.words: set[str] = set()
+        #: The lessons that were opened, by their folders; the newest comes first.
+        self.lessons: dict[str, Lesson] = {}
+        self._memories: dict[str, Memory] = {}
+        self._follows = False
+
+    def memory(self, lesson: Lesson) -> Memory:
+        """Return what a lesson has been told; begin to record if nobody has yet."""
+        self._follow()
+        folder = str(lesson.folder.resolve())
+        self.lessons = {folder: lesson} | self.lessons | {folder: lesson}
+        return self._memories.setdefault(folder, Memory())
+
+    def _follow(self) -> None:
+        if self._follows:
+            return
+        self._follows = True
+        from superlearner.cluster.client.sandbox import call_observers
+
+        call_observers.append(self.calls.append)
+        try:
+            from IPython import get_ipython
+        except ImportError:
+            return
+        shell = get_ipython()
+        if shell is not None:
+            shell.events.register("post_run_cell", self._cell_ended)
+
+    def _cell_ended(self, result: Any) -> None:
+        """Remember which names a cell should have defined and did not; help with a name that is not known."""
+        source = getattr(result.info, "raw_cell", None) or ""
+        error = result.error_before_exec or result.error_in_exec
+        if isinstance(error, NameError) and (about := self.about_name(error.name)):
+            print(about)  # noqa: T201 - a plain line under the learner's cell
+        missing = undefined(source, error) if error else set()
+        for name in undefined(source) - missing:
+            self.failed.pop(name, None)
+        for name in missing:
+            self.failed[name] = f"The cell that makes {name} ended with an error. {describe(error)}."
+        cell = getattr(result.info, "cell_id", None)
+        if cell is None:
+            return
+        for name in undefined(source):
+            if not re.search(rf"^{name} = q\.use\(", source, re.MULTILINE):
+                self._made_in[name] = cell
+        for name, home in self._made_in.items():
+            if home == cell and name not in made_by(source):
+                self.failed[name] = f"Your cell does not make {name}."
+
+    def value(self, name: str) -> Any:
+        """Return what a name stands for in the notebook; None where it has none, or there is no notebook."""
+        try:
+            from IPython import get_ipython
+        except ImportError:
+            return None
+        shell = get_ipython()
+        return None if shell is None else shell.user_ns.get(name)
+
+    def about_name(self, name: str | None) -> str:
+        """Say what a name that Python does not know may be; empty if the opened lessons do not have it."""
+        if name is None:
+            return ""
+        cells = [
+            cell.source for lesson in self.lessons.values() for cell in lesson.cells() if cell.kind == "code"
+        ]
+        for source in cells:
+            if name in made_by(source):
+                first = source.lstrip().partition("\n")[0]
+                return f"{name} is made in another cell. Run the one that begins with “{first}”, then this one again."
+        if name in self.words:
+            return f'{name} is one of the choices. It is a text, so it has quotes: "{name}".'
+        if any(f'"{name}"' in source for source in cells):
+            return f'{name} is a text, so it has quotes: "{name}".'
+        return did_you_mean(name, [made for source in cells for made in made_by(source)])
+
+
+def made_by(source: str) -> set[str]:
+    r"""Return the names that a cell defines at its top level or imports.
+
+    >>> sorted(made_by("import superlearner as sl\nfrom superlearner.otp import child, link\nshop = child(Hall)"))
+    ['child', 'link', 'shop', 'sl']
+    """
+    imported = (re.split(r",\s*", names) for names in _IMPORTS.findall(source))
+    return undefined(source) | {name.split()[-1] for names in imported for name in names}
+
+
+def undefined(source: str, error: BaseException | None = None) -> set[str]:
+    r"""Return the names that a cell would define at its top level, less those that it had defined before `error`.
+
+    >>> sorted(undefined("class Counter: pass\nshop = Counter()"))
+    ['Counter', 'shop']
+    """
+    # A SyntaxError has no frame in the cell: nothing of it was run.
+    frames = traceback.extract_tb(error.__traceback__) if error else []
+    failed = next((frame.lineno or 0 for frame in frames if frame.name == "<module>"), 0)
+    names = set()
+    for definition in _DEFINES.finditer(source):
+        begins = source.count("\n", 0, definition.start()) + 1
+        behind = source.splitlines()[begins:failed]
+        if not any(line[:1].strip() for line in behind):  # no statement after it was reached
+            names.add(definition[1] or definition[2])
+    return names
+
+
+def describe(error: BaseException) -> str:
+    """Return an error as one line, with its place where it has one.
+
+    >>> describe(SyntaxError("invalid syntax", ("cell", 3, 1, "x")))
+    'SyntaxError: invalid syntax, in line 3'
+    """
+    text = error.msg if isinstance(error, SyntaxError) else str(error)
+    line = f", in line {error.lineno}" if isinstance(error, SyntaxError) and error.lineno else ""
+    return f"{type(error).__name__}: {text}{line}"
+
+
+class Interrupted(KeyboardInterrupt):
+    """The learner has interrupted a check. Later cells of "Run All" do not run, and no traceback is shown."""
+
+    def _render_traceback_(self) -> list[str]:
+        return ["Interrupted: nothing was judged."]
+
+
+@contextmanager
+def interruptible() -> Iterator[None]:
+    """Say in one line that a check was interrupted, instead of the lines of this package."""
+    try:
+        yield
+    except KeyboardInterrupt:
+        raise Interrupted from None
+
+
+def own_name(path: str | None = None) -> str:
+    """Return a few characters that tell this notebook's sandboxes from those of its copies and of other learners.
+
+    Jupyter tells a kernel the path of its notebook; elsewhere the working directory has to do. In containers, and on
+    the computers of a classroom, all learners may have the same path. With a `path` it is another notebook's.
+    """
+    place = path or os.environ.get("JPY_SESSION_NAME") or os.getcwd()  # noqa: PTH109 - only a text is needed
+    return hashlib.sha256(f"{_LEARNER}:{place}".encode()).hexdigest()[:6]
+
+
+def own_labels(options: Mapping[str, Any], own: str) -> dict[str, Any]:
+    """Return the options of a sandbox with labels that mean only the sandboxes of `own`.
+
+    On a shared cluster others use the same labels, and `anti_affinity` would keep their sandboxes away, too.
+
+    >>> own_labels({"anti_affinity": {"job": "pay"}, "node": "alpha"}, "lesson-08-3f2a91")
+    {'anti_affinity': {'job': 'pay', 'notebook': 'lesson-08-3f2a91'}, 'node': 'alpha'}
+    """
+    return {
+        name: {**value, "notebook": own}
+        if name in ("labels", "anti_affinity") and value and isinstance(value, Mapping)
+        else value
+        for name, value in options.items()
+    }
+
+
+#: The notebook of this kernel.
+NOTEBOOK = Notebook()

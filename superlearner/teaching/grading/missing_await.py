@@ -1,0 +1,89 @@
+"""Finds a forgotten ``await`` in the learner's code: without it a call is only made, and never carried out."""
+
+from __future__ import annotations
+
+import ast
+import inspect
+import linecache
+import re
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from superlearner.teaching.grading.learner_traceback import functions, statement_of
+
+#: Functions that carry out the coroutines they are given.
+_RUNNERS = frozenset({"create_task", "ensure_future", "gather", "run", "shield", "wait", "wait_for"})
+#: What Python prints about a forgotten ``await``, with the line that it shows.
+_WARNING = re.compile(
+    r"^.*RuntimeWarning: coroutine .* was never awaited\n?(?:  .*\n?)?|^RuntimeWarning: Enable tracemalloc .*\n?",
+    re.MULTILINE,
+)
+
+
+def without_warnings(output: str) -> str:
+    r"""Return what was printed without Python's own words about a forgotten ``await``: the verdict says it better.
+
+    >>> without_warnings("sold\nshop.py:7: RuntimeWarning: coroutine 'call' was never awaited\n  call(hall)\nsold")
+    'sold\nsold'
+    """
+    return _WARNING.sub("", output)
+
+
+def line_without_await(given: Any) -> str:
+    """Return the first line of the learner's code that calls a coroutine function and never awaits it; else nothing.
+
+    >>> from superlearner.otp import call
+    >>> async def forgetful(): return call("hall", "buy")
+    >>> async def careful(): return await call("hall", "buy")
+    >>> async def patient(): asked = [call("hall", "buy")]; asked.append(call("bar", "buy")); await gather(*asked)
+    >>> line_without_await(forgetful), line_without_await(careful), line_without_await(patient)
+    ('async def forgetful(): return call("hall", "buy")', '', '')
+    """
+    for function in functions(given):
+        code = function.__code__
+        for node in ast.walk(statement_of(code)):
+            if isinstance(node, ast.AsyncFunctionDef) and (node.name, _begin(node)) == (
+                code.co_name,
+                code.co_firstlineno,
+            ):
+                for call in _never_awaited(node, function.__globals__):
+                    return linecache.getline(code.co_filename, call.lineno).strip()
+    return ""
+
+
+def _begin(node: ast.AsyncFunctionDef) -> int:
+    return min([node.lineno, *(part.lineno for part in node.decorator_list)])
+
+
+def _never_awaited(function: ast.AsyncFunctionDef, names: Mapping[str, Any]) -> Iterator[ast.Call]:
+    """Yield the calls that make a coroutine which is neither awaited nor handed to what awaits it."""
+    parts = list(ast.walk(function))
+    awaited = {id(part) for node in parts if _carries_out(node) for part in ast.walk(node)}
+    later = {part.id for part in parts if isinstance(part, ast.Name) and id(part) in awaited}
+    for node in parts:
+        if isinstance(node, ast.Assign) and any(getattr(one, "id", None) in later for one in node.targets):
+            awaited |= {id(part) for part in ast.walk(node.value)}
+        elif isinstance(node, ast.Call) and getattr(node.func, "attr", "") == "append":
+            awaited |= {id(part) for part in ast.walk(node)}  # to a list that is awaited later
+    for node in parts:
+        if isinstance(node, ast.Call) and id(node) not in awaited and _makes_coroutine(node.func, names):
+            yield node
+
+
+def _carries_out(node: ast.AST) -> bool:
+    if not isinstance(node, ast.Call):
+        return isinstance(node, ast.Await)
+    return getattr(node.func, "attr", getattr(node.func, "id", "")) in _RUNNERS
+
+
+def _makes_coroutine(called: ast.expr, names: Mapping[str, Any]) -> bool:
+    function = _named(called, names)
+    returned = getattr(function, "__annotations__", {}).get("return", "")
+    return inspect.iscoroutinefunction(function) or str(returned).startswith("Coroutine")
+
+
+def _named(node: ast.expr, names: Mapping[str, Any]) -> Any:
+    """Return what a name such as ``call`` or ``asyncio.sleep`` stands for; None where it is not known."""
+    if isinstance(node, ast.Name):
+        return names.get(node.id)
+    return getattr(_named(node.value, names), node.attr, None) if isinstance(node, ast.Attribute) else None

@@ -1,0 +1,212 @@
+"""What happens on a cluster, and what is asked there, while an exercise is tried or an experiment runs."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+from math import inf
+from typing import Any, Self, TypeVar
+
+from superlearner._util.clocks import unix_time
+from superlearner._util.immutable import immutable
+from superlearner.core.checking.operations import Operation
+from superlearner.core.history import Event
+from superlearner.core.message_reports import TRACED
+from superlearner.core.snapshot.rows import without_rows
+from superlearner.errors import CallTimeout, SuperlearnerError
+from superlearner.views.replay.recording import Recording
+from superlearner.views.replay.storyboard import MAIN as MAIN  # noqa: PLC0414 - exported
+
+T = TypeVar("T")
+#: Seconds that are waited for events which a sandbox has sent and the cluster has not yet recorded.
+EVENTS_TIMEOUT = 3.0
+#: Seconds in which a sandbox has to answer that has left a call unanswered; else it hangs.
+HANGING = 2.0
+
+
+@immutable
+class Run:
+    """What a replay needs of an experiment or a check."""
+
+    recording: Recording
+    #: The id of the first sandbox, and the prefix of the others.
+    id: str
+    #: Unix time at which the clean-up began.
+    until: float = inf
+
+    @property
+    def real(self) -> bool:
+        """Whether the cluster consisted of real processes."""
+        return self.recording.real
+
+
+def traced(options: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the options of a sandbox, with the label that makes it report its messages."""
+    labels = options.get("labels", {})
+    return {**options, "labels": {TRACED: "yes", **labels} if isinstance(labels, Mapping) else labels}
+
+
+class Record:
+    """The events of a cluster and the calls of this process, from ``with`` to its end.
+
+    Parameters
+    ----------
+    manager
+        The cluster, or another manager.
+    id
+        The id of the first sandbox. Others have it as a prefix: ``<id>-bank`` is recorded as ``bank``. Sandboxes of
+        anybody else are left out.
+    """
+
+    def __init__(self, manager: Any, id: str) -> None:
+        self._manager, self._id = manager, id
+        self._events: list[Event] = []
+        self._calls: list[Operation] = []
+        #: The same for a replay.
+        self.run = Run(Recording(manager), id)
+        self._lock = threading.Lock()
+        #: Sandboxes of an earlier step, which are left out until they are started again or called.
+        self.left_over: set[str] = set()
+        #: Whether `complete` has found a sandbox that does not answer.
+        self.hanging = False
+        #: Set with each event and each call.
+        self._news = threading.Event()
+
+    def __enter__(self) -> Self:
+        from superlearner.cluster.client.sandbox import call_observers
+
+        self.run.recording.__enter__()
+        self._unsubscribe = self._manager.subscribe(self._add)
+        call_observers.append(self._called)
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        from superlearner.cluster.client.sandbox import call_observers
+
+        call_observers.remove(self._called)
+        self._unsubscribe()
+        self.run.recording.__exit__()
+
+    @property
+    def events(self) -> tuple[Event, ...]:
+        """All events so far."""
+        with self._lock:
+            return tuple(self._events)
+
+    @property
+    def calls(self) -> tuple[Operation, ...]:
+        """All calls so far, in the order in which they have ended."""
+        with self._lock:
+            return tuple(self._calls)
+
+    def wait(self, wanted: Callable[[Event], bool], *, since: int = 0, timeout: float) -> Event | None:
+        """Return the first event that is `wanted`, counted from number `since` on; None if none came in time."""
+
+        def found() -> Event | None:
+            return next(filter(wanted, self._events[since:]), None)
+
+        return self._wait_for(found, timeout)
+
+    def wait_until(self, enough: Callable[[], object], timeout: float = EVENTS_TIMEOUT) -> None:
+        """Wait until the record is `enough`, for what is still on its way."""
+        self._wait_for(enough, timeout)
+
+    def _wait_for(self, found: Callable[[], T], timeout: float) -> T:
+        deadline = self._manager.clock() + timeout
+        while True:
+            self._news.clear()
+            if value := found():
+                return value
+            if not self._manager.wait(self._news, max(0.0, deadline - self._manager.clock())):
+                return found()
+
+    def complete(self) -> bool:
+        """Wait until all that has happened in the sandboxes is recorded; return False if it did not come in time.
+
+        A checkpoint is recorded behind what came before it. Where none can be taken, the sandbox has ended, or hangs.
+        """
+        unanswered = any(call.reason == CallTimeout.code for call in self.calls)
+        limit = HANGING if unanswered else None
+        for info in self._manager.sandboxes():
+            if self._name(info.id) is None:
+                continue
+            since = len(self.events)
+            try:
+                self._manager.run(self._checkpoint(info.id, limit))
+            except TimeoutError:
+                self.hanging = True
+                continue
+            except SuperlearnerError:
+                continue
+            if not self.wait(
+                lambda event: event.kind == "checkpoint_stored", since=since, timeout=EVENTS_TIMEOUT
+            ):
+                return False
+        return True
+
+    def end_replay(self) -> None:
+        """Leave everything from now on out of the replay."""
+
+        async def now() -> float:
+            return unix_time()  # on the loop of a simulated cluster, this is simulated time
+
+        self.run = replace(self.run, until=self._manager.run(now()))
+
+    async def _checkpoint(self, id: str, limit: float | None) -> None:
+        await asyncio.wait_for(self._manager.awaited().sandbox(id).checkpoint(), limit)
+
+    def _add(self, event: Event) -> None:
+        name = self._name(event.sandbox)
+        if name is None and event.sandbox is not None:
+            return
+        # Beside the name of a process, that of the only sandbox would say nothing.
+        renamed = replace(without_rows(event), sandbox=None if name == MAIN and event.name else name)
+        if isinstance(event.reason, str):
+            renamed = replace(renamed, reason=event.reason.replace(f"{self._id}-", ""))
+        with self._lock:
+            self._events.append(renamed)
+        self._news.set()
+
+    def _called(self, call: Operation) -> None:
+        sandbox, _, process = call.subject.partition("/")
+        self.left_over.discard(sandbox)
+        name = self._name(sandbox)
+        if name is not None:
+            subject = process if name == MAIN else f"{name}/{process}"
+            # Also one that was not answered has ended now, for its caller.
+            ended = call.completed or unix_time()
+            with self._lock:
+                self._calls.append(replace(call, subject=subject, completed=ended))
+            self._news.set()
+
+    def _name(self, sandbox: str | None) -> str | None:
+        if sandbox in self.left_over:
+            return None
+        if sandbox == self._id:
+            return MAIN
+        prefix = f"{self._id}-"
+        return sandbox.removeprefix(prefix) if sandbox and sandbox.startswith(prefix) else None
+
+
+def read_events(
+    cluster: Any, sandbox: str | None, enough: Callable[[Sequence[Event]], bool]
+) -> tuple[Event, ...]:
+    """Return what `cluster` has recorded, of one sandbox where given; wait a moment for what is still on its way."""
+    return look_until(cluster, lambda: tuple(cluster.events(sandbox=sandbox)), enough, EVENTS_TIMEOUT)
+
+
+def look_until(cluster: Any, look: Callable[[], T], enough: Callable[[T], bool], timeout: float) -> T:
+    """Look again after each event of `cluster`, until it is enough or after `timeout` seconds; return what was seen."""
+    news = threading.Event()
+    unsubscribe = cluster.subscribe(lambda _event: news.set())
+    deadline = cluster.clock() + timeout
+    try:
+        while True:
+            news.clear()
+            seen = look()
+            if enough(seen) or not cluster.wait(news, max(0.0, deadline - cluster.clock())):
+                return seen
+    finally:
+        unsubscribe()

@@ -1,0 +1,462 @@
+"""Try what the learner made, and keep what happened.
+
+The one part of a check that does something. The learner's processes run in sandboxes of their own, on a cluster or on
+this machine alone, and these are destroyed afterwards: whatever the learner's code does, it does it in another OS
+process, which can be ended. What the code raises becomes part of the observation; it never reaches the notebook's cell.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import signal
+import threading
+import time
+from collections.abc import Callable, Coroutine, Iterator
+from types import FrameType
+from typing import Any
+
+from superlearner.core.childspec import ChildSpec, SupervisorSpec
+from superlearner.core.history import Event
+from superlearner.errors import CallTimeout, NoProcess, NoSandbox, StartFailed
+from superlearner.teaching.check import Exercise, Observation, Raised, Step
+from superlearner.teaching.grading.comparable import comparable, short
+from superlearner.teaching.grading.kernel_history import own_labels
+from superlearner.teaching.grading.learner_traceback import blank_line, line_of_error, line_of_event
+from superlearner.teaching.grading.recorder import EVENTS_TIMEOUT, MAIN, Record, traced
+
+#: Seconds that one step may take before it counts as unanswered.
+STEP_TIMEOUT = 5.0
+#: Seconds that the learner's processes have to end by themselves.
+SHUTDOWN = 0.5
+#: How many lines of what the learner's code has printed are kept.
+OUTPUT_LINES = 20
+#: Reasons with which processes end when an observation is over.
+_ENDINGS = ("shutdown", "destroyed")
+#: Begins the reason of a start that took too long.
+_START_TIMED_OUT = "start timed out"
+
+
+class BrokenOff(Exception):
+    """The rest of a script would tell nothing; the message says why, in the learner's words."""
+
+
+def silent(what: str, seconds: float | None = None) -> BrokenOff:
+    """Return what is raised when something of the learner's does not answer in time."""
+    limit = STEP_TIMEOUT if seconds is None else seconds
+    return BrokenOff(f"{what} within {limit:g} s. Does a loop or a wait in your code never end?")
+
+
+class Trial:
+    """What a script can do to the learner's work. Everything that comes of it is recorded.
+
+    A process is addressed by its name, or as ``"bank/teller"`` in a sandbox that was started under a name. What is not
+    here, the cluster has: ``trial.cluster.drain(...)``, ``trial.cluster.chaos.pause_node(...)``.
+
+    >>> def script(trial):
+    ...     trial.start(trial.given)
+    ...     trial.call("hall", ("buy", "A7"), "first")
+    ...     trial.kill("hall")
+    ...     trial.call("hall", ("buy", "A7"), "after the kill")
+    """
+
+    def __init__(self, given: Any, manager: Any, id: str, record: Record) -> None:
+        #: What the learner handed in.
+        self.given = given
+        #: The cluster on which it is tried, or the manager of this machine.
+        self.cluster = manager
+        self.answers: dict[str, Any] = {}
+        #: The learner's line that raised first in a function that was run here.
+        self.line = ""
+        self._id, self._record = id, record
+        self._started: list[str] = []
+        #: The names of the processes that run the learner's class.
+        self._own: list[str] = []
+        self._before = 0
+        self._background: list[asyncio.Task[None]] = []
+        self._faults_before = {fault.id for fault in manager.chaos.faults()}
+
+    def start(self, app: Any, name: str = "", **options: Any) -> Any:
+        """Start an application in a sandbox of its own and return that; the options are `Cluster.create_sandbox`'s."""
+        id = f"{self._id}-{name}" if name else self._id
+        with contextlib.suppress(NoSandbox):  # a kernel that was killed has left it behind
+            self.cluster.destroy_sandbox(id)
+        self._started.append(id)
+        self._own = own_processes(app, self.given)
+        self._before = len(self._record.events)
+        return self.cluster.create_sandbox(
+            id,
+            app,
+            **{"start_timeout": STEP_TIMEOUT, "shutdown": SHUTDOWN} | traced(own_labels(options, self._id)),
+        )
+
+    def sandbox(self, name: str = "") -> Any:
+        """Return the handle of a started sandbox."""
+        return self.cluster.sandbox(f"{self._id}-{name}" if name else self._id)
+
+    def lose_answers(self, seconds: float, of: str = "", to: str | None = None) -> None:
+        """Lose all answers of a sandbox for some seconds; what it is asked still arrives.
+
+        `to` is another sandbox, on another node; by default, the answers to callers outside are lost.
+        """
+        receiver = "client" if to is None else self.sandbox(to).info().node
+        fault = self.cluster.chaos.drop(self.sandbox(of).info().node, receiver, 1.0, one_way=True)
+
+        async def heal(cluster: Any) -> None:
+            for one in await cluster.chaos.faults():
+                if one.id == fault.id:
+                    await one.revert()
+
+        self.later(seconds, heal)
+
+    def later(self, seconds: float, act: Callable[[Any], Coroutine[Any, Any, Any]]) -> None:
+        """Do something after some seconds, during the next steps; `act` gets the cluster with awaitable methods."""
+        awaited = self.cluster.awaited()
+
+        async def wait() -> None:
+            await asyncio.sleep(seconds)
+            await act(awaited)
+
+        async def start() -> asyncio.Task[None]:
+            return asyncio.create_task(wait())
+
+        self._background.append(self.cluster.run(start()))
+
+    def run(
+        self,
+        function: Callable[..., Any],
+        *args: Any,
+        label: str | None = None,
+        timeout: float | None = None,
+        returns: bool = True,
+    ) -> Any:
+        """Run a function of the learner's here, for some seconds at most, and return what it returns.
+
+        With a `label` an exception is kept under it, as an answer is; without one it ends the script. A function that
+        returns None always ends it, since a `return` is missing, unless `returns` says that nothing needs its value.
+        """
+
+        def limited() -> Any:
+            with time_limit(timeout or STEP_TIMEOUT):
+                returned = function(*args)
+            if returned is None and returns:
+                raise BrokenOff("Your function returned nothing. Does it end in a return?")
+            return returned
+
+        return limited() if label is None else self._keep(label, limited)
+
+    def call(
+        self, target: str, request: Any, label: str | None = None, *, ends: bool = False, **options: Any
+    ) -> Any:
+        """Ask a process; keep its answer, or what was raised, under `label`.
+
+        `ends`: the request ends the process, so its supervisor is waited for, as after a `kill`.
+        """
+        box, process = self._find(target)
+        asked = f"{target!r} did not answer {short(request)}"
+        options = {"timeout": STEP_TIMEOUT} | options
+        answer = self._keep(
+            label, lambda: box.call(process, request, **options), target, asked, options["timeout"]
+        )
+        if ends and not isinstance(answer, Raised):
+            self._settle(target)
+        return answer
+
+    def cast(self, target: str, message: Any) -> None:
+        """Tell a process something."""
+        box, process = self._find(target)
+        self._keep(None, lambda: box.cast(process, message), target)
+
+    def kill(self, target: str, reason: Any = "kill") -> None:
+        """End a process from outside; return when its supervisor has decided what to do about that."""
+        box, process = self._find(target)
+        if not isinstance(self._keep(None, lambda: box.kill(process, reason), target), Raised):
+            self._settle(target)
+
+    def state(self, target: str, label: str) -> Any:
+        """Read the state of a process."""
+        box, process = self._find(target)
+        return self._keep(label, lambda: box.get_state(process), target)
+
+    def wait(self, kind: str, name: str | None = None, *, timeout: float = 30.0) -> Event:
+        """Wait for an event of that kind, counted from the last thing that was done."""
+
+        def wanted(event: Event) -> bool:
+            return event.kind == kind and name in (None, event.name, event.sandbox, event.node)
+
+        event = self._record.wait(wanted, since=self._before, timeout=timeout)
+        if event is None:
+            raise BrokenOff(f"Within {timeout:g} s nothing was recorded of {kind.replace('_', ' ')}.")
+        return event
+
+    def until(self, condition: Callable[[], object], timeout: float = STEP_TIMEOUT) -> bool:
+        """Wait for what no event tells, such as a message in a mailbox; tell whether it came in time."""
+        deadline, never = self.cluster.clock() + timeout, threading.Event()
+        while not condition():
+            if self.cluster.clock() > deadline:
+                return False
+            self.cluster.wait(never, 0.01)
+        return True
+
+    def play(self, step: Step) -> None:
+        """Do one step of a table."""
+        match step.verb:
+            case "call":
+                self.call(step.target, step.message, step.label, ends=step.ends)
+            case "cast":
+                self.cast(step.target, step.message)
+            case "kill":
+                self.kill(step.target)
+            case "state":
+                self.state(step.target, step.label or "")
+
+    def close(self) -> str:
+        """End all faults and sandboxes; return the end of what these have printed."""
+        printed: list[str] = []
+        if self._background:
+            self.cluster.run(_cancel(self._background))
+        for fault in self.cluster.chaos.faults():
+            if fault.id not in self._faults_before:
+                fault.revert()
+        for id in self._started:
+            with contextlib.suppress(Exception):  # it never started, or its node is gone
+                lines = self.cluster.sandbox(id).logs().splitlines()
+                printed += [line for line in lines if not line.startswith("--- OS process ")]
+            since = len(self._record.events)
+            with contextlib.suppress(NoSandbox):
+                self.cluster.destroy_sandbox(id)
+                # It is recorded behind everything that came before it.
+                self._record.wait(
+                    lambda event: event.kind == "sandbox_destroyed", since=since, timeout=EVENTS_TIMEOUT
+                )
+        return "\n".join(printed[-OUTPUT_LINES:])
+
+    def _find(self, target: str) -> tuple[Any, str]:
+        self._before = len(self._record.events)
+        sandbox, slash, process = target.rpartition("/")
+        return self.sandbox(sandbox if slash else ""), process
+
+    def _keep(
+        self,
+        label: str | None,
+        act: Callable[[], Any],
+        target: str = "",
+        asked: str = "",
+        seconds: float | None = None,
+    ) -> Any:
+        """Do something that may take some seconds; keep what came of it.
+
+        Raises
+        ------
+        BrokenOff
+            A process was never there, or did not answer. The next ones would not answer, either, since a sandbox does
+            one thing at a time.
+        """
+        try:
+            answer = comparable(act())
+        except BrokenOff:
+            raise
+        except CallTimeout as error:
+            if target:
+                raise self._hangs(target, asked or f"{target!r} did not answer", seconds) from None
+            answer = self._raised(error)
+        except NoProcess as error:
+            name = target.rpartition("/")[2]
+            known = any(event.name == name for event in self._record.events)
+            # A process may be missing because of what was raised before; one that had ended raises nothing.
+            raised = any(isinstance(a, Raised) and a.type != "NoProcess" for a in self.answers.values())
+            if target and not known and not raised:
+                raise BrokenOff(f"Nothing in your work has the name {name!r}.") from None
+            answer = Raised.of(error)
+        except Exception as error:
+            answer = self._raised(error)
+        if label is not None:
+            self.answers[label] = answer
+        return answer
+
+    def _raised(self, error: Exception) -> Raised:
+        """Keep what the learner's code has raised, and the first line of it that did."""
+        self.line = self.line or line_of_error(error, self.given)
+        return Raised.of(error)
+
+    def _hangs(self, target: str, what: str, seconds: float | None = None) -> BrokenOff:
+        """Say what did not come in time, and which process of the learner's may be the reason."""
+        if self._own and target.rpartition("/")[2] not in self._own:
+            # It waits for the learner's process, or that keeps the whole sandbox busy.
+            what = f"{' or '.join(map(repr, self._own))}, your {self.given.__name__}, hangs: {what}"
+        return silent(what, seconds)
+
+    def _settle(self, target: str) -> None:
+        """Wait until a process has exited and its supervisor has decided about that."""
+        sandbox, _, process = target.rpartition("/")
+        self._record.wait(
+            lambda event: event.kind == "process_exited" and event.name == process,
+            since=self._before,
+            timeout=STEP_TIMEOUT,
+        )
+        try:
+            # A supervisor handles one thing at a time: when it answers, it has decided about that exit.
+            self.sandbox(sandbox).which_children("root")
+        except NoProcess:
+            pass  # it has given up
+        except CallTimeout:
+            raise self._hangs(target, f"the supervisor of {process!r} did not answer") from None
+
+
+async def _cancel(tasks: list[asyncio.Task[None]]) -> None:
+    for task in tasks:
+        task.cancel()
+    await asyncio.gather(*tasks, return_exceptions=True)
+
+
+def own_processes(app: Any, given: Any) -> list[str]:
+    """Return the names of the processes in `app` that run the class `given`.
+
+    >>> from superlearner.otp import GenServer, child, supervisor
+    >>> own_processes(supervisor([child(GenServer, id="hall", name="hall")]), GenServer)
+    ['hall']
+    """
+    if isinstance(app, SupervisorSpec):
+        return [name for part in app.children for name in own_processes(part, given)]
+    return [str(app.name or app.id)] if isinstance(app, ChildSpec) and app.start is given else []
+
+
+def script_of(exercise: Exercise) -> Callable[[Trial], None]:
+    """Return what is done to the learner's work: the exercise's own function, or one that plays its table."""
+    script = exercise.script
+    if callable(script):
+        return script
+
+    def play(trial: Trial) -> None:
+        trial.start(trial.run(exercise.app, trial.given))
+        for step in script:
+            trial.play(step)
+
+    return play
+
+
+def observe(
+    script: Callable[[Trial], None], given: Any = None, manager: Any = None, id: str = "check"
+) -> Observation:
+    """Run `script` and return what was recorded.
+
+    Parameters
+    ----------
+    script
+        What is done.
+    given
+        What the learner handed in.
+    manager
+        The cluster, or other manager, on which it runs. Default: one of its own on this machine, without a cluster.
+    id
+        The id of the first sandbox there; one that a kernel has left behind is replaced.
+    """
+    blank = blank_line(given)
+    if blank:
+        return Observation(blank=blank)
+    if manager is None:
+        from superlearner.cluster.local.manager import LocalSandboxManager
+
+        with LocalSandboxManager() as own:
+            return observe(script, given, own, id)
+    from superlearner.testing.virtual.runaway_handlers import NeverEnds
+
+    crash, broken_off, line = None, None, ""
+    with Record(manager, id) as record:
+        trial = Trial(given, manager, id, record)
+        try:
+            script(trial)
+        except BrokenOff as error:
+            broken_off = str(error)
+        except NeverEnds as error:
+            broken_off = str(silent(f"{error} did not return"))
+        except StartFailed as error:
+            if _START_TIMED_OUT in str(error.reason):
+                broken_off = str(silent("Its start did not end"))
+            else:
+                crash = Raised.of(error)
+        except Exception as error:
+            crash, line = Raised.of(error), line_of_error(error, given)
+        finally:
+            tried = len(record.events)
+            record.end_replay()
+            output = trial.close()
+        # What the end of a sandbox does to those that wait for it tells nothing.
+        events = before_the_end(of_this_trial(record.events[:tried] if broken_off else record.events))
+        died = next((event for event in events if line_of_event(event, given)), None)
+        return Observation(
+            events,
+            trial.answers,
+            crash,
+            calls=record.calls,
+            broken_off=broken_off,
+            output=output,
+            line=line or trial.line or (line_of_event(died, given) if died else ""),
+            died=died,
+            run=record.run,
+        )
+
+
+@contextlib.contextmanager
+def time_limit(seconds: float, error: BaseException | None = None) -> Iterator[None]:
+    """Raise `BrokenOff`, or another `error`, in the block when it takes longer; never where no signal arrives.
+
+    That is outside the main thread, and in a browser. Of two limits the one that ends first counts.
+    """
+    if threading.current_thread() is not threading.main_thread() or not hasattr(signal, "setitimer"):
+        yield
+        return
+    outer, _ = signal.getitimer(signal.ITIMER_REAL)
+    if 0 < outer <= seconds:
+        yield
+        return
+
+    def late(_number: int, _frame: FrameType | None) -> None:
+        raise error or silent("Your code did not return", seconds)
+
+    before, began = signal.signal(signal.SIGALRM, late), time.monotonic()
+    signal.setitimer(signal.ITIMER_REAL, seconds)
+    try:
+        yield
+    finally:
+        signal.setitimer(signal.ITIMER_REAL, 0)
+        signal.signal(signal.SIGALRM, before)
+        if outer:
+            signal.setitimer(signal.ITIMER_REAL, max(0.001, outer - (time.monotonic() - began)))
+
+
+def of_this_trial(events: tuple[Event, ...]) -> tuple[Event, ...]:
+    """Return `events` without those of an earlier sandbox that had the same id: its last ones may come late.
+
+    >>> late, created = Event("process_exited", name="a", epoch=1), Event("sandbox_created", sandbox=MAIN, epoch=2)
+    >>> of_this_trial((late, created, late)) == (created,)
+    True
+    """
+    first: dict[str | None, int] = {}
+    for event in events:
+        if event.kind == "sandbox_created" and event.epoch is not None:
+            first.setdefault(event.sandbox, event.epoch)
+    return tuple(
+        event for event in events if event.epoch is None or event.epoch >= first.get(event.sandbox or MAIN, 0)
+    )
+
+
+def before_the_end(events: tuple[Event, ...]) -> tuple[Event, ...]:
+    """Return `events` without the orderly shutdown that ends every observation and tells nothing.
+
+    Alerts, and what concerns the whole cluster, may come at any time, also during that.
+
+    >>> died, ended = Event("process_exited", name="a", reason="killed"), Event("process_exited", reason="shutdown")
+    >>> late = Event("alert_resolved", sandbox="main", reason="It answers again.")
+    >>> [event.reason for event in before_the_end((ended, died, ended, late, Event("sandbox_destroyed")))]
+    ['shutdown', 'killed', 'It answers again.']
+    """
+    kept: list[Event] = []
+    over = True
+    for event in reversed(events):
+        if over and (event.reason in _ENDINGS or event.kind == "sandbox_destroyed"):
+            continue
+        if (event.name or event.sandbox) and not event.kind.startswith("alert_"):
+            over = False
+        kept.append(event)
+    return tuple(reversed(kept))

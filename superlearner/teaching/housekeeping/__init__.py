@@ -1,0 +1,1 @@
+"""Prepares the shared cluster for a lesson, and cleans up after it."""

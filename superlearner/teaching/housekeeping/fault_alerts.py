@@ -1,0 +1,37 @@
+"""Acknowledges the alerts that a lesson's own faults have raised, so that they frighten in no other lesson."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from typing import Any
+
+from superlearner import setting
+from superlearner.core.health.alerts import Alert
+from superlearner.core.history import Event
+from superlearner.errors import SuperlearnerError
+
+
+def acknowledge_own(cluster: Any) -> None:
+    """Acknowledge the alerts that faults on purpose explain."""
+    with suppress(SuperlearnerError):  # no alert is worth more than the lesson
+        alerts = cluster.alerts("firing")
+        if any(alert.rule == "flapping" for alert in alerts):
+            most = setting.get("alerts.flapping-most")
+            for id in explained(alerts, cluster.events(kind="fault_injected"), most):
+                cluster.acknowledge_alert(id, "the lesson", "These faults were made on purpose.")
+
+
+def explained(alerts: Iterable[Alert], faults: Iterable[Event], most: int) -> Iterator[str]:
+    """Yield the ids of alerts about nodes that failed more than `most` times, if as many faults were injected there.
+
+    >>> alert = Alert("flapping-1", "flapping", "warning", "firing", "It has failed.", since=9.0, node="beta")
+    >>> faults = [Event("fault_injected", at=float(at), node="beta") for at in range(4)]
+    >>> list(explained([alert], faults, most=3)), list(explained([alert], faults[1:], most=3))
+    (['flapping-1'], [])
+    """
+    struck = Counter(fault.node for fault in faults if fault.sandbox is None and fault.node is not None)
+    for alert in alerts:
+        if alert.rule == "flapping" and alert.acknowledged is None and struck[alert.node or ""] > most:
+            yield alert.id

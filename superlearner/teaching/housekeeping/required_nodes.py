@@ -1,0 +1,66 @@
+"""The nodes that the lessons are written for: starts those that are missing, and names what else differs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from contextlib import suppress
+from typing import Any
+
+from superlearner.cluster.wire.names import node_names
+from superlearner.errors import SuperlearnerError
+from superlearner.teaching.grading.recorder import look_until
+
+#: The nodes of a local cluster, as long as nobody changes it.
+NODES = tuple(node_names(3))
+#: Seconds that a node has to come back after a fault.
+RETURN_TIMEOUT = 10.0
+
+
+def restore_nodes(cluster: Any) -> str | None:
+    """Start the nodes that a lesson needs and `cluster` lacks, and wait until all are up.
+
+    Return how the nodes still differ from the lesson's, and what to do about that; None where they do not.
+    """
+    known = {node.name for node in cluster.nodes()}
+    for name in NODES:
+        if name not in known:
+            # Not if another notebook has added it, or where only what started this cluster can.
+            with suppress(SuperlearnerError):
+                cluster.add_node(name)
+    status = look_until(
+        cluster,
+        lambda: {node.name: node.status for node in cluster.nodes()},
+        lambda status: all(status.get(name, "up") == "up" for name in NODES),
+        RETURN_TIMEOUT,
+    )
+    up = [name for name in status if status[name] == "up"]
+    return difference(up, known | set(up))
+
+
+def difference(up: Iterable[str], known: Iterable[str]) -> str | None:
+    """Say which nodes are missing, down or too many, and what to do about it.
+
+    >>> difference(NODES, NODES)
+    >>> difference(["alpha", "gamma"], ["alpha", "gamma"])
+    'The lesson needs the nodes alpha, beta, gamma. Missing: beta. Start it with what has started this cluster.'
+    >>> difference([*NODES, "delta"], [*NODES, "delta"])
+    'The lesson is written for the nodes alpha, beta, gamma alone. To stop the others: cluster.drain("delta")'
+    """
+    up, known = list(up), list(known)
+    needed = ", ".join(NODES)
+    missing = [name for name in NODES if name not in known]
+    down = [name for name in NODES if name in known and name not in up]
+    if missing:
+        return (
+            f"The lesson needs the nodes {needed}. Missing: {', '.join(missing)}. "
+            "Start it with what has started this cluster."
+        )
+    if down:
+        return (
+            f"The lesson needs the nodes {needed}. Not up: {', '.join(down)}. "
+            "End the faults that are in force: the dashboard lists them."
+        )
+    others = [f'cluster.drain("{name}")' for name in known if name not in NODES]
+    if others:
+        return f"The lesson is written for the nodes {needed} alone. To stop the others: {', '.join(others)}"
+    return None

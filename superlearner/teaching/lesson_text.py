@@ -1,0 +1,126 @@
+"""The text of a lesson, ``lesson.md``, and its cells: MyST Markdown, read as jupytext reads it.
+
+jupytext itself takes seconds to load, and a learner would wait for it at their first error or hint.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import Any
+
+from superlearner._util.immutable import immutable
+
+_EXERCISE_TAG = "exercise-"
+_FENCE = re.compile(r"(`{3,}|~{3,})(.*)")
+_CELL = re.compile(r"\{(code|raw)-cell\}")
+
+
+class UnreadableOptions(ValueError):
+    """The options of a cell are no YAML."""
+
+
+@immutable
+class Cell:
+    """One cell of a lesson, with the worked solution still in it."""
+
+    #: ``code``, ``markdown`` or ``raw``.
+    kind: str
+    source: str
+    tags: tuple[str, ...] = ()
+    #: The line of ``lesson.md`` on which a code cell's source begins; 0 for a text.
+    line: int = 0
+
+    @property
+    def exercise(self) -> str | None:
+        """The id of the exercise that is solved in this cell: its tag ``exercise-<id>``."""
+        return next(
+            (tag.removeprefix(_EXERCISE_TAG) for tag in self.tags if tag.startswith(_EXERCISE_TAG)), None
+        )
+
+
+def read_cells(text: str) -> Iterator[Cell]:
+    r"""Yield the cells of a lesson's text.
+
+    >>> [(cell.kind, cell.source) for cell in read_cells("# One\n```{code-cell}\n:tags: [proof]\nx = 1\n```")]
+    [('markdown', '# One'), ('code', 'x = 1')]
+    """
+    lines = text.splitlines()
+    prose: list[str] = []
+    for begins, ends, info in _blocks(lines):
+        cell = _CELL.match(info)
+        if cell is None and info != "+++":
+            prose += lines[begins:ends]
+            continue
+        yield from _prose_cell(prose)
+        prose = []
+        if cell is not None:
+            yield _code_cell(cell[1], lines[begins + 1 : ends - 1], begins + 2)
+    yield from _prose_cell(prose)
+
+
+def prose(text: str) -> list[tuple[int, str]]:
+    """Return the numbered lines of a lesson's text that are neither code nor the header."""
+    lines = text.splitlines()
+    return [(begins + 1, lines[begins]) for begins, _, info in _blocks(lines) if not info]
+
+
+def unclosed(text: str) -> int | None:
+    r"""Return the line of a fence that nothing closes; None if there is none.
+
+    >>> unclosed("# One\n```{code-cell}\nx = 1"), unclosed("```\n```")
+    (2, None)
+    """
+    lines = text.splitlines()
+    return next((begins + 1 for begins, ends, _ in _blocks(lines) if ends > len(lines)), None)
+
+
+def _blocks(lines: list[str]) -> Iterator[tuple[int, int, str]]:
+    """Yield what the lines consist of, without the header: first line, end, and what is said after the fence.
+
+    A line outside of any fence is a block of its own that says nothing, or ``+++``, which parts two texts.
+    """
+    number = 0
+    if lines and lines[0].rstrip() == "---":
+        number = next((n for n, line in enumerate(lines[1:], 2) if line.rstrip() == "---"), 0)
+    while number < len(lines):
+        fence = _FENCE.match(lines[number])
+        ends = number + 1
+        if fence is not None:
+            closing = re.compile(rf" {{0,3}}{re.escape(fence[1])}{fence[1][0]}*\s*")
+            ends = next(
+                (n + 1 for n in range(ends, len(lines)) if closing.fullmatch(lines[n])), len(lines) + 1
+            )
+        yield number, ends, (fence[2] or "code") if fence else "+++" * lines[number].startswith("+++")
+        number = ends
+
+
+def _prose_cell(lines: list[str]) -> Iterator[Cell]:
+    written = [number for number, line in enumerate(lines) if line.strip()]
+    if written:
+        yield Cell("markdown", "\n".join(lines[written[0] : written[-1] + 1]))
+
+
+def _code_cell(kind: str, lines: list[str], first: int) -> Cell:
+    """Return a cell, given its lines: its options, such as ``:tags: [proof]``, a blank line, and the source."""
+    if lines and lines[0].startswith("---"):
+        ends = next((n for n, line in enumerate(lines[1:], 1) if line.startswith("---")), len(lines))
+        options, begins = lines[1:ends], ends + 1
+    else:
+        begins = next((n for n, line in enumerate(lines) if not re.match(r":\w", line)), len(lines))
+        options = [line[1:] for line in lines[:begins]]
+    if begins < len(lines) and not lines[begins].strip():
+        begins += 1
+    tags = _read_options("\n".join(options)).get("tags", ())
+    return Cell(kind, "\n".join(lines[begins:]), tuple(tags), first + begins)
+
+
+def _read_options(text: str) -> dict[str, Any]:
+    if not text:
+        return {}
+    import yaml  # loaded for the first cell that has options
+
+    try:
+        return yaml.safe_load(text) or {}
+    except yaml.YAMLError as error:
+        raise UnreadableOptions(str(error)) from None

@@ -1,0 +1,1 @@
+"""Builds the static JupyterLite site, on which lessons run against a simulated cluster."""

@@ -1,0 +1,125 @@
+"""``with q.experiment("held"):`` what happens in the block is the record that the prediction is compared with.
+
+Nothing else counts: not what other cells have done before, and not what a variable of the notebook holds. So a cell can
+be run again, or out of its order, and the verdict stays true.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import ExitStack
+from types import TracebackType
+from typing import Any, Self
+
+from superlearner.core.history import Event
+from superlearner.errors import SuperlearnerError
+from superlearner.teaching.check import RAISED_HINTS, Observation, Prediction, read
+from superlearner.teaching.grading.kernel_history import interruptible
+from superlearner.teaching.grading.recorder import MAIN, Record
+from superlearner.teaching.housekeeping.required_nodes import restore_nodes
+from superlearner.teaching.ui.feedback import Shown
+from superlearner.teaching.ui.replay import LiveStage
+from superlearner.views.stage.predictions import MARKS
+from superlearner.views.text.sentences import told
+
+
+class Experiment:
+    """Records the block of a ``with`` statement, shows it on a live stage, and then judges the prediction."""
+
+    def __init__(
+        self, prediction: Prediction, cluster: Any, sandbox: str, compare: Callable[[Observation], Shown]
+    ) -> None:
+        self._prediction, self._compare = prediction, compare
+        self._cluster, self._record = cluster, Record(cluster, sandbox)
+        self._started = 0
+        self._other_nodes: str | None = None
+
+    def __enter__(self) -> Self:
+        self._other_nodes = restore_nodes(self._cluster)
+        self._record.left_over = {info.id for info in self._cluster.sandboxes()}
+        with ExitStack() as cleanup:
+            cleanup.enter_context(self._record)
+            self._stage = LiveStage(self._prediction.id, self._record.run)
+            cleanup.callback(self._stage.finish)
+            self._cleanup = cleanup.pop_all()
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> bool:
+        """Compare. An error of the cluster is a result like any other: it is printed, and the notebook goes on."""
+        expected = error is None or isinstance(error, SuperlearnerError)
+        try:
+            with interruptible():
+                if isinstance(error, KeyboardInterrupt):
+                    raise error
+                complete = expected and self._record.complete()
+                if complete and not self._record.hanging:
+                    self._record.wait_until(
+                        lambda: isinstance(read(self._prediction.happened, self._seen()), tuple)
+                    )
+        finally:
+            self._cleanup.close()
+        if self._record.hanging:
+            print("It hangs. Does a loop or a wait in your code never end?")  # noqa: T201 - as what is printed below
+        if isinstance(error, SuperlearnerError):
+            # It is a result here, not a fault to mend: without the advice, but with the name that was perhaps meant.
+            said = f"{type(error).__name__}: {error.what()} {getattr(error, 'hint', '')}".rstrip()
+            if "coroutine" in said:
+                said = f"{said} {RAISED_HINTS['coroutine']}"
+            print(said)  # noqa: T201 - it belongs to what the cell prints
+        if expected:
+            # Half a record could show another end of the story.
+            show(self._compare(self._seen() if complete else Observation()))
+            self._stage.mark(MARKS.get(self._record.run.id))
+        return expected
+
+    def begin_again(self, sandbox: str) -> None:
+        """Take note that this sandbox is about to be started."""
+        self._record.left_over.discard(sandbox)
+        self._started = len(self._record.events)
+
+    def fate(self, name: str, within: float = 10.0) -> str:
+        """Return what has become of a process since its sandbox was started; wait `within` seconds for its end."""
+        event = self._event("process_exited", name, within)
+        return f"{name} lives." if event is None else told(event).text
+
+    def wait(self, kind: str, name: str | None = None, within: float = 30.0) -> str:
+        """Wait for an event since a sandbox was last started, and return it in words.
+
+        `name` is that of a node, a sandbox or a process.
+        """
+        event = self._event(kind, name, within)
+        return f"No {kind} within {within:g} s." if event is None else told(event).text
+
+    def _event(self, kind: str, name: str | None, within: float) -> Event | None:
+        def wanted(event: Event) -> bool:
+            named = name in (None, event.name, event.sandbox, event.node)
+            return event.kind == kind and named
+
+        return self._record.wait(wanted, since=self._started, timeout=within)
+
+    def _seen(self) -> Observation:
+        """Return the record since the sandbox was started: how the one before it has ended is another story."""
+        seen = Observation(
+            self._record.events,
+            calls=self._record.calls,
+            run=self._record.run,
+            other_nodes=self._other_nodes,
+        )
+        created = [event for event in seen.of("sandbox_created") if event.sandbox == MAIN]
+        return seen.after(created[-1]) if created else seen
+
+
+def show(shown: Shown) -> None:
+    """Show something in the middle of a cell; outside a notebook its text is printed."""
+    try:
+        from IPython import get_ipython
+        from IPython.display import display
+    except ImportError:
+        print(shown)  # noqa: T201
+        return
+    if get_ipython() is None:
+        print(shown)  # noqa: T201
+    else:
+        display(shown)

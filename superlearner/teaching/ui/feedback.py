@@ -1,0 +1,229 @@
+"""What a learner sees: each answer is drawn in a notebook, and has a twin in plain text everywhere else.
+
+The word always stands beside the colour, and every text that came from a learner's code is escaped.
+"""
+
+from __future__ import annotations
+
+import re
+from base64 import b64encode
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from html import escape
+from operator import itemgetter
+from typing import Any
+
+from superlearner.core.checking.operations import Operation
+from superlearner.core.history import Event
+from superlearner.teaching.check import (
+    ChartQuestion,
+    Evidence,
+    Exercise,
+    Prediction,
+    Question,
+    Recall,
+    Verdict,
+    known_at,
+)
+from superlearner.teaching.grading.comparable import short
+from superlearner.teaching.ui.choices import arranged
+from superlearner.views.replay.storyboard import opened_state
+from superlearner.views.stage.layout import text
+from superlearner.views.stage.predictions import WORDS
+from superlearner.views.stage.still import still
+from superlearner.views.text.numbers import after
+from superlearner.views.text.sentences import joined, told
+from superlearner.views.text.status_marks import origin
+
+_COLOURS = {"passed": "#2e7d32", "wrong": "#b26a00", "crashed": "#c62828", "not tried": "#5f6b7a"}
+_PLAIN = "#3f6fb5"
+#: The outcomes of a prediction. One that fails is what an experiment is for, so it is not called an error.
+_PREDICTED = {"passed": WORDS["true"], "wrong": WORDS["false"], "not tried": "not judged"}
+_RECALLED = {"passed": "remembered", "wrong": "not remembered"}
+_PRINTED = "What was printed meanwhile:"
+_LINE = "Your line:"
+#: What the name of an exception of this package begins with.
+_MODULE = "superlearner.errors."
+
+
+@dataclass(frozen=True, repr=False)
+class Shown:
+    """Something to look at. In a notebook it draws itself when it is the last line of a cell."""
+
+    text: str
+    html: str
+    #: The verdict behind it, where it is one.
+    verdict: Verdict | None = None
+    #: What is shown in its place where widgets can be used.
+    widget: Any = None
+
+    @property
+    def outcome(self) -> str | None:
+        """``passed``, ``wrong``, ``crashed`` or ``not tried``; None where nothing was judged."""
+        return None if self.verdict is None else self.verdict.outcome
+
+    def __repr__(self) -> str:
+        return self.text
+
+    def _repr_mimebundle_(self, include: Any = None, exclude: Any = None) -> dict[str, str]:
+        bundle = {"text/plain": self.text, "text/html": self.html}
+        if self.widget is not None:
+            bundle = self.widget._repr_mimebundle_() | bundle
+        return bundle
+
+
+def outcome_word(question: Question, outcome: str) -> str:
+    """Return an outcome as the learner reads it."""
+    if isinstance(question, Exercise):
+        return outcome
+    return (_PREDICTED if isinstance(question, Prediction) else _RECALLED).get(outcome, outcome)
+
+
+def show_verdict(
+    verdict: Verdict, question: Question, *, notes: Iterable[str] = (), real: bool = True, picture: str = ""
+) -> Shown:
+    """Draw the verdict on a question: the outcome, what broke, the evidence, and where to go from here.
+
+    `picture` is HTML that shows the moment of the newest evidence.
+    """
+    title = question.title if isinstance(question, Exercise) else question.question
+    recorded = evidence_lines(
+        verdict.evidence, "The check" if isinstance(question, Exercise) else "Your cell"
+    )
+    heading = f"What was recorded ({origin(real)}):"
+    remarks = list(notes)
+    outcome = outcome_word(question, verdict.outcome)
+    lines = [f"[{outcome}] {title}", f"  {verdict.message}"]
+    if verdict.line:
+        lines += [f"  {_LINE}", f"    {verdict.line}"]
+    printed = verdict.output.splitlines()
+    if recorded:
+        lines += [f"  {heading}", *(f"    {'  '.join(line)}" for line in recorded)]
+    if printed:
+        lines += [f"  {_PRINTED}", *(f"    {line}" for line in printed)]
+    lines += [f"  {remark}" for remark in remarks]
+    colour = _PLAIN if outcome == _PREDICTED["wrong"] else _COLOURS[verdict.outcome]
+    badge = f'<span style="background:{colour};color:#fff;border-radius:3px;padding:1px 7px">{outcome}</span>'
+    body = f"<p style='margin:.5em 0'>{escape(verdict.message)}</p>"
+    if verdict.line:
+        body += f"<div style='opacity:.85'>{_LINE}</div><pre>{escape(verdict.line)}</pre>"
+    body += _html_lines(heading, recorded) + picture
+    if printed:
+        body += f"<div style='opacity:.85'>{_PRINTED}</div><pre>{escape(verdict.output)}</pre>"
+    body += "".join(f"<p style='margin:.4em 0;opacity:.85'>{escape(remark)}</p>" for remark in remarks)
+    return Shown("\n".join(lines), _box(colour, f"{badge} <b>{escape(title)}</b>", body), verdict)
+
+
+def still_picture(view: Mapping[str, Any]) -> str:
+    """Return the step at which a replay opens as an image, for pages without widgets."""
+    state = opened_state(view)
+    drawn = b64encode(still(state, real=view["real"]).encode()).decode()
+    return (
+        f'<img alt="{escape(text(state))}" src="data:image/svg+xml;base64,{drawn}" '
+        'style="display:block;max-width:100%;margin:.5em 0"/>'
+    )
+
+
+def written_anew() -> Callable[[str], None]:
+    """Return a function that shows a line below the running cell, each time in place of the last one.
+
+    Outside of a notebook it does nothing.
+    """
+    try:
+        from IPython import get_ipython
+        from IPython.display import display
+    except ImportError:
+        return lambda _line: None
+    shown: list[Any] = []
+
+    def write(line: str) -> None:
+        if shown:
+            shown[0].update({"text/plain": line}, raw=True)
+        elif get_ipython() is not None:
+            shown.append(display({"text/plain": line}, raw=True, display_id=True))
+
+    return write
+
+
+def show_note(title: str, text: str, *, code: str | None = None, items: Sequence[str] = ()) -> Shown:
+    """Draw a remark: a hint, a question with its choices, or a worked solution as `code`."""
+    lines = [title, *(f"  {line}" for line in text.splitlines()), *(f"  {item}" for item in items)]
+    body = f"<p style='margin:.5em 0'>{_inline(text)}</p>"
+    if items:
+        body += "<ul style='margin:.3em 0'>" + "".join(f"<li>{escape(item)}</li>" for item in items) + "</ul>"
+    if code is not None:
+        lines += ["", *(f"    {line}".rstrip() for line in code.splitlines())]
+        body += f"<pre style='margin:.5em 0;overflow-x:auto'>{escape(code)}</pre>"
+    return Shown("\n".join(lines), _box(_PLAIN, f"<b>{escape(title)}</b>", body))
+
+
+def show_question(verb: str, question: Prediction | Recall | ChartQuestion, text: str, widget: Any) -> Shown:
+    """Draw a question with its choices: buttons where widgets can be used, else the words to type."""
+    items = [f'"{key}": {said}' for key, said in arranged(question.question, question.choices).items()]
+    typed = f'{text} click, or write q.{verb}("{question.id}", ...) with one of these words.'
+    return replace(show_note(question.question, typed, items=items), widget=widget)
+
+
+def evidence_lines(evidence: Evidence, caller: str = "Your cell") -> list[tuple[str, str, str]]:
+    """Turn evidence, oldest first, into lines of when (from the first on), a mark, and who, what and why.
+
+    `caller` is who has made the calls in it.
+
+    >>> evidence_lines([Event("process_exited", at=5.0, name="counter", reason="killed"),
+    ...                 Operation("client", "call", "value", 5.1, 5.2, value=0, subject="shop/counter")])
+    [('+0.000 s', '✕', 'counter died (killed).'), ('+0.200 s', '?', "Your cell asked shop/counter 'value' and got 0.")]
+    """
+    # Whoever runs again has a new pid; beside its name that says nothing more.
+    events = [
+        replace(item, pid=None) if item.kind == "process_restarted" and item.name else item
+        for item in evidence
+        if isinstance(item, Event)
+    ]
+    lines = [
+        (event.at, said.symbol, said.text + _carried(event))
+        for event, c in joined(events)
+        for said in [told(event, c)]
+    ]
+    lines += [
+        (known_at([item]), "?", _asked(item, caller)) for item in evidence if isinstance(item, Operation)
+    ]
+    lines.sort(key=itemgetter(0))
+    return [(after(lines[0][0], at), symbol, text.replace(_MODULE, "")) for at, symbol, text in lines]
+
+
+def _carried(event: Event) -> str:
+    """Say which sandboxes were on the nodes of a fault, where that was added to it."""
+    on = event.detail.get("carries", {})
+    return "".join(f" On {node}: {', '.join(names)}." for node, names in on.items())
+
+
+def _asked(call: Operation, caller: str) -> str:
+    got = short(call.value) if call.outcome == "ok" else f"no answer ({str(call.reason).replace('_', ' ')})"
+    return f"{caller} asked {call.subject} {short(call.argument)} and got {got}."
+
+
+def _inline(text: str) -> str:
+    """Escape a text of a lesson, and set what stands between backticks as code."""
+    return re.sub(r"`([^`]+)`", r"<code>\1</code>", escape(text))
+
+
+def _html_lines(heading: str, lines: list[tuple[str, str, str]]) -> str:
+    if not lines:
+        return ""
+    cell = "style='text-align:left;vertical-align:top;padding:1px 12px 1px 0;font-family:monospace;font-size:90%'"
+    rows = "".join(
+        f"<tr><td {cell}><nobr>{escape(at)}</nobr></td>"
+        f"<td {cell}>{escape(mark)}</td><td {cell}>{escape(text)}</td></tr>"
+        for at, mark, text in lines
+    )
+    return (
+        f"<div style='opacity:.85'>{heading}</div>"
+        f"<table style='margin:.2em 0 .4em;border-collapse:collapse'>{rows}</table>"
+    )
+
+
+def _box(colour: str, head: str, body: str) -> str:
+    return (
+        f"<div style='border-left:4px solid {colour};padding:.4em .9em;margin:.4em 0;line-height:1.5;"
+        f"color:var(--jp-content-font-color1, inherit)'>{head}{body}</div>"
+    )

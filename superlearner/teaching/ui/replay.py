@@ -1,0 +1,123 @@
+"""The replays of a lesson: of a running experiment, and of a finished run at the step that decided its verdict."""
+
+from __future__ import annotations
+
+import sys
+import time
+from typing import Any
+
+from superlearner._util.immutable import immutable
+from superlearner.core.checking.operations import Operation
+from superlearner.core.history import Event
+from superlearner.teaching.grading.recorder import MAIN, Run
+from superlearner.views.replay.storyboard import Storyboard
+from superlearner.views.threads import live
+
+#: The share of the kernel's time that updating a live stage may take.
+DRAW_SHARE = 0.2
+#: The widget in each cell's output, by cell and purpose. Running the cell again closes it.
+_widgets: dict[tuple[str | None, str], Any] = {}
+
+
+@immutable
+class Replay:
+    """A recorded run, and what decided its verdict."""
+
+    run: Run
+    #: The event or call that decided.
+    focus: Event | Operation
+    #: Who made the calls: "your cell" or "the check".
+    caller: str
+    #: The outcome of the prediction, as in `superlearner.views.stage.predictions`.
+    predicted: dict[str, dict[str, str]]
+    #: What the check found wrong; the cluster itself may be healthy.
+    violation: str = ""
+
+    def view(self) -> dict[str, Any]:
+        """Return the view of a `ReplayWidget`."""
+        view = storyboard(self.run, self.caller).view(self.focus)
+        return view | {"predicted": self.predicted, "violation": self.violation}
+
+
+def storyboard(run: Run, caller: str) -> Storyboard:
+    """Return the storyboard of a run's own sandboxes."""
+    return Storyboard(run.recording, prefix=run.id, caller=caller, until=run.until)
+
+
+def replay_widget(view: dict[str, Any]) -> Any | None:
+    """Return the widget for a view; None if the widget libraries are not installed."""
+    try:
+        from superlearner.views.widgets.replay import ReplayWidget
+    except ImportError:
+        return None
+    return ReplayWidget(view=view)
+
+
+def replace_widget(purpose: str, widget: Any | None) -> Any | None:
+    """Close the widget that the running cell last showed for this purpose; remember and return the new one."""
+    request = getattr(_shell(), "parent_header", None) or {}
+    key = (request.get("metadata", {}).get("cellId"), purpose)
+    _close(_widgets.get(key))
+    _widgets[key] = widget
+    return widget
+
+
+def _close(widget: Any | None) -> None:
+    if widget is not None:
+        for part in (
+            *getattr(widget, "children", ()),
+            getattr(widget, "layout", None),
+            getattr(widget, "style", None),
+        ):
+            _close(part)
+        widget.close()
+
+
+def _shell() -> Any:
+    ipython = sys.modules.get("IPython")
+    return None if ipython is None else ipython.get_ipython()
+
+
+class LiveStage:
+    """Displays a run in the current cell while it is being recorded. Does nothing outside a notebook."""
+
+    def __init__(self, about: str, run: Run) -> None:
+        self._widget = None
+        self._next_draw = 0.0
+        if getattr(_shell(), "kernel", None) is None:
+            return
+        from IPython.display import display
+
+        self._storyboard = storyboard(run, "your cell")
+        self._widget = replace_widget(f"experiment {about}", replay_widget(self._view(running=True)))
+        if self._widget is None:
+            return
+        self._output = display(self._widget, display_id=True)
+        # If drawing fails, `finish` fails in the same way, on the cell's own thread.
+        self._updater = live(self._draw, lambda _error: None)
+        run.recording.on_change = self._updater.draw
+        self._updater.start()
+
+    def _view(self, *, running: bool) -> dict[str, Any]:
+        return self._storyboard.view(live=running) | {"follow": True}
+
+    def _draw(self) -> None:
+        assert self._widget is not None
+        began = time.monotonic()
+        if began < self._next_draw:
+            self._updater.draw()
+            return
+        self._widget.view = self._view(running=True)
+        self._next_draw = began + (time.monotonic() - began) / DRAW_SHARE
+
+    def mark(self, predicted: dict[str, str] | None) -> None:
+        """Show the outcome of the prediction beside its process, at the last step."""
+        if self._widget is not None and predicted:
+            self._widget.view = self._widget.view | {"predicted": {MAIN: predicted}}
+
+    def finish(self) -> None:
+        """Stop the updates, and leave a replay with its text version in the output."""
+        if self._widget is not None:
+            self._updater.close()
+            self._widget.view = self._view(running=False)
+            self._output.update(self._widget)

@@ -1,0 +1,69 @@
+"""The button "Start this lesson anew" in a lesson's notebook."""
+
+from __future__ import annotations
+
+from html import escape
+from pathlib import Path
+from typing import Any
+from urllib.parse import quote
+
+import ipywidgets
+
+from superlearner.teaching.authoring.build import render
+from superlearner.teaching.lesson import Lesson
+from superlearner.teaching.notebook_copies import copy_anew, notebook_folder
+from superlearner.views.text.error_text import explain
+
+LABEL = "Start this lesson anew"
+
+
+def start_anew(lesson: Lesson) -> StartAnew:
+    """Return a button that puts a fresh copy of `lesson` beside this notebook, and links to it."""
+    return StartAnew(lesson)
+
+
+def with_button(html: str, lesson: Lesson) -> ipywidgets.VBox:
+    """Return `html` with the button below it."""
+    return ipywidgets.VBox([ipywidgets.HTML(html), start_anew(lesson)])
+
+
+class StartAnew(ipywidgets.VBox):  # type: ignore[misc]
+    """The button and, below it, what it does or has done."""
+
+    def __init__(self, lesson: Lesson) -> None:
+        self._lesson = lesson
+        self._copy: Path | None = None
+        self.button = ipywidgets.Button(description=LABEL, icon="refresh", layout={"width": "auto"})
+        self.button.on_click(self._press)
+        self._outcome = ipywidgets.Output()
+        super().__init__([self.button, self._outcome], layout={"align_items": "flex-start"})
+        self._show("You get a fresh copy beside this notebook. This one stays as it is.")
+
+    def text(self) -> str:
+        """Return what is shown as text."""
+        return f"[{LABEL}] {self._outcome.outputs[0]['data']['text/plain']}"
+
+    def _press(self, _: ipywidgets.Button) -> None:
+        try:
+            if (
+                self._copy is None
+                or not self._copy.exists()
+                or self._copy.read_text("utf-8") != render(self._lesson)
+            ):
+                self._copy = copy_anew(self._lesson, notebook_folder())
+        except Exception as error:  # in a callback it would vanish in the server's log
+            self._show(explain(error))
+            return
+        self._show("Your fresh copy:", self._copy)
+
+    def _show(self, text: str, copy: Path | None = None) -> None:
+        """Show `text`, with a link that JupyterLab resolves from the place of this notebook and opens in a tab."""
+        link = f' <a href="{quote(copy.name)}" target="_blank">{escape(copy.name)}</a>' if copy else ""
+        data = {
+            "text/html": f'<span style="opacity:.85">{escape(text)}{link}</span>',
+            "text/plain": f"{text} {copy}" if copy else text,
+        }
+        self._outcome.outputs = ({"output_type": "display_data", "data": data, "metadata": {}},)
+
+    def _repr_mimebundle_(self, **kwargs: Any) -> dict[str, Any]:
+        return {**super()._repr_mimebundle_(**kwargs), "text/plain": self.text()}

@@ -1,0 +1,1 @@
+"""The fast model of a cluster behind `superlearner.testing.simulate`, and its invariants."""

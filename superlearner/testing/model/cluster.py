@@ -1,0 +1,177 @@
+"""A whole cluster in virtual time: the control machine, leases and stores are real, everything else is simulated."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+from superlearner._util.immutable import immutable
+from superlearner.core.control.machine import ControlState
+from superlearner.core.control.records import ControlPolicy
+from superlearner.core.durability.checkpoints import CheckpointStore
+from superlearner.core.durability.replies import ReplyGate
+from superlearner.core.durability.request_ids import RequestMemory
+from superlearner.core.scheduling.lease import HeldLease
+from superlearner.testing.model.client import SimulatedClient
+from superlearner.testing.model.instance import SimulatedInstance
+from superlearner.testing.model.invariants import Checks, Violation
+from superlearner.testing.model.node import SimulatedNode
+from superlearner.testing.model.plane import SimulatedPlane
+from superlearner.testing.model.schedule import CLIENTS, Schedule
+from superlearner.testing.model.steps import Faults
+from superlearner.testing.network import Network
+from superlearner.testing.virtual_time import Clock, VirtualTime
+
+#: Maximum seconds after the last step until the cluster must be stable.
+SETTLE = 120.0
+#: Maximum number of events per node and sandbox in one run; more indicate an endless loop.
+MAX_STEPS = 10_000
+
+
+@immutable
+class Parts:
+    """The real parts of the simulation; tests replace them to prove that the checks find mistakes."""
+
+    machine: Callable[[ControlPolicy], ControlState] = ControlState
+    store: Callable[[], CheckpointStore] = CheckpointStore
+    #: The node's view of its lease.
+    lease: Callable[[float | None], HeldLease] = HeldLease
+    #: How long the control plane waits for a silent node, given the length of its lease.
+    patience: Callable[[float], float] = float
+    #: Holds durable replies back; remembers request ids (how many, and for how long).
+    gate: Callable[[], ReplyGate[Any]] = ReplyGate
+    memory: Callable[[int, float], RequestMemory] = RequestMemory
+    #: Checks the invariants.
+    checks: Callable[[SimulatedCluster], Checks] = Checks
+
+
+class SimulatedCluster:
+    """One simulation run.
+
+    >>> from superlearner.testing.model.schedule import Schedule, Step
+    >>> create = Step(1.0, "create", ("ann", "shop", "auto", "permanent", 2))
+    >>> cluster = SimulatedCluster(Schedule(seed=1, steps=(create,)))
+    >>> cluster.run()
+    >>> cluster.plane.state.sandboxes["shop"].status
+    'running'
+
+    Parameters
+    ----------
+    schedule
+        The nodes, and the steps of the run.
+    parts
+        The parts of the real system; None: all of them.
+    """
+
+    def __init__(self, schedule: Schedule, parts: Parts | None = None) -> None:
+        self.schedule = schedule
+        self.parts = parts or Parts()
+        self.virtual_time = VirtualTime()
+        self.network = Network(self.virtual_time, schedule.seed)
+        #: By sandbox: its instances with a live host.
+        self.hosts: dict[str, dict[SimulatedInstance, None]] = {}
+        #: Sandboxes with several such instances.
+        self.duplicated: dict[str, None] = {}
+        self.checks = self.parts.checks(self)
+        self.plane = SimulatedPlane(self)
+        self.clients = {name: SimulatedClient(self, name) for name in CLIENTS}
+        self._clocks = {name: self.clock(name) for name in schedule.nodes}
+        self._lives = dict.fromkeys(schedule.nodes, 0)
+        #: The newest worker process of each node.
+        self.nodes: dict[str, SimulatedNode] = {}
+        for name in schedule.nodes:
+            self._start_node(name)
+        self.faults = Faults(self)
+        #: Number of events so far.
+        self.steps = 0
+
+    def clock(self, name: str) -> Clock:
+        """Return the clock of a machine, with any offset and a speed that is wrong by up to 1 %."""
+        rng = random.Random(f"{self.schedule.seed} clock of {name}")
+        rate = rng.choice((0.99, 1.01, rng.uniform(0.99, 1.01)))
+        return Clock(rate, rng.uniform(0.0, 1000.0))
+
+    # -- Running --
+
+    def run(self) -> None:
+        """Play the schedule, end all faults, and wait until the cluster is stable.
+
+        Raises
+        ------
+        Violation
+            An invariant was broken.
+        """
+        for step in self.schedule.steps:
+            self.virtual_time.at(step.at, getattr(self.faults, step.verb), *step.args)
+        last = max((step.at for step in self.schedule.steps), default=0.0)
+        self._play(until=last)
+        self.network.doubling = 0.0
+        complaint = None
+        for second in range(int(SETTLE)):
+            self._play(until=last + second + 1)
+            complaint = self.checks.unsettled()
+            if complaint is None and second >= 12:  # all faults have ended by then
+                self.plane.check_registry()
+                return
+        assert complaint is not None
+        raise complaint
+
+    def _play(self, until: float) -> None:
+        while self.virtual_time.step(until):
+            self.checks.after_step()
+            self.steps += 1
+            if self.steps > MAX_STEPS * (len(self.nodes) + len(self.hosts)):
+                raise Violation("everything comes to rest", f"{self.steps} steps were not enough")
+
+    def play(self, done: Callable[[], bool], seconds: float) -> None:
+        """Let time pass until `done` returns True, at most some seconds; then time stops.
+
+        Raises
+        ------
+        Violation
+            An invariant was broken.
+        """
+        until = self.virtual_time.now + seconds
+        while not done() and self.virtual_time.step(until):
+            self.checks.after_step()
+
+    def later(self, seconds: float, run: Callable[[], object]) -> None:
+        """Call a function after some seconds of true time."""
+        self.virtual_time.at(self.virtual_time.now + seconds, run)
+
+    # -- Nodes and hosts --
+
+    def _start_node(self, name: str) -> None:
+        self._lives[name] += 1
+        self.nodes[name] = SimulatedNode(self, name, self._lives[name], self._clocks[name])
+
+    def end_node(self, node: SimulatedNode, restart_after: float) -> None:
+        """End a worker process and everything on it; its nanny starts the next one."""
+        if not node.process.alive:
+            return
+        node.process.die()
+        if self.schedule.watched:
+            tell = partial(self.plane.process.run, self.plane.node_ended, node.name, node.address)
+            self.later(0.002, tell)
+        self.later(restart_after, partial(self._start_node, node.name))
+
+    def find_node(self, address: str) -> SimulatedNode | None:
+        """Return the live worker process at this address, if any."""
+        node = self.nodes[address.split(":", maxsplit=1)[0]]
+        return node if node.address == address and node.process.alive else None
+
+    def add_host(self, instance: SimulatedInstance) -> None:
+        """Record that an instance has started a host."""
+        hosts = self.hosts.setdefault(instance.spec.id, {})
+        hosts[instance] = None
+        if len(hosts) > 1:
+            self.duplicated[instance.spec.id] = None
+
+    def remove_host(self, instance: SimulatedInstance) -> None:
+        """Record that an instance's host has ended."""
+        hosts = self.hosts.get(instance.spec.id, {})
+        hosts.pop(instance, None)
+        if len(hosts) < 2:
+            self.duplicated.pop(instance.spec.id, None)

@@ -1,0 +1,278 @@
+"""Checks the invariants after every step, independently of the control machine's own records.
+
+The checks use the true time and the true state of every process, whatever the simulated clocks show.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from superlearner._util.immutable import immutable
+from superlearner.core.control.events import ControlEvent, NodeJoined, Quiesced, RestartRequested, TimerFired
+from superlearner.core.control.instructions import GiveUpNode, Instruction, Record, SetTimer, StartInstance
+from superlearner.core.durability.checkpoints import CheckpointVersion
+from superlearner.core.history import Event
+
+if TYPE_CHECKING:
+    from superlearner.testing.model.cluster import SimulatedCluster
+    from superlearner.testing.model.instance import SimulatedInstance, WriteResult
+    from superlearner.testing.model.node import SimulatedNode
+
+ONE_OWNER = "no two instances of a sandbox hold a valid lease at the same time"
+EPOCHS = "a name resolves to at most one (node, epoch), and epochs never go down"
+DURABLE = "an acknowledged durable write is not lost while fewer nodes fail than there are copies"
+FORWARD = "no caller sees the state of a durable sandbox go backwards, unless it was reset"
+MIGRATED = "a migration starts from the final checkpoint or rolls back"
+INTENSITY = "nothing is restarted more often than its intensity allows"
+LIVENESS = "once faults end and a quorum is back, every sandbox that should run does run"
+NOTHING_LEFT = "nothing is left behind of what was stopped"
+QUORUM = "without a quorum nothing is started"
+OUTWAITED = "a silent node is given up only when its lease has surely ended"
+ONCE = "a call takes effect at most once"
+CONSISTENT = "the machine is consistent"
+STALE = "a store accepts no checkpoint of an epoch that is over"
+
+
+class Violation(Exception):
+    """An invariant is broken.
+
+    Parameters
+    ----------
+    invariant
+        The invariant, as a sentence.
+    what
+        How it was broken.
+    """
+
+    def __init__(self, invariant: str, what: str) -> None:
+        super().__init__(f"{invariant}: {what}")
+        self.invariant, self.what = invariant, what
+
+
+@immutable
+class _AcknowledgedWrite:
+    """An acknowledged write, and its time."""
+
+    written: WriteResult
+    at: float
+
+
+class Checks:
+    """Records what happens in one simulated cluster, and checks it."""
+
+    def __init__(self, cluster: SimulatedCluster) -> None:
+        self._cluster = cluster
+        self._acks: defaultdict[str, list[_AcknowledgedWrite]] = defaultdict(list)
+        #: By destroyed or reset sandbox: its last epoch; later writes of that epoch or older ones do not count.
+        self._over: dict[str, int] = {}
+        #: By sandbox: its highest epoch in the registry. By (sandbox, epoch): its node.
+        self._epochs: dict[str, int] = {}
+        self._homes: dict[tuple[str, int], str] = {}
+        #: By address: when the control plane gave it up.
+        self._given_up: dict[str, float] = {}
+        #: By address: the incarnation that joined last.
+        self._lives: dict[str, int] = {}
+        #: By (address, sandbox): the lowest epoch that the store there may accept.
+        self._fences: Counter[tuple[str, str]] = Counter()
+        self._members: set[str] = set()
+        self._heard: set[str] = set()
+        #: By sandbox: when restarts by the control plane were granted, on its clock.
+        self._restarts: defaultdict[str, list[float]] = defaultdict(list)
+        self._in_place: defaultdict[tuple[str, int], list[float]] = defaultdict(list)
+        self._executed: Counter[str] = Counter()
+        #: By (sandbox, epoch) of a migration's target: the final checkpoint of the source.
+        self._final: dict[tuple[str, int], tuple[int, int]] = {}
+
+    def after_step(self) -> None:
+        """Check after every step that no sandbox has two owners."""
+        for sandbox in self._cluster.duplicated:
+            owners = [instance for instance in self._cluster.hosts[sandbox] if instance.answers]
+            if len(owners) > 1:
+                where = [f"{i.node.address} (epoch {i.epoch})" for i in owners]
+                raise Violation(ONE_OWNER, f"{sandbox!r} answers on {' and on '.join(where)}")
+
+    # -- The control plane --
+
+    def handled(self, event: ControlEvent, out: Sequence[Instruction]) -> None:
+        """Check an event of the control machine and the resulting instructions."""
+        if isinstance(event, NodeJoined):
+            self._lives[event.address] = event.incarnation
+        for instruction in out:
+            match instruction:
+                case StartInstance():
+                    self._started(instruction)
+                    if isinstance(event, Quiesced) and instruction.on_trial:
+                        self._final[event.sandbox, instruction.epoch] = event.epoch, event.seq
+                case GiveUpNode(_, address):
+                    self._given_up[address] = self._cluster.virtual_time.now
+                    if isinstance(event, TimerFired):
+                        self._check_lease_ended(address)
+                case Record(logged):
+                    self._recorded(logged)
+        self._count_restarts(event, out)
+
+    def _check_lease_ended(self, address: str) -> None:
+        node = self._cluster.find_node(address)
+        if node is not None and node.incarnation == self._lives[address] and node.lease.holds:
+            left = node.lease.until - node.process.time()
+            raise Violation(OUTWAITED, f"{address} is given up, and may answer for {left:.3f} s more")
+
+    def _started(self, start: StartInstance) -> None:
+        key = (start.spec.id, start.epoch)
+        if key in self._homes:
+            raise Violation(EPOCHS, f"epoch {start.epoch} of {start.spec.id!r} was given out twice")
+        self._homes[key] = start.node
+        if 2 * len(self._heard) <= len(self._members):
+            seen = f"{len(self._heard)} of {len(self._members)} nodes are heard of"
+            raise Violation(QUORUM, f"{start.spec.id!r} is started on {start.node!r} while {seen}")
+
+    def _recorded(self, event: Event) -> None:
+        match event.kind:
+            case "node_joined" | "node_recovered":
+                self._members.add(str(event.node))
+                self._heard.add(str(event.node))
+            case "node_suspected" | "node_lost":
+                self._heard.discard(str(event.node))
+            case "sandbox_destroyed" | "sandbox_reset":
+                self._acks.pop(str(event.sandbox), None)
+                self._restarts.pop(str(event.sandbox), None)
+                self._over[str(event.sandbox)] = max(
+                    epoch for sandbox, epoch in self._homes if sandbox == event.sandbox
+                )
+
+    def _count_restarts(self, event: ControlEvent, out: Sequence[Instruction]) -> None:
+        if isinstance(event, RestartRequested):
+            self._restarts.pop(event.sandbox, None)  # a requested restart resets the restart intensity
+        ended = {
+            i.event.sandbox
+            for i in out
+            if isinstance(i, Record) and i.event.kind in ("sandbox_exited", "start_failed")
+        }
+        for sandbox in filter(None, ended):
+            again = any(
+                (isinstance(i, StartInstance) and i.spec.id == sandbox)
+                or (isinstance(i, SetTimer) and i.token.startswith(f"{sandbox}#"))
+                or (isinstance(i, Record) and (i.event.kind, i.event.sandbox) == ("sandbox_lost", sandbox))
+                for i in out
+            )
+            if again:
+                policy = self._cluster.plane.state.policy
+                self._spend(
+                    self._restarts[sandbox], event.at, policy.max_restarts, policy.max_seconds, sandbox
+                )
+
+    @staticmethod
+    def _spend(spent: list[float], at: float, most: int, seconds: float, what: str) -> None:
+        spent.append(at)
+        recent = sum(at - seconds <= then for then in spent)
+        if recent > most:
+            raise Violation(INTENSITY, f"{what!r} was restarted {recent} times in {seconds} s, not {most}")
+
+    def compare_registry(self) -> None:
+        """Compare the whole registry with its earlier contents."""
+        for sandbox, record in self._cluster.plane.state.sandboxes.items():
+            if record.epoch < self._epochs.get(sandbox, 0):
+                raise Violation(EPOCHS, f"the epoch of {sandbox!r} went down to {record.epoch}")
+            self._epochs[sandbox] = record.epoch
+            home = self._homes.get((sandbox, record.epoch))
+            if record.node is not None and record.node != home:
+                raise Violation(
+                    EPOCHS, f"epoch {record.epoch} of {sandbox!r} is on {record.node}, not {home}"
+                )
+
+    # -- Nodes and instances --
+
+    def stored(self, node: SimulatedNode, version: CheckpointVersion) -> None:
+        """Check a checkpoint that a store has accepted."""
+        key = (node.address, version.sandbox)
+        if version.epoch < self._fences[key]:
+            what = f"{node.address} took epoch {version.epoch} of {version.sandbox!r}"
+            raise Violation(STALE, f"{what} after epoch {self._fences[key]}")
+        self._fences[key] = version.epoch
+
+    def dropped(self, node: SimulatedNode, sandbox: str, epoch: int) -> None:
+        """Record that a store has dropped the checkpoints of a destroyed sandbox."""
+        key = (node.address, sandbox)
+        self._fences[key] = max(self._fences[key], epoch + 1)
+
+    def acknowledged(self, written: WriteResult) -> None:
+        """Record a reply to a durable call: its write must not be lost."""
+        if written.holders and written.epoch > self._over.get(written.sandbox, 0):
+            self._acks[written.sandbox].append(_AcknowledgedWrite(written, self._cluster.virtual_time.now))
+
+    def serving(self, instance: SimulatedInstance) -> None:
+        """Check an instance that begins to serve: it must have restored the right checkpoint."""
+        over = self._over.get(instance.spec.id, 0)
+        if instance.epoch > over >= instance.restored[0] > 0:
+            what = f"epoch {instance.epoch} of {instance.spec.id!r} has the state of epoch {instance.restored[0]}"
+            raise Violation(NOTHING_LEFT, f"{what}, which was destroyed or reset")
+        if instance.restored < (final := self._final.pop(instance.key, instance.restored)):
+            raise Violation(
+                MIGRATED, f"{instance.spec.id!r} starts from {instance.restored} instead of {final}"
+            )
+        if not instance.state.checkpoints.on_trial:  # else its migration may have been rolled back
+            self.has_acknowledged_writes(instance)
+
+    def has_acknowledged_writes(self, instance: SimulatedInstance) -> None:
+        """Check that the state that callers can see has every acknowledged write."""
+        for ack in self._acks.get(instance.spec.id, ()):
+            if ack.written.value > instance.value and instance.answers:
+                missing = f"is not in epoch {instance.epoch} on {instance.node.address}: {instance.value}"
+                if kept := [address for address in ack.written.holders if self._has_it(address, ack)]:
+                    raise Violation(DURABLE, f"{ack.written}, which {kept} had, {missing}")
+                raise Violation(FORWARD, f"{ack.written} {missing}")
+
+    def _has_it(self, address: str, ack: _AcknowledgedWrite) -> bool:
+        """Tell whether a holder still has a write: it has neither died nor been given up. A cut link is no failure."""
+        return self._cluster.find_node(address) is not None and self._given_up.get(address, -1.0) < ack.at
+
+    def restarted_in_place(self, instance: SimulatedInstance, ended_at: float) -> None:
+        """Check the restart intensity of an instance that has restarted its host."""
+        spec = instance.spec
+        spent = self._in_place[instance.key]
+        self._spend(
+            spent, ended_at, spec.max_restarts, spec.max_seconds, f"{spec.id} on {instance.node.name}"
+        )
+
+    def executed(self, call: str) -> None:
+        """Check that a call is executed only once.
+
+        A call with a request id, whose name ends with ``*``, may be executed again if its effect was lost.
+        """
+        self._executed[call] += 1
+        if self._executed[call] > 1 and not call.endswith("*"):
+            raise Violation(ONCE, f"call {call} was carried out {self._executed[call]} times")
+
+    def applied(self, instance: SimulatedInstance, call: str) -> None:
+        """Check that the state does not contain the effect of a call with a request id that is executed now."""
+        if instance.host is not None and call in instance.host.applied:
+            where = f"epoch {instance.epoch} on {instance.node.address}"
+            raise Violation(ONCE, f"call {call} takes effect a second time in {where}")
+
+    # -- The end --
+
+    def unsettled(self) -> Violation | None:
+        """Return a violation if the cluster is not stable although all faults have ended."""
+        cluster = self._cluster
+        wanted = set()
+        for sandbox, record in cluster.plane.state.sandboxes.items():
+            if record.status == "running":
+                wanted.add((sandbox, record.epoch))
+                live = [i for i in cluster.hosts.get(sandbox, ()) if i.answers and i.epoch == record.epoch]
+                if not live:
+                    return Violation(
+                        LIVENESS, f"{sandbox!r} is said to run as epoch {record.epoch} and does not"
+                    )
+            elif record.status not in ("failed", "stopped"):
+                return Violation(LIVENESS, f"{sandbox!r} is still {record.status}: {record.reason}")
+        there = {key for node in cluster.nodes.values() for key in node.instances}
+        hosts = {instance.key for instances in cluster.hosts.values() for instance in instances}
+        if left := (there | hosts) - wanted:
+            return Violation(NOTHING_LEFT, f"instances {sorted(left)} are left")
+        if timers := [token for token in cluster.plane.timers if not token.startswith("lease of ")]:
+            return Violation(NOTHING_LEFT, f"timers {timers} are left")
+        if owed := list(cluster.plane.waiting):
+            return Violation(NOTHING_LEFT, f"requests {owed} are not answered")
+        return None

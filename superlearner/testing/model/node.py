@@ -1,0 +1,324 @@
+"""A simulated node: one worker process with its lease, checkpoint store and instances.
+
+The lease, `superlearner.cluster.node.lease.Lease`, and the checkpoint store are real; the lease uses the clock of the
+simulated machine.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any
+
+from superlearner.cluster.node.lease import Lease
+from superlearner.core.control.instructions import Addresses, StartInstance
+from superlearner.core.durability.checkpoints import CheckpointVersion
+from superlearner.core.durability.replies import Copies, SilentPeers, patience
+from superlearner.errors import StaleEpoch, StartFailed, SuperlearnerError
+from superlearner.testing.model.channels import ChannelPool
+from superlearner.testing.model.instance import LeaseExpired, SimulatedInstance, WriteResult
+from superlearner.testing.network import ConnectionEnd
+from superlearner.testing.virtual_time import EXPECTED, Clock, Promise, SimulatedProcess, Task
+
+if TYPE_CHECKING:
+    from superlearner.testing.model.cluster import SimulatedCluster
+
+#: Timeout in seconds for a peer to store or return a checkpoint, as on a real node.
+PEER_TIMEOUT = 5.0
+
+
+class SimulatedNode:
+    """One worker process of a node.
+
+    Parameters
+    ----------
+    cluster
+        The cluster that it belongs to.
+    name, life
+        The node's name, and the number of this worker process; together they make its address.
+    clock
+        Its machine's clock.
+    """
+
+    def __init__(self, cluster: SimulatedCluster, name: str, life: int, clock: Clock) -> None:
+        self.cluster, self.name, self.clock = cluster, name, clock
+        self.address = f"{name}:{life}"
+        self.process = SimulatedProcess(cluster.virtual_time, name, clock)
+        self.instances: dict[tuple[str, int], SimulatedInstance] = {}
+        self.store = cluster.parts.store()
+        self.incarnation = 1
+        self._began = self.process.time()
+        #: Additional seconds for starting a host or storing a checkpoint.
+        self.slow = 0.0
+        self._rng = random.Random(f"{cluster.schedule.seed} {self.address}")
+        self._starts: dict[Task, None] = {}
+        self._settling: dict[int, Promise] = {}
+        self._settles = 0
+        self._peers = ChannelPool(cluster.network, self.process, "peer")
+        self._silent = SilentPeers()
+        self._stream: ConnectionEnd | None = None
+        self.lease = Lease(
+            cluster.parts.lease(cluster.schedule.lease),
+            self._request_lease,
+            self._renew_hosts,
+            self._on_lease_expired,
+            self.process,
+        )
+        cluster.network.listen(self.address, self.process, self._accept)
+        self.process.on_death.append(self._end_hosts)
+        self.process.spawn(self._set_up())
+
+    async def _set_up(self) -> None:
+        await self.process.sleep(0.2)
+        while self._stream is None:
+            try:
+                stream: ConnectionEnd = await self.cluster.network.connect(
+                    self.process, "scheduler:1", "stream"
+                )
+            except OSError:
+                continue  # a worker retries until it reaches its scheduler
+            stream.on_message = self._on_order
+            stream.on_close = self._on_scheduler_gone
+            self._stream = stream
+        self._join()
+
+    def _join(self) -> None:
+        self.lease.begin()
+        who = {"node": self.name, "address": self.address, "incarnation": self.incarnation}
+        self.report("node_ready", **who, began=self._began)
+
+    def report(self, kind: str, **fields: Any) -> None:
+        """Send a report to the control plane; reports of one node arrive in order, some of them twice."""
+        if self._stream is not None:
+            self._stream.send((kind, fields), twice=True)
+
+    def _on_scheduler_gone(self) -> None:
+        """Close the worker, as Dask does when the scheduler is lost; its nanny starts the next one."""
+        self.process.spawn(self._tear_down())
+
+    async def _tear_down(self) -> None:
+        self.lease.end()
+        stops = [self.process.spawn(instance.stop()) for instance in list(self.instances.values())]
+        for stop in stops:
+            await stop
+        self.cluster.end_node(self, restart_after=0.5)
+
+    def _end_hosts(self) -> None:
+        for instance in self.instances.values():
+            if instance.host is not None:
+                instance.host.die()
+
+    # -- The lease --
+
+    def _request_lease(self, number: int) -> None:
+        self.report(
+            "node_heard", node=self.name, address=self.address, incarnation=self.incarnation, number=number
+        )
+
+    def _renew_hosts(self) -> None:
+        for instance in self.instances.values():
+            instance.renew()
+
+    def _on_lease_expired(self) -> None:
+        self._rejoin()
+
+    def _rejoin(self) -> None:
+        """Stop everything now, then join again like a new node."""
+        self.incarnation += 1
+        self.lease.end()
+        self.lease.until = 0.0
+        self.process.spawn(self._fence_all(self.incarnation))
+
+    async def _fence_all(self, incarnation: int) -> None:
+        for start in list(self._starts):
+            start.cancel()
+        ends = [self.process.spawn(instance.fence()) for instance in list(self.instances.values())]
+        for end in ends:
+            await end
+        await self.process.sleep(0.02)
+        if self.incarnation == incarnation:
+            self._join()
+
+    # -- Orders --
+
+    def _on_order(self, order: tuple[Any, ...]) -> None:
+        """Handle a message of the worker's stream: an order to start, or a response about the lease."""
+        match order:
+            case ("start", StartInstance() as start):
+                # Dask creates the actor in a thread, so it begins a moment later.
+                self.process.call_later(self._rng.uniform(0.001, 0.02), self._begin, start)
+            case ("granted", int(number)):
+                self.lease.granted(number)
+            case ("rejoin", int(incarnation)):
+                if incarnation == self.incarnation:
+                    self._rejoin()
+            case ("settled", int(number)):
+                if (taken := self._settling.pop(number, None)) is not None:
+                    taken.resolve()
+            case ("gone", str(address)):
+                self._peers.abandon(address)
+
+    def _begin(self, order: StartInstance) -> None:
+        if order.incarnation != self.incarnation:
+            return  # ordered for an earlier incarnation
+        task = self.process.spawn(self._start(order))
+        if not task.done:
+            self._starts[task] = None
+            task.then(lambda: self._starts.pop(task, None))
+
+    async def _start(self, order: StartInstance) -> None:
+        who = {"sandbox": order.spec.id, "node": self.name, "epoch": order.epoch, "cause": order.cause}
+        instance = SimulatedInstance(self, order)
+        self.instances[instance.key] = instance
+        try:
+            started = await instance.start()
+        except StartFailed as error:
+            self.forget(instance)
+            self.report("instance_start_failed", **who, reason=error.reason)
+        else:
+            self.report("instance_started", **who, **started)
+
+    def forget(self, instance: SimulatedInstance) -> None:
+        """Remove an instance."""
+        self.instances.pop(instance.key, None)
+
+    def start_time(self) -> float:
+        """Return the seconds that the next host needs to start."""
+        return self._rng.uniform(0.02, 0.1) + self.slow
+
+    # -- Checkpoints --
+
+    def put(self, version: CheckpointVersion, keep: int) -> None:
+        """Store a checkpoint on this node."""
+        self.store.put(version, keep)
+        self.cluster.checks.stored(self, version)
+
+    async def settled(self, patience: float) -> bool:
+        """Wait until the control plane has handled all reports so far; return False after `patience` seconds."""
+        self._settles += 1
+        taken = self._settling[self._settles] = Promise()
+        self.report("settle", number=self._settles)
+        try:
+            await self.process.within(patience, taken)
+        except TimeoutError:
+            return False
+        return True
+
+    async def replicate(
+        self, version: CheckpointVersion, peers: Addresses, keep: int, *, answers_wait: bool
+    ) -> Copies:
+        """Store a checkpoint on all peers at the same time; return where it is stored."""
+        if not self.lease.holds:
+            return Copies(stale=True)
+        asked = [
+            (node, address, self.process.spawn(self._ask_peer(address, "store", version, keep)))
+            for node, address in self._silent.choose(peers, needed=True)
+        ]
+        until = self.process.time() + patience(version.size, needed=not answers_wait)
+        for *_, task in asked:
+            answered = Promise()  # `within` would cancel the task itself
+            task.then(answered.resolve)
+            with suppress(TimeoutError):
+                await self.process.within(max(0.0, until - self.process.time()), answered)
+        copies = Copies()
+        for node, address, task in sorted(asked, key=lambda one: not one[2].done):
+            if not task.done and not copies.none:
+                self._mark_silent(address)
+                continue
+            try:
+                stored = await task
+            except TimeoutError:
+                self._mark_silent(address)
+            except OSError:
+                continue
+            else:
+                copies = copies.answered(node, stored=stored is True)
+        return copies
+
+    def _mark_silent(self, address: str) -> None:
+        """Send no checkpoints to a peer until it responds."""
+        if self._silent.add(address):
+            self.process.spawn(self._wait_for_peer(address))
+
+    async def _wait_for_peer(self, address: str) -> None:
+        with suppress(OSError):
+            await self._peers.ask(address, "running")
+        self._silent.heard(address)
+
+    async def fetch(self, sandbox: str, sources: Addresses) -> list[CheckpointVersion]:
+        """Return the checkpoints of this node and the sources, newest first, each once."""
+        found = {version.version: version for version in self.store.newest(sandbox)}
+        asked = [
+            self.process.spawn(self._ask_peer(address, "fetch", sandbox))
+            for _, address in sources
+            if address != self.address
+        ]
+        for task in asked:
+            with suppress(OSError):
+                for version in await task:
+                    found.setdefault(version.version, version)
+        return [found[key] for key in sorted(found, reverse=True)]
+
+    async def _ask_peer(self, address: str, *message: Any) -> Any:
+        """Return a peer's response; raise OSError if there is none in time."""
+        return await self.process.within(PEER_TIMEOUT, self.process.spawn(self._peers.ask(address, *message)))
+
+    # -- Requests --
+
+    def _accept(self, kind: str, end: ConnectionEnd) -> None:
+        kinds: dict[str, Callable[..., Any]] = {
+            "peer": self._peer,
+            "commands": self._command,
+            "calls": self._call,
+        }
+        serve = kinds[kind]
+
+        def take(message: tuple[Any, ...]) -> None:
+            number, *words = message
+            self.process.spawn(self._answer(end, number, serve(*words), fenced=kind == "calls"))
+
+        end.on_message = take
+
+    async def _answer(self, end: ConnectionEnd, number: int, work: Any, *, fenced: bool) -> None:
+        try:
+            answer = (number, True, await work)
+        except EXPECTED as error:
+            answer = (number, False, error)
+        if fenced and not self.lease.holds and not isinstance(answer[2], StaleEpoch):
+            # The request was handled, but the lease expired before the response: the caller cannot know the result.
+            answer = (number, False, LeaseExpired())
+        if isinstance(answer[2], WriteResult):
+            self.cluster.checks.acknowledged(answer[2])
+        end.send(answer)
+
+    async def _peer(self, verb: str, *words: Any) -> Any:
+        await self.process.sleep(0.001 + self.slow)
+        if verb == "running":
+            return None
+        if verb == "fetch":
+            return self.store.newest(*words)
+        if verb == "drop":
+            self.store.drop(*words)
+            self.cluster.checks.dropped(self, *words)
+            return None
+        try:
+            self.put(*words)
+        except SuperlearnerError as refusal:
+            return str(refusal)
+        return True
+
+    async def _command(self, verb: str, *words: Any) -> Any:
+        if verb == "drop":
+            return await self._peer(verb, *words)
+        sandbox, epoch, method, *more = words
+        instance = self.instances.get((sandbox, epoch))
+        if instance is None:
+            raise LookupError(sandbox, epoch)
+        return await getattr(instance, method)(*more)
+
+    async def _call(self, sandbox: str, epoch: int, call: str, durable: bool) -> Any:
+        instance = self.instances.get((sandbox, epoch))
+        if instance is None or not self.lease.holds:
+            raise StaleEpoch(sandbox, epoch)
+        return await instance.call(call, durable=durable)

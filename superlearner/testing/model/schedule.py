@@ -1,0 +1,182 @@
+"""Schedules of a simulated cluster: client requests and faults with their times, as data that can be replayed."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import Any
+
+from superlearner._util.immutable import immutable
+
+NODES = ("alpha", "beta", "gamma", "delta", "epsilon")
+CLIENTS = ("ann", "bob")
+SANDBOXES = ("shop", "bank", "mail")
+#: Maximum number of steps shown; of longer schedules, only the number is shown.
+MAX_SHOWN = 500
+
+
+@immutable
+class Step:
+    """One request or fault; ``verb`` is the name of a method of `superlearner.testing.model.steps.Faults`.
+
+    >>> print(Step(1.5, "cut", ("alpha", "beta", 3.0)))
+      1.500 cut('alpha', 'beta', 3.0)
+    """
+
+    #: Seconds since the start.
+    at: float
+    verb: str
+    args: tuple[Any, ...] = ()
+
+    def __str__(self) -> str:
+        return f"{self.at:7.3f} {self.verb}({', '.join(map(repr, self.args))})"
+
+
+@immutable
+class Schedule:
+    """A run: the same schedule always gives the same trace.
+
+    >>> schedule = Schedule.generate(7)
+    >>> schedule == Schedule.generate(7), schedule.only([0]).steps == schedule.steps[:1]
+    (True, True)
+    """
+
+    #: The seed of delays and clocks; for `generate`, also of the steps.
+    seed: int
+    nodes: tuple[str, ...] = NODES[:3]
+    #: Length of the nodes' leases in seconds.
+    lease: float = 3.0
+    #: Whether the exit of a worker process is detected immediately, as on one machine; else only by its lease.
+    watched: bool = True
+    steps: tuple[Step, ...] = ()
+    #: Whether replies of sandboxes wait until their effect is stored.
+    durable: bool = True
+
+    @classmethod
+    def generate(cls, seed: int, nodes: int | None = None, sandboxes: int | None = None) -> Schedule:
+        """Generate a schedule with these numbers of nodes and sandboxes; None: a few, chosen at random.
+
+        With more nodes, more happens in the same time.
+        """
+        rng = random.Random(seed)
+        names = _names(NODES, rng.choice((3, 3, 4, 5)) if nodes is None else nodes)
+        spaces = _names(SANDBOXES, rng.choice((1, 2, 3)) if sandboxes is None else sandboxes)
+        steps = list(_draw(rng, names, spaces))
+        watched, durable = rng.random() < 0.4, rng.random() < 0.8
+        if len(names) <= _NODES_TO_A_CLUSTER and rng.random() < 0.4:
+            steps += _threaten_state(rng, names, spaces, until=max(step.at for step in steps))
+        steps.sort(key=lambda step: step.at)
+        return cls(seed, names, watched=watched, durable=durable, steps=tuple(steps))
+
+    def only(self, kept: Sequence[int]) -> Schedule:
+        """Return a copy with only these steps, given by index."""
+        return replace(self, steps=tuple(self.steps[n] for n in kept))
+
+    def __str__(self) -> str:
+        how = "ends of processes are seen" if self.watched else "only leases tell"
+        nodes = ", ".join(self.nodes) if len(self.nodes) <= len(NODES) else f"{len(self.nodes):,}"
+        answers = "answers are durable" if self.durable else "answers do not wait for copies"
+        head = f"seed {self.seed}: nodes {nodes}; lease {self.lease} s; {how}; {answers}"
+        steps = [f"{len(self.steps):,} steps"] if len(self.steps) > MAX_SHOWN else map(str, self.steps)
+        return "\n".join([head, *steps])
+
+
+#: Relative frequency of each fault.
+_WEIGHTS = {
+    "crash": 3,
+    "pause": 3,
+    "isolate": 3,
+    "fade": 3,
+    "cut": 4,
+    "part": 2,
+    "break_": 3,
+    "kill": 4,
+    "exit": 2,
+    "slow": 2,
+    "lag": 2,
+    "move": 5,
+    "restart": 2,
+    "destroy": 2,
+    "create": 2,
+    "hold_up": 1,
+}
+
+
+#: With more nodes, the number of faults is multiplied once per this many nodes; and the maximum size of a partition.
+_NODES_TO_A_CLUSTER = 50
+_MOST_PARTED = 20
+
+
+def _names(few: tuple[str, ...], number: int) -> tuple[str, ...]:
+    """Return that many names: the usual ones if there are enough."""
+    return few[:number] if number <= len(few) else tuple(f"{few[0]}-{n}" for n in range(number))
+
+
+def _draw(rng: random.Random, nodes: tuple[str, ...], sandboxes: tuple[str, ...]) -> Iterator[Step]:
+    times = max(1, len(nodes) // _NODES_TO_A_CLUSTER)
+    for sandbox in sandboxes:
+        restart = rng.choice(("permanent", "permanent", "permanent", "transient", "temporary"))
+        yield Step(0.6, "create", (rng.choice(CLIENTS), sandbox, rng.choice(("auto", *nodes)), restart, 2))
+    verbs, weights = zip(*_WEIGHTS.items(), strict=True)
+    # Faults come in bursts, because most bugs need two of them at about the same time.
+    at = 1.5
+    for _ in range(times * rng.randint(4, 14)):
+        at += rng.choice((0.01, 0.05, 0.3, 1.0, 3.0)) * rng.uniform(0.5, 1.5) / times
+        verb = rng.choices(verbs, weights)[0]
+        yield Step(round(at, 3), verb, _arguments(rng, verb, nodes, sandboxes))
+    for n in range(times * rng.randint(10, 25)):
+        when = round(rng.uniform(1.0, at + 4.0), 3)
+        durable, has_id = rng.random() < 0.6, rng.random() < 0.5
+        yield Step(when, "call", (rng.choice(CLIENTS), rng.choice(sandboxes), n, durable, has_id))
+
+
+def _threaten_state(
+    rng: random.Random, nodes: tuple[str, ...], sandboxes: tuple[str, ...], until: float
+) -> Iterator[Step]:
+    """Yield a fault that endangers the state of a sandbox, a step that needs that state, and later a reset."""
+    client, sandbox, at = rng.choice(CLIENTS), rng.choice(sandboxes), rng.uniform(1.5, until)
+    faults = {"poison": (sandbox, 3.0), "raise_": (sandbox,), "crash_all": (rng.choice((0.2, 1.0, 4.0)),)}
+    fault, then = rng.choice(list(faults)), rng.choice(("move", "move", "kill", "restart", "crash"))
+    yield Step(round(at, 3), fault, faults[fault])
+    yield Step(round(at + rng.uniform(0.0, 2.0), 3), then, _arguments(rng, then, nodes, (sandbox,)))
+    yield Step(round(at + rng.uniform(2.0, 6.0), 3), "reset", (client, sandbox))
+
+
+def _arguments(
+    rng: random.Random, verb: str, nodes: tuple[str, ...], sandboxes: tuple[str, ...]
+) -> tuple[Any, ...]:
+    node, client, sandbox = rng.choice(nodes), rng.choice(CLIENTS), rng.choice(sandboxes)
+    seconds = round(rng.choice((0.2, 1.0, 3.2, 7.0)) * rng.uniform(0.7, 1.3), 3)
+    match verb:
+        case "crash" | "pause" | "isolate":
+            return node, seconds
+        case "part":
+            most = min(len(nodes) - 1, _MOST_PARTED)
+            return tuple(rng.sample(nodes, rng.randint(1, most))), seconds
+        case "hold_up":
+            return (seconds / 3,)
+        case "cut":
+            one, other = rng.sample((*nodes, *CLIENTS, "scheduler", "scheduler"), 2)
+            return one, other, seconds
+        case "break_":
+            kind = rng.choice(("stream", "commands", "commands", "peer", "calls", "control"))
+            return {
+                "stream": (node, "scheduler", kind),
+                "commands": ("scheduler", node, kind),
+                "peer": (node, rng.choice(nodes), kind),
+                "calls": (client, node, kind),
+                "control": (client, "scheduler", kind),
+            }[kind]
+        case "kill":
+            return (sandbox,)
+        case "exit":
+            return sandbox, rng.choice(("normal", "crash"))
+        case "slow" | "lag" | "fade":
+            return node, round(rng.uniform(0.1, 1.0), 3), seconds
+        case "move":
+            return client, sandbox, rng.choice(("auto", *nodes))
+        case "create":
+            return client, sandbox, "auto", "permanent", 2
+        case _:
+            return client, sandbox

@@ -1,0 +1,149 @@
+"""The steps of a simulation: one method for each verb. All faults end by themselves."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+from superlearner.core.spec import Checkpoint, Durability, SandboxSpec
+from superlearner.core.supervision.restart import Restart
+from superlearner.testing.model.instance import SimulatedInstance
+from superlearner.testing.virtual_time import SimulatedProcess
+
+if TYPE_CHECKING:
+    from superlearner.testing.model.cluster import SimulatedCluster
+
+#: Timeout of calls in seconds.
+CALL_TIMEOUT = 8.0
+
+
+class Faults:
+    """Executes the steps of a schedule."""
+
+    def __init__(self, cluster: SimulatedCluster) -> None:
+        self._cluster = cluster
+
+    # -- Requests of clients --
+
+    def _ask(self, client: str, verb: str, *words: object) -> None:
+        asking = self._cluster.clients[client]
+        asking.process.spawn(asking.ask(verb, *words))
+
+    def create(self, client: str, sandbox: str, node: str, restart: Restart, copies: int) -> None:
+        """Request a new sandbox."""
+        durability: Durability = "reply" if self._cluster.schedule.durable else "interval"
+        checkpoint = Checkpoint(copies=copies, durability=durability)
+        spec = SandboxSpec(sandbox, node=node, restart=restart, checkpoint=checkpoint)
+        self._ask(client, "create", spec)
+
+    def destroy(self, client: str, sandbox: str) -> None:
+        """Request the end of a sandbox."""
+        self._ask(client, "destroy", sandbox)
+
+    def restart(self, client: str, sandbox: str) -> None:
+        """Request a restart."""
+        self._ask(client, "restart", sandbox)
+
+    def reset(self, client: str, sandbox: str) -> None:
+        """Request that a failed sandbox starts from scratch."""
+        self._ask(client, "reset", sandbox)
+
+    def move(self, client: str, sandbox: str, node: str) -> None:
+        """Request a migration."""
+        self._ask(client, "move", sandbox, node)
+
+    def call(self, client: str, sandbox: str, number: int, durable: bool, has_id: bool) -> None:
+        """Increment the counter of a sandbox; the reply to a durable call waits until its copies are stored."""
+        calling = self._cluster.clients[client]
+        name = f"{number}{'*' if has_id else ''}"
+        work = calling.call(sandbox, name, durable=durable, timeout=CALL_TIMEOUT)
+        calling.process.spawn(work)
+
+    # -- Faults --
+
+    def crash(self, node: str, seconds: float) -> None:
+        """Kill a node's worker process; its nanny starts the next one after some seconds."""
+        self._cluster.end_node(self._cluster.nodes[node], restart_after=seconds)
+
+    def crash_all(self, seconds: float) -> None:
+        """Kill all worker processes at the same time, and with them every replica."""
+        for node in self._cluster.schedule.nodes:
+            self.crash(node, seconds)
+
+    def pause(self, node: str, seconds: float) -> None:
+        """Freeze a node's worker process; its hosts continue until their lease expires."""
+        self._freeze(self._cluster.nodes[node].process, seconds)
+
+    def hold_up(self, seconds: float) -> None:
+        """Freeze the scheduler."""
+        self._freeze(self._cluster.plane.process, seconds)
+
+    def _freeze(self, process: SimulatedProcess, seconds: float) -> None:
+        process.freeze()
+        self._cluster.later(seconds, process.thaw)
+
+    def cut(self, one: str, other: str, seconds: float) -> None:
+        """Cut the link between two processes; messages sent meanwhile arrive afterwards."""
+        self._cluster.network.cut(one, other)
+        self._cluster.later(seconds, lambda: self._cluster.network.heal(one, other))
+
+    def isolate(self, node: str, seconds: float) -> None:
+        """Disconnect a node from all other processes."""
+        for other in ("scheduler", *self._cluster.schedule.nodes, *self._cluster.clients):
+            if other != node:
+                self.cut(node, other, seconds)
+
+    def part(self, nodes: tuple[str, ...], seconds: float) -> None:
+        """Disconnect some nodes from the other nodes, but not from the scheduler and the clients."""
+        for one in nodes:
+            for other in self._cluster.schedule.nodes:
+                if other not in nodes:
+                    self.cut(one, other, seconds)
+
+    def break_(self, one: str, other: str, kind: str) -> None:
+        """Break the connections of one kind opened by `one` to `other`; messages in transit are lost."""
+        self._cluster.network.break_(one, other, kind)
+
+    def slow(self, node: str, by: float, seconds: float) -> None:
+        """Slow down a node's disk: starting hosts and storing checkpoints takes `by` seconds longer."""
+        slowed = self._cluster.nodes[node]
+        slowed.slow = by
+        self._cluster.later(seconds, partial(setattr, slowed, "slow", 0.0))
+
+    def lag(self, name: str, by: float, seconds: float) -> None:
+        """Delay all messages from and to a node by `by` seconds."""
+        self._cluster.network.slow_down(name, by)
+        self._cluster.later(seconds, lambda: self._cluster.network.slow_down(name, 0.0))
+
+    def fade(self, node: str, by: float, seconds: float) -> None:
+        """Delay all messages from and to a node, then disconnect it, as a failing link would."""
+        self.lag(node, by, 2.5)
+        self._cluster.later(2.5, lambda: self.isolate(node, seconds))
+
+    def kill(self, sandbox: str) -> None:
+        """Kill the OS process of a sandbox."""
+        for instance in self._owners(sandbox):
+            if instance.host is not None:
+                instance.host.die()
+
+    def exit(self, sandbox: str, reason: str) -> None:
+        """End the application of a sandbox, as if by itself."""
+        for instance in self._owners(sandbox):
+            if instance.host is not None:
+                instance.host.exit(reason)
+
+    def raise_(self, sandbox: str) -> None:
+        """Make the handler of a sandbox's next call raise, which crashes its process."""
+        for instance in self._owners(sandbox):
+            if instance.host is not None:
+                instance.host.raises = True
+
+    def poison(self, sandbox: str, seconds: float) -> None:
+        """Make the checkpoints that a sandbox takes in the next seconds unloadable, with valid checksums."""
+        for instance in self._owners(sandbox):
+            if instance.host is not None:
+                instance.host.loadable = False
+                self._cluster.later(seconds, partial(setattr, instance.host, "loadable", True))
+
+    def _owners(self, sandbox: str) -> list[SimulatedInstance]:
+        return [i for i in self._cluster.hosts.get(sandbox, ()) if i.answers]

@@ -1,0 +1,98 @@
+"""The result of one nemesis run: verdicts, figures, and the history, which can be written to a file."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from dataclasses import field
+from pathlib import Path
+
+from superlearner._util.immutable import immutable
+from superlearner.core.checking.operations import Operation
+from superlearner.core.checking.verdicts import Recovery, Verdict, Window, median_and_worst, together
+from superlearner.core.history import Event
+from superlearner.testing.model.schedule import Step
+from superlearner.testing.nemesis.fault_schedule import FaultSchedule
+
+
+@immutable
+class ExecutedStep:
+    """One step of a schedule, with its result."""
+
+    step: Step
+    #: Seconds since the start of the run.
+    at: float
+    #: The error code if it was refused, for example because the node was down already; None if it was executed.
+    refused: str | None = None
+
+    def __str__(self) -> str:
+        text = f"{self.at:7.3f} {str(self.step).lstrip().partition(' ')[2]}"
+        return text if self.refused is None else f"{text}: {self.refused}"
+
+
+@immutable
+class NemesisReport:
+    """The result of one run; its text is a readable report."""
+
+    schedule: FaultSchedule
+    verdicts: tuple[Verdict, ...]
+    done: tuple[ExecutedStep, ...]
+    #: Unix time of the start. The times of operations are relative to it, those of events are Unix times.
+    began: float
+    operations: tuple[Operation, ...] = field(repr=False)
+    events: tuple[Event, ...] = field(repr=False)
+    recoveries: tuple[Recovery, ...] = field(repr=False)
+    windows: tuple[Window, ...] = field(repr=False)
+
+    @property
+    def verdict(self) -> bool | None:
+        """True if every promise was kept, False if one was broken, None if that is unknown."""
+        return together(self.verdicts)
+
+    def count(self, outcome: str) -> int:
+        """Count the operations with this outcome."""
+        return sum(operation.outcome == outcome for operation in self.operations)
+
+    def lines(self) -> Iterator[str]:
+        """Yield the history as JSON lines: the schedule, then operations and events in the order of their times."""
+        yield json.dumps(
+            {
+                "seed": self.schedule.seed,
+                "nodes": self.schedule.nodes,
+                "seconds": self.schedule.seconds,
+                "began": self.began,
+                "steps": [[d.at, d.step.verb, d.step.args, d.refused] for d in self.done],
+                "verdicts": [[v.word, v.promise, v.why] for v in self.verdicts],
+            }
+        )
+        rows = [(self.began + o.invoked, {"operation": o.as_dict()}) for o in self.operations]
+        rows += [(e.at, {"event": e.as_dict()}) for e in self.events]
+        for _, row in sorted(rows, key=lambda row: row[0]):
+            yield json.dumps(row, default=str)
+
+    def write(self, path: Path) -> Path:
+        """Write the history to a file of JSON lines; return its path."""
+        path.write_text("".join(f"{line}\n" for line in self.lines()), encoding="utf-8")
+        return path
+
+    def __str__(self) -> str:
+        typical, worst = median_and_worst(recovery.seconds for recovery in self.recoveries)
+        share = self.count("ok") / len(self.operations) if self.operations else 0.0
+        lowest = min((window.share for window in self.windows), default=0.0)
+        figures = (
+            f"{len(self.operations)} operations: {self.count('ok')} answered, {self.count('failed')} refused, "
+            f"{self.count('unknown')} unknown; {share:.0%} available, {lowest:.0%} in the worst second"
+        )
+        recovered = (
+            "nothing was broken" if typical is None else f"{typical:.3f} s median, {worst:.3f} s worst"
+        )
+        head = f"seed {self.schedule.seed}: nodes {', '.join(self.schedule.nodes)}; {self.schedule.seconds:g} s (real)"
+        return "\n".join(
+            [
+                head,
+                *map(str, self.done),
+                *map(str, self.verdicts),
+                figures,
+                f"answers after a fault: {recovered}",
+            ]
+        )

@@ -1,0 +1,179 @@
+"""What a run of the nemesis can have beside its clients: a large state, a small disk that fills, a stepped clock."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import Any, Self
+
+from superlearner.core.checking.verdicts import Verdict
+from superlearner.errors import SuperlearnerError
+from superlearner.otp import GenServer, Reply, child, supervisor
+
+ARCHIVE = "archive"
+#: Bytes of a block of the large state.
+BLOCK = 2**20
+#: Seconds between two changes of it.
+PAUSE = 0.25
+WHOLE = "a large state is whole, whatever it was restored from"
+
+
+def _block(change: int) -> bytes:
+    return change.to_bytes(8) * (BLOCK // 8)
+
+
+class Archive(GenServer):
+    """Keeps blocks; each change writes the next one anew, full of the change's number."""
+
+    def init(self, blocks: int) -> Any:
+        """Start with blocks that nothing has changed."""
+        return 0, [_block(0)] * blocks
+
+    def handle_call(self, request: str, sender: Any, state: Any) -> Any:
+        """Handle ``change``, which returns its number, and ``damaged``, which returns the blocks that are not right."""
+        changes, blocks = state
+        if request == "damaged":
+            last = [changes - (changes - place) % len(blocks) for place in range(len(blocks))]
+            wrong = [place for place, change in enumerate(last) if blocks[place] != _block(max(0, change))]
+            return Reply((changes, wrong), state)
+        changes += 1
+        blocks[changes % len(blocks)] = _block(changes)
+        return Reply(changes, (changes, blocks))
+
+
+class LargeState:
+    """The archive of a run, and who changes it all the time.
+
+    Parameters
+    ----------
+    cluster
+        The run's cluster, with ``asynchronous=True``.
+    size
+        Bytes of its state.
+    """
+
+    def __init__(self, cluster: Any, size: int) -> None:
+        self._cluster = cluster
+        self._blocks = max(1, size // BLOCK)
+        self._answered = 0
+
+    async def create(self) -> None:
+        """Create it."""
+        tree = supervisor([child(Archive, self._blocks, id=ARCHIVE, name=ARCHIVE)], max_restarts=0)
+        await self._cluster.create_sandbox(ARCHIVE, tree, max_restarts=1000, max_seconds=1.0)
+
+    async def work(self, stop: asyncio.Event) -> None:
+        """Change it until `stop` is set."""
+        while not stop.is_set():
+            with suppress(SuperlearnerError):
+                await self._cluster.sandbox(ARCHIVE).call(ARCHIVE, "change", timeout=5.0)
+                self._answered += 1
+            await asyncio.sleep(PAUSE)
+
+    async def judge(self) -> Verdict:
+        """Look at each of its blocks."""
+        changes, wrong = await self._cluster.sandbox(ARCHIVE).call(ARCHIVE, "damaged", timeout=60.0)
+        why = f"{self._blocks} MiB, {self._answered} changes were answered, {changes} are there"
+        return Verdict(WHOLE, holds=not wrong, why=f"{why}; wrong blocks: {wrong}" if wrong else why)
+
+
+@contextmanager
+def _environment(name: str, value: str) -> Iterator[None]:
+    """Set a variable for the processes that start in this block."""
+    before = os.environ.get(name)
+    os.environ[name] = value
+    try:
+        yield
+    finally:
+        if before is None:
+            del os.environ[name]
+        else:
+            os.environ[name] = before
+
+
+class SmallDisk:
+    """A small file system that holds everything of a cluster, and can be filled.
+
+    Parameters
+    ----------
+    folder
+        A folder on it, such as a tmpfs with a limit.
+    """
+
+    def __init__(self, folder: Path) -> None:
+        self._folder = folder
+        self._fill = folder / "filled"
+
+    @contextmanager
+    def in_use(self) -> Iterator[None]:
+        """Let a cluster that starts in this block keep its files there."""
+        usual, tempfile.tempdir = tempfile.tempdir, str(self._folder)
+        try:
+            with _environment("TMPDIR", str(self._folder)):
+                yield
+        finally:
+            tempfile.tempdir = usual
+
+    async def fill_disk(self) -> Self:
+        """Take every free byte; `revert` gives them back."""
+        await asyncio.to_thread(self._take_all)
+        return self
+
+    async def revert(self) -> None:
+        """Give the bytes back."""
+        self._fill.unlink(missing_ok=True)
+
+    def _take_all(self) -> None:
+        with suppress(OSError), self._fill.open("ab", buffering=0) as file:
+            while True:
+                file.write(bytes(2**16))
+
+
+#: Every Python process of the cluster loads this when it starts. A file's time tells how far its clock is ahead: it can
+#: be set in one step, and on a full disk.
+_SITE = """
+import os, time
+_now = time.time_ns
+time.time_ns = lambda: _now() + os.stat({path!r}).st_mtime_ns - {unset}
+time.time = lambda: time.time_ns() / 1e9
+"""
+#: The time of that file, in nanoseconds, while the clock is right.
+_UNSET = 2 * 10**18
+
+
+class SteppedClock:
+    """The wall clock of a cluster's processes, which can be set; this machine's own clock is never changed."""
+
+    def __init__(self) -> None:
+        #: Whether the cluster's times no longer compare with this machine's.
+        self.stepped = False
+        self._ahead = 0.0
+        self._file: Path | None = None
+
+    @contextmanager
+    def in_use(self) -> Iterator[None]:
+        """Let the processes of a cluster that starts in this block read this clock."""
+        with tempfile.TemporaryDirectory(prefix="clock-") as folder:
+            self._file = Path(folder, "ahead")
+            self._file.touch()
+            _set_time(self._file, 0.0)
+            Path(folder, "sitecustomize.py").write_text(_SITE.format(path=str(self._file), unset=_UNSET))
+            others = os.environ.get("PYTHONPATH")
+            with _environment("PYTHONPATH", os.pathsep.join(filter(None, (folder, others)))):
+                yield
+
+    async def step_clock(self, seconds: float) -> None:
+        """Set the clock forwards, or backwards by negative seconds."""
+        assert self._file is not None, "no cluster reads this clock"
+        self.stepped = True
+        self._ahead += seconds
+        _set_time(self._file, self._ahead)
+
+
+def _set_time(file: Path, ahead: float) -> None:
+    at = _UNSET + round(ahead * 1e9)
+    os.utime(file, ns=(at, at))

@@ -1,0 +1,214 @@
+"""The nemesis's workload: a register, a counter and a durable actor, and clients that record all their calls.
+
+All three store the numbers of all operations that changed them, so the final state shows lost and duplicated ones.
+Every reply names the instance that sent it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import random
+import time
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import Any
+
+from superlearner.core.checking.operations import Operation
+from superlearner.core.spec import Checkpoint
+from superlearner.errors import CallTimeout, SuperlearnerError
+from superlearner.otp import GenServer, Reply, child, self_, supervisor
+
+REGISTER, COUNTER, ACTOR = SUBJECTS = "register", "counter", "actor"
+#: The requests to each sandbox; repeated entries are more frequent.
+KINDS = {
+    REGISTER: ("read", "write", "write", "cas"),
+    COUNTER: ("read", "increment", "increment"),
+    ACTOR: ("read", "increment", "increment"),
+}
+#: The requests that change a state.
+CHANGES = ("write", "cas", "increment")
+#: Timeout of a request, and pause after it, in seconds.
+PATIENCE, PAUSE = 2.0, 0.01
+
+
+class Poison:
+    """Can always be pickled, but not unpickled while a marker file exists; like a database that is locked."""
+
+    def __init__(self, marker: str) -> None:
+        self.marker = marker
+
+    def __setstate__(self, state: dict[str, str]) -> None:
+        self.marker = state["marker"]
+        if Path(self.marker).exists():
+            raise OSError("the nemesis has poisoned this checkpoint")
+
+
+class Remembering(GenServer):
+    """Keeps ``(value, numbers of the operations that changed it, poison)``, and replies ``(value, who)``."""
+
+    def init(self, value: Any) -> Any:
+        """Start with a value and no operations."""
+        return value, (), None
+
+    def handle_cast(self, message: Any, state: Any) -> Any:
+        """Crash."""
+        raise RuntimeError("the nemesis has crashed this handler")
+
+    def handle_call(self, request: Any, sender: Any, state: Any) -> Any:
+        """Handle ``(kind, number, argument)``."""
+        kind, number, argument = request
+        value, applied, poison = state
+        who = f"{str(self_())[1:].partition('.')[0]} {os.getpid()}"
+        changed = (*applied, number)
+        match kind:
+            case "read":
+                return Reply((value, who), state)
+            case "write":
+                return Reply((None, who), (argument, changed, poison))
+            case "increment":
+                return Reply((value + 1, who), (value + 1, changed, poison))
+            case "cas" if value == argument[0]:
+                return Reply((True, who), (argument[1], changed, poison))
+            case "cas":
+                return Reply((False, who), state)
+            case "poison":
+                return Reply((None, who), (value, applied, Poison(argument)))
+            case "applied":
+                return Reply((applied, who), state)
+            case _:
+                raise ValueError(f"There is no operation {kind!r}.")
+
+
+class RememberingActor:
+    """The counter as an actor."""
+
+    def __init__(self) -> None:
+        self.state = Remembering().init(0)
+
+    async def handle(self, request: Any) -> Any:
+        """Handle a request as `Remembering` does."""
+        reply = Remembering().handle_call(request, None, self.state)
+        self.state = reply.state
+        return reply.value
+
+
+def application(name: str) -> Any:
+    """Return the supervision tree of the register or the counter."""
+    value = None if name == REGISTER else 0
+    return supervisor([child(Remembering, value, id=name, name=name, recover=True)])
+
+
+#: Passed to the cluster by their import paths.
+register, counter = application(REGISTER), application(COUNTER)
+
+
+async def create(cluster: Any, name: str) -> None:
+    """Create one of the sandboxes; their replies are durable."""
+    if name == ACTOR:
+        await cluster.actor(RememberingActor, name=name, durable=True, max_restarts=1000, max_seconds=1.0)
+        return
+    await cluster.create_sandbox(
+        name,
+        f"{__name__}:{name}",
+        # The counter also takes checkpoints at intervals, to test them together with those for durable replies.
+        checkpoint=Checkpoint(every=None if name == REGISTER else 0.1, durability="reply"),
+        max_restarts=1000,
+        max_seconds=1.0,
+    )
+
+
+async def ask(
+    cluster: Any, subject: str, kind: str, number: int | str, argument: Any, patience: float = PATIENCE
+) -> tuple[Any, str | None]:
+    """Execute one operation; return its value, and the instance that replied, if known.
+
+    Calls to the counter and the actor have request ids, so they are retried until there is a reply. That may be the
+    recorded reply of an earlier instance.
+    """
+    request, sandbox = (kind, number, argument), cluster.sandbox(subject)
+    if subject == REGISTER:
+        value, who = await sandbox.call(REGISTER, request, timeout=patience)
+        return value, who
+    if subject == COUNTER:
+        value, _ = await sandbox.call(COUNTER, request, timeout=patience, request_id=f"request-{number}")
+        return value, None
+    try:
+        async with asyncio.timeout(patience):
+            value, _ = await (await cluster.actor(ACTOR)).handle(request)
+    except TimeoutError:
+        raise CallTimeout(ACTOR, patience) from None
+    return value, None
+
+
+class Client:
+    """One client, which sends one request after the other and records the results.
+
+    Parameters
+    ----------
+    name
+        Its name in the history.
+    cluster
+        Its own connection, with ``asynchronous=True``.
+    seed
+        Determines its requests, together with its name.
+    numbers
+        Returns a unique number for each operation.
+    note
+        Called with each operation when it has ended.
+    """
+
+    def __init__(
+        self,
+        name: str,
+        cluster: Any,
+        seed: int,
+        numbers: Callable[[], int],
+        note: Callable[[Operation], None],
+    ) -> None:
+        self.name = name
+        self._cluster = cluster
+        self._chance = random.Random(f"{seed} {name}")
+        self._numbers = numbers
+        self._note = note
+
+    async def work(self, stop: asyncio.Event, subjects: Sequence[str]) -> None:
+        """Send requests until `stop` is set."""
+        while not stop.is_set():
+            subject = self._chance.choice(subjects)
+            kind = self._chance.choice(KINDS[subject])
+            await self.once(subject, kind, self._argument(kind))
+            await asyncio.sleep(PAUSE * self._chance.uniform(0.5, 1.5))
+
+    async def once(self, subject: str, kind: str, argument: Any = None) -> Operation:
+        """Send one request; return the recorded operation."""
+        number, invoked = self._numbers(), time.monotonic()
+        asked = {"kind": kind, "argument": argument, "subject": subject, "number": number}
+        try:
+            async with asyncio.timeout(2 * PATIENCE):
+                value, who = await ask(self._cluster, subject, kind, number, argument)
+        except (SuperlearnerError, TimeoutError) as error:
+            definite = isinstance(error, SuperlearnerError) and error.definite
+            reason = getattr(error, "code", "call_timeout")
+            operation = Operation(
+                self.name,
+                invoked=invoked,
+                outcome="failed" if definite else "unknown",
+                reason=reason,
+                **asked,
+            )
+        else:
+            operation = Operation(
+                self.name, invoked=invoked, completed=time.monotonic(), value=value, by=who, **asked
+            )
+        self._note(operation)
+        return operation
+
+    def _argument(self, kind: str) -> Any:
+        few = self._chance.randrange(5)
+        match kind:
+            case "write":
+                return few
+            case "cas":
+                return few, self._chance.randrange(5)
+        return None

@@ -1,0 +1,292 @@
+"""`VirtualCluster`: a whole cluster in this interpreter."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+import time
+from collections.abc import Awaitable, Callable, Coroutine, Iterator
+from contextlib import contextmanager
+from typing import Any, TypeVar, cast
+
+from superlearner.cluster.client.manager import Manager
+from superlearner.cluster.client.observer import current_observer
+from superlearner.cluster.client.runner import Runner
+from superlearner.cluster.client.session import Session
+from superlearner.cluster.client.transport import ClusterTransport
+from superlearner.cluster.wire.names import NodesWanted, node_labels, node_names
+from superlearner.core.link_faults import CLIENT, SCHEDULER
+from superlearner.errors import ClusterClosed, SuperlearnerError
+from superlearner.testing.virtual.comm import HostedNetwork
+from superlearner.testing.virtual.interrupts import between_steps
+from superlearner.testing.virtual.plane import HostedPlane, Nodes
+from superlearner.testing.virtual.runaway_handlers import tell_of_stopped
+from superlearner.testing.virtual.world import World
+
+T = TypeVar("T")
+#: Virtual seconds after which nothing is expected to answer any more.
+_LONGEST = 3600.0
+#: Virtual seconds that pass before other tasks of an awaiting program have their turn.
+_SLICE = 0.01
+#: Seconds between two looks at the wall, and the most that virtual time is behind.
+_TICK, _LONGEST_IDLE = 0.25, 60.0
+
+
+class Simulation:
+    """A hosted cluster, and the time that passes for it.
+
+    Parameters
+    ----------
+    nodes
+        The names of the nodes, with their labels.
+    seed
+        The seed of the network's delays.
+    live
+        Whether time also passes while nothing is asked, as it does on the wall.
+    """
+
+    def __init__(self, nodes: dict[str, dict[str, str]], seed: int, *, live: bool) -> None:
+        self.world = World(seed)
+        self._nodes = nodes
+        #: The event loop of the client, which is this program.
+        self.loop = self.world.start_process(CLIENT)
+        self.loop.wait_until, self.loop.pass_time = self.wait, self.pass_time
+        self._lock = threading.Lock()
+        #: The thread whose turn it is.
+        self._player: int | None = None
+        #: The time on the wall at which virtual time began; None if it does not follow that.
+        self._wall = time.monotonic() if live else None
+        self._clockwork: asyncio.TimerHandle | None = None
+
+    async def open(self) -> ClusterTransport:
+        """Start the scheduler and the nodes; return a transport once all nodes have joined."""
+        loop = self.world.start_process(SCHEDULER)
+        launcher = Nodes(self.world)
+        plane = HostedPlane(launcher, self.world, loop)
+
+        async def start() -> None:
+            await plane.start()
+            for name, labels in self._nodes.items():
+                await launcher.add(name, labels)
+            await plane.wait_for_nodes(self._nodes)
+
+        await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(start(), loop))
+        return ClusterTransport(plane.address, {"network": HostedNetwork(self.world, self.loop)})
+
+    @contextmanager
+    def turn(self) -> Iterator[None]:
+        """Let this thread alone play the simulation.
+
+        Raises
+        ------
+        SuperlearnerError
+            It is called from code that is being played.
+        """
+        me = threading.get_ident()
+        if self._player == me:
+            raise SuperlearnerError(
+                "A blocking method was called from code that runs inside of the simulated cluster, such as from a "
+                "handler given to subscribe(); nothing was done."
+            )
+        with self._lock:
+            self._player = me
+            try:
+                self._catch_up()
+                yield
+            finally:
+                self._player = None
+
+    def play(self, seconds: float, done: Callable[[], bool]) -> bool:
+        """Let time pass until `done` returns True, at most some seconds; return whether it did. Call it in a `turn`."""
+        until = self.world.time.now + seconds
+        observer = current_observer.get()
+        with between_steps() as let_interrupt_through:
+            while not done() and self.world.time.step(until):
+                let_interrupt_through()
+                tell_of_stopped()
+                if observer is not None:
+                    observer.waiting()
+        return done()
+
+    def wait(self, seconds: float, done: Callable[[], bool]) -> bool:
+        """Let time pass until `done` returns True, at most some seconds; return whether it did."""
+        with self.turn():
+            return self.play(min(seconds, _LONGEST), done)
+
+    async def pass_time(self, done: Callable[[], bool], limit: float = _LONGEST) -> None:
+        """Let time pass until `done` returns True, in turns with the program around the simulation."""
+        deadline = self.world.time.now + limit
+        while not done() and self.world.time.now < deadline:
+            self.wait(_SLICE, done)
+            await asyncio.sleep(0)
+
+    def _catch_up(self) -> None:
+        """Let the time pass that has passed on the wall; virtual time may be ahead, as it skips waiting."""
+        if self._wall is None:
+            return
+        idle = time.monotonic() - self._wall - self.world.time.now
+        if idle > _LONGEST_IDLE:  # the machine was asleep
+            self._wall += idle - _LONGEST_IDLE
+        if idle > 0:
+            self.play(min(idle, _LONGEST_IDLE), lambda: False)
+        if self._clockwork is None and (outer := asyncio._get_running_loop()) is not None:  # noqa: SLF001
+            self._clockwork = outer.call_later(_TICK, self._tick)
+
+    def _tick(self) -> None:
+        """Let time pass while the program around this waits, as a notebook does between two cells."""
+        self._clockwork = None
+        if not self.world.ended:
+            with self.turn():
+                pass
+
+
+class VirtualRunner(Runner):
+    """Runs the work of a manager by letting virtual time pass.
+
+    Parameters
+    ----------
+    simulation
+        The cluster.
+    asynchronous
+        Whether the caller awaits the results.
+    """
+
+    def __init__(self, simulation: Simulation, *, asynchronous: bool) -> None:
+        super().__init__(asynchronous=True)  # it needs neither a loop of its own nor a thread
+        self.asynchronous = asynchronous
+        self._simulation = simulation
+
+    def run(self, work: Coroutine[Any, Any, T], limit: float = _LONGEST) -> T:
+        """Return the result of `work` within `limit` virtual seconds; or an awaitable, if the caller awaits."""
+        if self.asynchronous:
+            return cast("T", self._awaited(work, limit))
+        if self._simulation.world.ended:
+            work.close()
+            raise ClusterClosed("This cluster object has been closed.")
+        task: asyncio.Task[T] | None = None
+        try:
+            with self._simulation.turn():
+                task = self._simulation.loop.create_task(work)
+                try:
+                    self._simulation.play(limit, task.done)
+                finally:
+                    if not task.done():  # it was interrupted
+                        task.cancel()
+                        self._simulation.play(_SLICE, task.done)
+        finally:
+            if task is None:  # this is the wrong place to wait
+                work.close()
+        return _result(task)
+
+    async def _awaited(self, work: Coroutine[Any, Any, T], limit: float) -> T:
+        if asyncio.get_running_loop() is self._simulation.loop:
+            return await work
+        task = self._simulation.loop.create_task(work)
+        try:
+            await self._simulation.pass_time(task.done, limit)
+        finally:
+            if not task.done():
+                task.cancel()
+        return _result(task)
+
+    def sleep(self, seconds: float) -> Any:
+        """Let virtual time pass, even for longer than a request may take."""
+        return self.run(asyncio.sleep(seconds), seconds + _LONGEST)
+
+    def wait(self, happened: threading.Event, timeout: float) -> bool:
+        """Let virtual time pass until `happened` is set, at most `timeout` seconds."""
+        return self._simulation.wait(timeout, happened.is_set)
+
+    def close(self) -> None:
+        """End the cluster."""
+        self._simulation.world.end()
+
+
+def _result(task: asyncio.Task[T]) -> T:
+    __tracebackhide__ = True
+    if not task.done():
+        raise SuperlearnerError(f"Nothing has answered within {_LONGEST:g} s of simulated time.")
+    try:
+        return task.result()
+    except SuperlearnerError as error:
+        raise error.with_traceback(None)  # noqa: B904 - the cause, where there is one, is kept
+    except asyncio.CancelledError:
+        raise ClusterClosed("This cluster object was closed while it worked.") from None
+
+
+class VirtualSession(Session):
+    """A session with a hosted cluster that ends with it."""
+
+    def __init__(self, simulation: Simulation, *, asynchronous: bool) -> None:
+        super().__init__(
+            asynchronous=asynchronous, runner=VirtualRunner(simulation, asynchronous=asynchronous)
+        )
+        self._simulation = simulation
+
+    async def connect(self) -> ClusterTransport:
+        """Start the cluster, and return a transport to it."""
+        return await self._simulation.open()
+
+    async def _on_client(self, work: Coroutine[Any, Any, T]) -> T:
+        """Await `work` that runs on the client's loop."""
+        return await cast("Awaitable[T]", self.run(work))
+
+    async def open(self) -> None:
+        """Open, on the client's loop."""
+        if asyncio.get_running_loop() is self._simulation.loop:
+            await super().open()
+        else:
+            await self._on_client(super().open())
+
+    async def close(self) -> None:
+        """Close, on the client's loop; an awaiting program has no other moment to end the cluster."""
+        if asyncio.get_running_loop() is self._simulation.loop:
+            await super().close()
+        else:
+            await self._on_client(super().close())
+            self._runner.close()
+
+
+class VirtualCluster(Manager):
+    """A simulated cluster with all methods of `superlearner.Cluster`, in this interpreter.
+
+    It runs the code of a real cluster and yours. Simulated are the OS processes, the network and the time: it passes
+    while a method waits, and skips what nobody waits for. So it starts at once and needs no threads or sockets, and
+    what happens is the same in each run. A handler that blocks or ends its OS process does that to this interpreter.
+
+    Parameters
+    ----------
+    nodes
+        Number of nodes, their names, or their names with labels.
+    seed
+        The seed of the network's delays.
+    live
+        Whether time also passes between the calls of methods, as it does on the wall; then runs differ.
+    asynchronous
+        Whether the methods return awaitables.
+
+    >>> from superlearner.otp import GenServer, Reply
+    >>> class Counter(GenServer):
+    ...     def init(self):
+    ...         return 0
+    ...     def handle_call(self, request, sender, state):
+    ...         return Reply(state + 1, state + 1)
+    >>> with VirtualCluster() as cluster:
+    ...     shop = cluster.create_sandbox("shop", Counter)
+    ...     shop.call("Counter", "increment")
+    1
+    """
+
+    real = False
+
+    def __init__(
+        self, nodes: NodesWanted = 3, *, seed: int = 0, live: bool = False, asynchronous: bool = False
+    ) -> None:
+        labels = node_labels(nodes)
+        wanted = {name: dict(labels.get(name, {})) for name in node_names(nodes)}
+        self._begin(VirtualSession(Simulation(wanted, seed, live=live), asynchronous=asynchronous))
+
+    @property
+    def closed(self) -> bool:
+        """Whether it has ended."""
+        return self._session.closed

@@ -1,0 +1,169 @@
+"""Comms between simulated processes: what `superlearner.cluster.wire.channel` uses of Dask's, over a `Network`."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import Awaitable, Callable
+from functools import partial
+from typing import Any
+
+from superlearner.cluster.wire.link_faults import Endpoint, FaultQueue
+from superlearner.core.link_faults import CLIENT
+from superlearner.testing.network import ConnectionEnd
+from superlearner.testing.virtual.event_loop import HostedLoop
+from superlearner.testing.virtual.world import World
+
+#: The scheme of the addresses of simulated processes.
+SCHEME = "simulated"
+#: Bytes that a message counts for on a slow link, beyond those in it.
+_HEAD = 64
+
+
+class HostedComm:
+    """One end of a comm.
+
+    Parameters
+    ----------
+    end
+        Its end of the connection.
+    cable
+        The links with their faults; None: the comm is exempt from these.
+    """
+
+    allow_offload = False
+
+    def __init__(self, end: ConnectionEnd, cable: Endpoint | None) -> None:
+        self._end = end
+        self._messages: deque[Any] = deque()
+        self._news = asyncio.Event()
+        self._closed = False
+        self._queue: FaultQueue | None = None
+        if cable is not None:
+            source, target = (_endpoint(one.process.name) for one in (end, end.other))
+            self._queue = cable.queue(source, target, shaped=True)
+        end.on_message = self._on_message
+        end.on_close = self._on_close
+
+    @property
+    def peer_address(self) -> str:
+        """The name of the process at the other end."""
+        return f"{SCHEME}://{self._end.other.process.name}"
+
+    def closed(self) -> bool:
+        """Tell whether either end has closed it."""
+        return self._closed
+
+    async def passed(self) -> bool:
+        """Wait until the link lets a new connection pass; return False if it is broken instead."""
+        return self._queue is None or await self._queue.wait_passed()
+
+    def write_plain(self, message: Any) -> None:
+        """Send a message, without waiting."""
+        if self._closed:
+            raise ConnectionError("the comm is closed")
+        sent = _as_received(message)
+        if self._queue is None:
+            self._end.send(sent)
+        elif not self._queue.push(_HEAD + _size(sent), partial(self._end.send, sent)):
+            self.abort()  # a lost message breaks its connection
+
+    async def write(self, message: Any, **_: Any) -> None:
+        """Send a message."""
+        self.write_plain(message)
+
+    async def read(self) -> Any:
+        """Return the next message; raise OSError once there will be none."""
+        while not self._messages:
+            if self._closed:
+                raise ConnectionError("the comm is closed")
+            self._news.clear()
+            await self._news.wait()
+        return self._messages.popleft()
+
+    def abort(self) -> None:
+        """Close it at once."""
+        if not self._closed:
+            self._end.abort()
+
+    async def close(self) -> None:
+        """Close it."""
+        self.abort()
+
+    def _on_message(self, message: Any) -> None:
+        self._messages.append(message)
+        self._news.set()
+
+    def _on_close(self) -> None:
+        self._closed = True
+        if self._queue is not None:
+            self._queue.clear()
+        self._news.set()
+
+
+class HostedNetwork:
+    """Opens and accepts comms for one simulated process; see `superlearner.cluster.wire.channel.Network`."""
+
+    def __init__(self, world: World, loop: HostedLoop) -> None:
+        self._network, self._cable, self._loop = world.network, world.cable, loop
+        self._tasks: set[asyncio.Task[None]] = set()
+
+    async def open(self, address: str, timeout: float, *, exempt: bool = False, **_: Any) -> HostedComm:
+        """Connect to the process that listens at an address."""
+        place = address.partition("://")[2]
+        opened: asyncio.Future[None] = self._loop.create_future()
+        promise = self._network.connect(self._loop.process, place, "exempt" if exempt else "comm")
+        promise.then(partial(_set, opened, None))
+        await opened
+        comm = HostedComm(promise.value(), None if exempt else self._cable)
+        if not await comm.passed():
+            comm.abort()
+            raise ConnectionError(f"the connection to {address} was lost")
+        return comm
+
+    def listen(self, place: str, serve: Callable[[HostedComm], Awaitable[None]]) -> None:
+        """Serve each comm that is opened to an address of this process."""
+
+        def accept(kind: str, end: ConnectionEnd) -> None:
+            early: list[Any] = []
+            end.on_message = early.append
+
+            async def take() -> None:
+                comm = HostedComm(end, None if kind == "exempt" else self._cable)
+                for message in early:
+                    comm._on_message(message)  # noqa: SLF001 - it came before this end was ready
+                await serve(comm)
+
+            task = self._loop.create_task(take())
+            self._tasks.add(task)
+            task.add_done_callback(self._tasks.discard)
+
+        self._network.listen(place, self._loop.process, accept)
+
+
+def _set(future: asyncio.Future[Any], value: Any) -> None:
+    if not future.done():  # whoever waited may have been cancelled
+        future.set_result(value)
+
+
+def _endpoint(process: str) -> str:
+    """Return the name under which faults know a process."""
+    return CLIENT if process.startswith(CLIENT) else process
+
+
+def _as_received(message: Any) -> Any:
+    """Return a message as it arrives over a wire: a copy, in which lists are tuples."""
+    if isinstance(message, list | tuple):
+        return tuple(map(_as_received, message))
+    if isinstance(message, dict):
+        return {key: _as_received(value) for key, value in message.items()}
+    return bytes(message) if isinstance(message, bytearray | memoryview) else message
+
+
+def _size(message: Any) -> int:
+    """Return about how many bytes a message has."""
+    if isinstance(message, bytes | str):
+        return len(message)
+    if isinstance(message, dict):
+        return sum(map(_size, message.values()))
+    return sum(map(_size, message)) if isinstance(message, tuple) else 8

@@ -1,0 +1,184 @@
+"""The simulated fork server of a node, and the hosts that it starts: the real `Host`, without an OS process."""
+
+from __future__ import annotations
+
+import asyncio
+import io
+import itertools
+import os
+import signal
+from collections.abc import Callable, Mapping
+from typing import Any, NoReturn
+
+from superlearner._util.immutable import immutable
+from superlearner.sandbox.host.main import Host
+from superlearner.sandbox.instance.output import Output
+from superlearner.sandbox.spawn.forkserver import ForkServer, HostProcess
+from superlearner.sandbox.spawn.limits import SHOW_BLOCKING, ExitStatus
+from superlearner.sandbox.spawn.usage import Usage
+from superlearner.testing.virtual.event_loop import HostedLoop
+from superlearner.testing.virtual.memory_stream import StreamEnd
+from superlearner.testing.virtual.world import World
+from superlearner.testing.virtual_time import SimulatedProcess
+
+#: Bytes that a simulated host counts as using.
+HOST_MEMORY = 8 * 2**20
+#: Seconds from the request for a host until it runs.
+_START_TIME = 0.005
+#: Simulated pids: higher than any of Linux, so that none is ever that of an OS process.
+pids = itertools.count(5_000_001)
+
+
+class CapturedOutput(Output):
+    """What the code of one host has printed."""
+
+    def __init__(self) -> None:
+        super().__init__(-1)
+        self.text = _Writer(self._keep)
+
+
+class _Writer(io.StringIO):
+    """A text stream that passes on what is written to it."""
+
+    def __init__(self, keep: Callable[[bytes], None]) -> None:
+        super().__init__()
+        self._keep = keep
+
+    def write(self, text: str) -> int:
+        self._keep(text.encode(errors="replace"))
+        return len(text)
+
+    def log(self, text: str) -> None:
+        """Write what the host itself has to say."""
+        self.write(text)
+
+
+@immutable
+class HostedProcess(HostProcess):
+    """A simulated host process: all that is done to an OS process is done to a `SimulatedProcess`."""
+
+    process: SimulatedProcess
+    captured: CapturedOutput
+    end: Callable[[int], None]
+
+    async def open_output(self) -> Output:
+        """Return its output."""
+        return self.captured
+
+    def signal(self, number: int) -> None:
+        """Kill, stop or continue it."""
+        if not self.process.alive:
+            raise ProcessLookupError
+        if number == signal.SIGSTOP:
+            self.process.freeze()
+        elif number == signal.SIGCONT:
+            self.process.thaw()
+        elif number != SHOW_BLOCKING:  # what blocks it is in sight, in this process
+            self.end(-number)
+
+    def usage(self) -> Usage:
+        """Return what it counts as using."""
+        return Usage(resident=HOST_MEMORY)
+
+    def own_memory(self) -> int:
+        """Return the memory that it counts as using."""
+        return HOST_MEMORY
+
+    async def disk_usage(self, most: int) -> int:
+        """Return 0: it has no files of its own."""
+        return 0
+
+    def has_ended(self) -> bool:
+        """Tell whether it has ended."""
+        return not self.process.alive
+
+    def release(self) -> None:
+        """Do nothing: it holds no descriptors."""
+
+
+class HostedForkServer(ForkServer):
+    """Starts simulated hosts for the node on whose loop it was made.
+
+    Parameters
+    ----------
+    world
+        Where they live.
+    loop
+        The node's event loop.
+    """
+
+    def __init__(self, world: World, loop: HostedLoop) -> None:
+        super().__init__()
+        self._world, self._node = world, loop
+        self._running: dict[int, HostedProcess] = {}
+
+    @property
+    def hosts(self) -> frozenset[int]:
+        """The pids of running hosts."""
+        return frozenset(self._running)
+
+    async def start(self) -> None:
+        """Do nothing: there is no server process."""
+
+    async def close(self) -> None:
+        """End all hosts."""
+        for host in list(self._running.values()):
+            host.end(-signal.SIGKILL)
+
+    async def host(self) -> HostProcess:
+        """Start a host that belongs to no sandbox yet."""
+        await asyncio.sleep(_START_TIME)
+        ours, theirs = StreamEnd.pair()
+        pid = next(pids)
+        exited: asyncio.Future[ExitStatus] = self._node.create_future()
+        captured = CapturedOutput()
+        loop = self._world.start_process(f"{self._node.process.name}-{pid}", captured.text, pid)
+        process = loop.process
+
+        def end(code: int) -> None:
+            """End the process with an exit code, or by a signal."""
+            if not process.alive:
+                return
+            process.die()
+            self._running.pop(pid, None)
+            self._node.call_soon(exited.set_result, ExitStatus(code))
+
+        def exit_now(code: int) -> NoReturn:
+            end(code)
+            raise SystemExit(code)
+
+        async def live() -> None:
+            host = Host(_configure, exit_now, captured.text.log)
+            end(await host.run(theirs))  # type: ignore[arg-type] # the loop takes it as a socket
+
+        self._running[pid] = host = HostedProcess(
+            pid,
+            ours,  # type: ignore[arg-type] # the loop takes it as a socket
+            -1,
+            os.devnull,
+            0,
+            exited,
+            process,
+            captured,
+            end,
+        )
+        loop.create_task(live())
+        return host
+
+    async def kill_group(self, pid: int) -> None:
+        """Kill a host."""
+        if pid in self._running:
+            self._running[pid].end(-signal.SIGKILL)
+
+    async def prepare(self, load: bytes) -> None:
+        """Do nothing: simulated hosts start at once."""
+
+    def adjust_spares(self) -> None:
+        """Do nothing: there are no spare hosts."""
+
+    async def trim_spares(self) -> None:
+        """Do nothing: there are no spare hosts."""
+
+
+def _configure(title: str, limits: Mapping[str, Any]) -> None:
+    """Do nothing: this interpreter has no limits for each host."""

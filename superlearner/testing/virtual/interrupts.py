@@ -1,0 +1,97 @@
+"""Interrupts of a program that plays a simulation: they wait for the end of a step, so that the cluster stays whole."""
+
+from __future__ import annotations
+
+import asyncio
+import signal
+import sys
+import threading
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from types import FrameType
+from typing import Any
+
+from superlearner.testing.virtual.runaway_handlers import busy_for
+
+#: Seconds after which a handler may be one that never ends.
+_LONG = 1.0
+#: Runs each cell of a notebook.
+_RUNS_CELLS = "run_code"
+#: What a sleeping cell in a browser waits for.
+_asleep: list[asyncio.Task[None]] = []
+
+
+@contextmanager
+def between_steps() -> Iterator[Callable[[], None]]:
+    """Hold back an interrupt in the block; the function that it yields lets it through.
+
+    It comes through at once where a handler has been running for a while, and so does a second one: code of the user's
+    may never end. Elsewhere than in the main thread no interrupt arrives.
+
+    >>> from contextlib import suppress
+    >>> with suppress(KeyboardInterrupt), between_steps() as let_through:
+    ...     signal.raise_signal(signal.SIGINT)
+    ...     print("This step is played to its end.")
+    ...     let_through()
+    ...     print("This one is not.")
+    This step is played to its end.
+    """
+    before = signal.getsignal(signal.SIGINT)
+    elsewhere = threading.current_thread() is not threading.main_thread()
+    if elsewhere or not callable(before):
+        yield lambda: None
+        return
+    held: list[tuple[int, FrameType | None]] = []
+
+    def interrupted(number: int, frame: FrameType | None) -> None:
+        held.append((number, frame))
+        signal.signal(signal.SIGINT, before)
+        if busy_for() > _LONG:
+            before(number, frame)  # it ends the handler; the held one, after this step, the program around it
+
+    def let_through() -> None:
+        if held:
+            before(*held.pop())
+
+    signal.signal(signal.SIGINT, interrupted)
+    try:
+        yield let_through
+    finally:
+        signal.signal(signal.SIGINT, before)
+    let_through()
+
+
+def interrupt_cells() -> None:
+    """In a browser, let an interrupt end the cell that runs, also while it sleeps, and nothing else."""
+    if sys.platform == "emscripten" and time.sleep is not _sleep:
+        signal.signal(signal.SIGINT, _interrupted)
+        time.sleep = _sleep
+
+
+def _interrupted(_number: int, frame: FrameType | None) -> None:
+    """Raise in a cell. While it sleeps, or none runs, the interrupt arrives in some callback of the event loop."""
+    if _asleep:
+        _asleep[-1].cancel()
+        return
+    while frame is not None:
+        if frame.f_code.co_name == _RUNS_CELLS:
+            raise KeyboardInterrupt
+        frame = frame.f_back
+
+
+def _sleep(seconds: float, wait: Callable[[float], Any] = time.sleep) -> None:
+    import pyodide_js
+    from pyodide.ffi import can_run_sync, run_sync
+
+    if not can_run_sync():  # the browser cannot put Python aside, so nothing else runs meanwhile
+        wait(seconds)
+        pyodide_js.checkInterrupt()
+        return
+    _asleep.append(asyncio.ensure_future(asyncio.sleep(seconds)))
+    try:
+        run_sync(_asleep[-1])
+    except asyncio.CancelledError:
+        raise KeyboardInterrupt from None
+    finally:
+        _asleep.pop()

@@ -1,0 +1,107 @@
+"""A connected pair of streams in memory, in place of a pair of Unix sockets."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from superlearner.testing.virtual.event_loop import HostedLoop
+
+
+class StreamEnd(asyncio.Transport):
+    """One end of a stream: the socket, and once a protocol is attached, also its transport."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._peer: StreamEnd
+        self._loop: HostedLoop | None = None
+        self._protocol: Any = None
+        #: What has arrived and is not read yet.
+        self._arrived = bytearray()
+        self._paused = False
+        self._ended = False
+        self._closed = False
+
+    @classmethod
+    def pair(cls) -> tuple[StreamEnd, StreamEnd]:
+        """Return two connected ends."""
+        one, other = cls(), cls()
+        one._peer, other._peer = other, one
+        return one, other
+
+    def attach(self, loop: HostedLoop, protocol: Any) -> None:
+        """Give what arrives to a protocol of this loop."""
+        self._loop, self._protocol = loop, protocol
+        loop.process.on_death.append(self._on_death)
+        protocol.connection_made(self)
+        self._wake()
+
+    # -- Sending
+
+    def send(self, data: bytes) -> int:
+        """Send data as a socket does, and return how much was sent."""
+        self.write(data)
+        return len(data)
+
+    def write(self, data: Any) -> None:
+        """Send data."""
+        if not self._closed and not self._peer.is_closing():
+            self._peer.arrive(data)
+
+    def set_write_buffer_limits(self, high: int | None = None, low: int | None = None) -> None:
+        """Do nothing: a simulated peer always takes what is sent."""
+
+    def _on_death(self) -> None:
+        """Close this end, as the kernel does for a process that has died."""
+        self._closed = True
+        self._peer.end()
+
+    def close(self) -> None:
+        """Close this end once the peer has got everything."""
+        if not self._closed:
+            self._closed = True
+            self._peer.end()
+            if self._loop is not None:
+                self._loop.call_soon(self._protocol.connection_lost, None)
+
+    abort = close
+
+    def is_closing(self) -> bool:
+        """Tell whether this end is closed."""
+        return self._closed
+
+    # -- Receiving
+
+    def arrive(self, data: Any) -> None:
+        """Take what the peer has sent."""
+        self._arrived += data
+        self._wake()
+
+    def pause_reading(self) -> None:
+        """Let what arrives wait."""
+        self._paused = True
+
+    def resume_reading(self) -> None:
+        """Continue."""
+        self._paused = False
+        self._wake()
+
+    def end(self) -> None:
+        """Take note that the peer sends no more."""
+        self._ended = True
+        self._wake()
+
+    def _wake(self) -> None:
+        if self._loop is not None:
+            self._loop.call_soon(self._read)
+
+    def _read(self) -> None:
+        while self._arrived and not self._paused and not self._closed:
+            buffer = self._protocol.get_buffer(-1)
+            size = min(len(buffer), len(self._arrived))
+            buffer[:size] = self._arrived[:size]
+            del self._arrived[:size]
+            self._protocol.buffer_updated(size)
+        if self._ended and not self._arrived:
+            self.close()

@@ -1,0 +1,118 @@
+"""A simulated node: the real node agent on a simulated process."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Iterable, Mapping
+from types import SimpleNamespace
+from typing import Any
+
+from superlearner import setting
+from superlearner.cluster.node.agent import NodeAgent
+from superlearner.cluster.node.node import Measure
+from superlearner.cluster.wire.link_faults import Endpoint
+from superlearner.sandbox.spawn.forkserver import ForkServer
+from superlearner.sandbox.state_files import StateFolder
+from superlearner.testing.virtual.comm import SCHEME, HostedComm, HostedNetwork
+from superlearner.testing.virtual.event_loop import HostedLoop
+from superlearner.testing.virtual.hosts import HOST_MEMORY, HostedForkServer, pids
+from superlearner.testing.virtual.world import World
+
+#: Bytes and processors that a simulated node counts as having.
+NODE_MEMORY, NODE_CPUS = 2**30, 1
+#: Where the scheduler listens.
+SCHEDULER_PLACE = "scheduler:1"
+#: The handler of a node's stream of reports to the scheduler; the next message is the node's address.
+STREAM_OP = "superlearner_stream"
+
+
+class HostedAgent(NodeAgent):
+    """The agent of one life of a simulated node."""
+
+    memory_limit = NODE_MEMORY
+    cpus = NODE_CPUS
+    has_sockets = False
+
+    def __init__(self, world: World, loop: HostedLoop, labels: Mapping[str, str]) -> None:
+        fenced = setting.get("partition") == "quorum"
+        super().__init__(setting.get("telemetry.interval"), setting.get("lease"), fenced=fenced)
+        self.pid = next(pids)
+        self.endpoint = Endpoint(loop.process.name)
+        self._world, self._hosted, self._given_labels = world, loop, labels
+
+    def make_fork_server(self, directory: str) -> ForkServer:
+        """Return the simulated fork server."""
+        return HostedForkServer(self._world, self._hosted)
+
+    def make_state_folder(self, directory: str) -> StateFolder | None:
+        """Return None: simulated nodes have no files."""
+        return None
+
+    def read_labels(self) -> Mapping[str, str]:
+        """Return the labels that the node was given."""
+        return self._given_labels
+
+    def signal(self, number: int) -> None:
+        """Refuse: only the simulator signals a simulated process."""
+        raise ProcessLookupError
+
+    def meter(self) -> Measure:
+        """Return what tells how much the node and its hosts count as using."""
+        began = self._hosted.time()
+
+        async def measure(own: Iterable[int], hosts: Mapping[str, int]) -> dict[str, Any]:
+            used = HOST_MEMORY * (1 + len(hosts))
+            return {
+                "at": self._hosted.unix_time(),
+                "memory": used,
+                "memory_used": used,
+                "memory_total": self.memory_limit,
+                "own_limit": None,
+                "machine": used / self.memory_limit,
+                "cpu": 0.0,
+                "network": 0.0,
+                "uptime": self._hosted.time() - began,
+                "sandboxes": {id: {"memory": HOST_MEMORY, "cpu": 0.0} for id in hosts},
+            }
+
+        return measure
+
+
+async def run_node(agent: HostedAgent, network: HostedNetwork, place: str) -> None:
+    """Run a node until its process dies, or the scheduler has ended: what a Dask worker does for its agent."""
+    address = f"{SCHEME}://{place}"
+    stream = await network.open(f"{SCHEME}://{SCHEDULER_PLACE}", 5.0)
+    stream.write_plain({"op": STREAM_OP})
+    stream.write_plain(address)
+    worker = SimpleNamespace(
+        name=agent.endpoint.name,
+        address=address,
+        nanny=None,
+        local_directory=None,
+        connection_args={"network": network},
+        listeners=(),
+        scheduler=SimpleNamespace(address=f"{SCHEME}://{SCHEDULER_PLACE}"),
+        handlers={},
+        stream_handlers={},
+        batched_send=stream.write_plain,
+        batched_stream=SimpleNamespace(next_deadline=None),
+    )
+    network.listen(place, serving(worker.handlers))
+    await agent.setup(worker)
+    while True:
+        order = await stream.read()
+        worker.stream_handlers[order.pop("op")](**order)
+
+
+def serving(
+    handlers: Mapping[str, Callable[[HostedComm], Awaitable[None]]],
+) -> Callable[[HostedComm], Awaitable[None]]:
+    """Return a function that serves a comm by the handler which its first message names."""
+
+    async def serve(comm: HostedComm) -> None:
+        try:
+            first = await comm.read()
+        except OSError:
+            return
+        await handlers[first["op"]](comm)
+
+    return serve

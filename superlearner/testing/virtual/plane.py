@@ -1,0 +1,186 @@
+"""The control plane of a hosted cluster, and what starts its nodes."""
+
+from __future__ import annotations
+
+import asyncio
+import pickle
+import signal
+from collections.abc import Awaitable, Callable, Mapping
+from functools import partial
+from typing import Any
+
+from superlearner import setting
+from superlearner.cluster.control.driver import ControlDriver
+from superlearner.cluster.control.faults import FaultControl
+from superlearner.cluster.control.requests import Requests
+from superlearner.cluster.node.agent import REPORT_OP, START_OP
+from superlearner.cluster.node.commands import ChannelNodeClient
+from superlearner.cluster.wire.addresses import EXEMPT
+from superlearner.cluster.wire.channel import CONTROL_OP
+from superlearner.core.control.instructions import StartInstance
+from superlearner.core.control.records import ControlPolicy
+from superlearner.core.history import Event
+from superlearner.errors import Unsupported
+from superlearner.testing.virtual.comm import SCHEME, HostedComm, HostedNetwork
+from superlearner.testing.virtual.event_loop import HostedLoop
+from superlearner.testing.virtual.node import SCHEDULER_PLACE, STREAM_OP, HostedAgent, run_node, serving
+from superlearner.testing.virtual.world import World
+from superlearner.testing.virtual_time import SimulatedProcess
+
+#: Seconds until the exit of a process is reported, and until a killed node runs again. As on one machine, all
+#: connections of the process are seen to be closed before.
+_EXIT_SEEN, _RESTART = 0.02, 0.8
+
+
+class HostedPlane(ControlDriver):
+    """The control machine with its real driver, on the loop of a simulated scheduler.
+
+    Parameters
+    ----------
+    nodes
+        Starts and stops the nodes.
+    world
+        Where all processes live.
+    loop
+        The scheduler's event loop.
+    """
+
+    address = f"{SCHEME}://{SCHEDULER_PLACE}"
+    launcher: Nodes
+
+    def __init__(self, nodes: Nodes, world: World, loop: HostedLoop) -> None:
+        super().__init__()
+        self.launcher, self.endpoint, self._network = nodes, world.cable, HostedNetwork(world, loop)
+        self._streams: dict[str, HostedComm] = {}
+
+    async def start(self) -> None:
+        """Serve clients and nodes."""
+        self.begin(ControlPolicy(lease=setting.get("lease"), partition=setting.get("partition")))
+        self.requests = HostedRequests(self)
+        args = {"network": self._network}
+        self.nodes = ChannelNodeClient(args)
+        self.faults = FaultControl(self, ChannelNodeClient({**args, **EXEMPT}))
+        self.record(Event("cluster_started", at=self.now(), detail={"address": self.address}))
+        handlers: dict[str, Callable[[Any], Awaitable[None]]] = {
+            CONTROL_OP: self.requests.serve,
+            STREAM_OP: self._follow,
+        }
+        self._network.listen(SCHEDULER_PLACE, serving(handlers))
+
+    async def _follow(self, stream: HostedComm) -> None:
+        """Take the reports of one node."""
+        address = await stream.read()
+        self._streams[address] = stream
+        try:
+            while True:
+                report = await stream.read()
+                assert report["op"] == REPORT_OP
+                self.on_report(report["kind"], pickle.loads(report["fields"]), address)
+        except OSError:
+            del self._streams[address]
+
+    # -- As `ControlDriver` wants it
+
+    async def make(self, i: StartInstance) -> None:
+        """Order the node to create the instance."""
+        self.send_to_node(i.address, START_OP, orders=[(i.spec.id, i.epoch, i.cause, pickle.dumps(i))])
+
+    def send_to_node(self, to: str, op: str, **fields: Any) -> None:
+        """Send a message without a response to a node."""
+        stream = self._streams.get(to)
+        if stream is not None and not stream.closed():
+            stream.write_plain({"op": op, **fields})
+
+    def watch(self, facts: dict[str, Any]) -> bool:
+        """Learn of the exit of a node's process, as from the kernel."""
+        node, address = facts["node"], facts["address"]
+        ended = partial(self._node_ended, node, address, "its process has ended")
+        notify = partial(self.faults.ended, node, address, ended)
+        self.launcher.when_ended(node, lambda: self._loop.call_later(_EXIT_SEEN, notify))
+        return True
+
+    async def retire(self, node: str, address: str) -> None:
+        """Stop a drained node."""
+        await self.launcher.remove(node)
+
+
+class HostedRequests(Requests):
+    """The requests of clients; those that would reach for an OS process are refused."""
+
+    async def signal_scheduler(self, number: int) -> int:
+        """Refuse."""
+        raise Unsupported(
+            "The scheduler of this simulated cluster cannot be killed; nothing was done. "
+            "That takes a real one: superlearner.Cluster()."
+        )
+
+
+class Nodes:
+    """Starts, stops and signals simulated nodes: the launcher of the control plane.
+
+    Parameters
+    ----------
+    world
+        Where they live.
+    """
+
+    def __init__(self, world: World) -> None:
+        self._world = world
+        self._labels: dict[str, dict[str, str]] = {}
+        self._processes: dict[str, SimulatedProcess] = {}
+        self._lives = 0
+
+    async def add(self, name: str, labels: Mapping[str, str] | None = None) -> None:
+        """Start a node, and start it again each time that it has died."""
+        self._labels[name] = dict(labels or {})
+        self._start(name)
+
+    def _start(self, name: str) -> None:
+        self._lives += 1
+        loop = self._world.start_process(name)
+        process = self._processes[name] = loop.process
+        process.on_death.append(partial(self._restart_later, name, process))
+        place, labels = f"{name}:{self._lives}", self._labels[name]
+
+        async def live() -> None:
+            await run_node(HostedAgent(self._world, loop, labels), HostedNetwork(self._world, loop), place)
+
+        loop.create_task(live()).add_done_callback(partial(_on_node_done, process))
+
+    def _restart_later(self, name: str, dead: SimulatedProcess) -> None:
+        def restart() -> None:
+            if self._processes.get(name) is dead:  # else the node was removed, and perhaps added again since
+                self._start(name)
+
+        self._world.time.at(self._world.time.now + _RESTART, restart)
+
+    async def remove(self, name: str) -> None:
+        """Stop a node for good."""
+        self._labels.pop(name, None)
+        if name in self._processes:
+            self._processes.pop(name).die()
+
+    def signal(self, name: str, number: int) -> None:
+        """Kill, stop or continue a node's process."""
+        process = self._processes[name]
+        if number == signal.SIGSTOP:
+            process.freeze()
+        elif number == signal.SIGCONT:
+            process.thaw()
+        else:
+            process.die()
+
+    async def pause(self, name: str) -> None:
+        """Freeze a node."""
+        self.signal(name, signal.SIGSTOP)
+
+    def when_ended(self, name: str, then: Callable[[], object]) -> None:
+        """Call a function when the present process of a node ends."""
+        self._processes[name].on_death.append(then)
+
+
+def _on_node_done(process: SimulatedProcess, life: asyncio.Task[None]) -> None:
+    """End the process of a node whose agent has ended: it has lost the scheduler, or could not start."""
+    if not life.cancelled():
+        life.exception()
+    process.die()

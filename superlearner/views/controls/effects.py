@@ -1,0 +1,148 @@
+"""What the buttons do to a cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Any
+
+from superlearner.core.health.alerts import by_cause
+from superlearner.core.history import Event
+from superlearner.core.info import Migration
+from superlearner.errors import NoAlert
+from superlearner.otp.messages import safe_repr
+from superlearner.views.controls import actions as act
+from superlearner.views.text.alerts import active
+from superlearner.views.text.numbers import count, seconds, shorten, size
+from superlearner.views.text.sentences import doing, why
+from superlearner.views.text.summary import names
+
+
+def carry_out(
+    cluster: Any, sandbox: str, action: act.Action, choice: str, *, who: str = ""
+) -> str | act.Question:
+    """Carry out an action, and return what else there is to say about it.
+
+    Parameters
+    ----------
+    cluster
+        On which it acts.
+    sandbox
+        The id of the chosen sandbox, for actions on one of its processes.
+    action
+        What to do.
+    choice
+        What was chosen beside its button; empty for nothing.
+    who
+        The name of the reader; empty for the user who runs this process.
+    """
+    target = action.target
+    match action.name:
+        case "create":
+            return _create(cluster)
+        case "kill_process":
+            cluster.sandbox(sandbox).kill(target)
+        case "suspend":
+            cluster.sandbox(sandbox).suspend(target)
+            return "What is sent to it waits until it is resumed."
+        case "resume":
+            cluster.sandbox(sandbox).resume(target)
+        case "look":
+            return f"Its state is {shorten(safe_repr(cluster.sandbox(sandbox).get_state(target)), 300)}."
+        case "output":
+            if cluster.sandbox(target).info().status in act.DOWN:
+                return _last_words(cluster.story(target))
+            return _last_lines(cluster.sandbox(target).logs())
+        case "restart":
+            cluster.sandbox(target).restart()
+        case "move":
+            moved: Migration = cluster.sandbox(target).migrate(choice or "auto")
+            return f"It runs on {moved.target}; {size(moved.bytes)} moved, callers waited {seconds(moved.pause)}."
+        case "kill_sandbox":
+            cluster.chaos.kill_sandbox(target)
+        case "destroy":
+            cluster.destroy_sandbox(target)
+        case "kill_node":
+            cluster.chaos.kill_node(target)
+        case "drain":
+            return _drain(cluster, target)
+        case "rebalance":
+            return act.plan(action, cluster.rebalance(dry_run=True))
+        case "rebalance_now":
+            return f"Moved {act.moves(cluster.rebalance(dry_run=False))}."
+        case "pause_node":
+            cluster.chaos.pause_node(target, float(choice) if choice else None)
+        case "partition":
+            nodes = [info.name for info in cluster.nodes()]
+            cluster.chaos.partition(act.groups(choice, target, nodes))
+        case "heal":
+            return f"{count(len(cluster.chaos.heal()), 'fault')} ended."
+        case "revert":
+            ended = [fault.revert() for fault in cluster.chaos.faults() if fault.id == target]
+            return "" if any(ended) else "It had ended already."
+        case "acknowledge":
+            from superlearner.arsenal.ops import user
+
+            return _acknowledge(cluster, target, who or user())
+        case _:
+            raise AssertionError(f"{action.name} is no action on a cluster")
+    return ""
+
+
+def _last_lines(output: str, most: int = 15) -> str:
+    r"""Return the last lines of what a sandbox printed, each on a line of its own.
+
+    >>> _last_lines("one\ntwo\nthree\n", most=2)
+    'Its last lines:\ntwo\nthree'
+    >>> _last_lines("")
+    'It has printed nothing.'
+    """
+    lines = output.rstrip().splitlines()[-most:]
+    return (
+        "\n".join(["Its last lines:", *(shorten(line, 200) for line in lines)])
+        if lines
+        else "It has printed nothing."
+    )
+
+
+def _last_words(story: Sequence[Event]) -> str:
+    """Return what a sandbox that has ended printed last, or where its code failed, as its events have it."""
+    for event in reversed(story):
+        if output := event.detail.get("output"):
+            return _last_lines(str(output))
+        if steps := doing(event):
+            return "\n".join([f"It failed{why(event)}:", *steps])
+    return _last_lines("")
+
+
+def _acknowledge(cluster: Any, alert: str, who: str) -> str:
+    """Acknowledge an alert, and those with the same cause."""
+    groups = by_cause(active(cluster.alerts()))
+    group = next((group for group in groups if alert in {one.id for one in group}), ())
+    for other in group:
+        if other.id != alert and other.acknowledged is None:
+            with suppress(NoAlert):  # it has just ended
+                cluster.acknowledge_alert(other.id, who)
+    cluster.acknowledge_alert(alert, who)
+    return "It goes on while its cause lasts."
+
+
+def _drain(cluster: Any, node: str) -> str:
+    """Empty a node, and say where each of its sandboxes has gone."""
+    moved = set(cluster.drain(node))
+    homes: dict[str | None, list[str]] = {}
+    for info in cluster.sandboxes():
+        if info.id in moved:
+            homes.setdefault(info.node, []).append(info.id)
+    went = [f"{names(ids, 'sandbox', 'sandboxes')} to {home}" for home, ids in homes.items()]
+    return f"{'Moved ' + ', '.join(went) if went else 'It carried nothing'}; its worker is retired."
+
+
+def _create(cluster: Any) -> str:
+    from superlearner.views.controls import sample_app
+
+    taken = {info.id for info in cluster.sandboxes()}
+    names = ("shop", *(f"shop-{number}" for number in range(2, len(taken) + 3)))
+    id = next(name for name in names if name not in taken)
+    cluster.create_sandbox(id, sample_app.shop())
+    return f"It is called {id}."

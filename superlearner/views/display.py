@@ -1,0 +1,31 @@
+"""What a cluster, a sandbox or a recorded run shows as the last line of a notebook's cell."""
+
+from __future__ import annotations
+
+import sys
+from typing import Any
+
+from superlearner._util.install_command import install_command
+from superlearner.errors import SuperlearnerError
+
+
+def displayed(subject: Any) -> dict[str, Any]:
+    """Return the live dashboard, with a still picture and a text; outside of a notebook only its ``repr``."""
+    shell = getattr(sys.modules.get("IPython"), "get_ipython", _nothing)()
+    if getattr(shell, "kernel", None) is None or getattr(subject, "asynchronous", False):
+        return {"text/plain": repr(subject)}
+    try:
+        from superlearner.views.widgets import dashboard, sandbox_panel
+    except ModuleNotFoundError as error:
+        advice = f"Its picture needs {error.name}: {install_command('lab')}"
+        return {"text/plain": f"{subject!r}\n{advice}"}
+    try:
+        shown = sandbox_panel(subject) if hasattr(subject, "cluster") else dashboard(subject)
+    except SuperlearnerError as error:  # such as that it was closed
+        return {"text/plain": f"{subject!r}\n{error}"}
+    bundle = shown._repr_mimebundle_()
+    return bundle[0] if isinstance(bundle, tuple) else bundle or {}
+
+
+def _nothing() -> None:
+    """Return no shell: IPython was never imported."""

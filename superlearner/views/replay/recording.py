@@ -1,0 +1,111 @@
+"""Records a cluster during a ``with`` block, for a step-by-step replay."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from contextlib import ExitStack, suppress
+from typing import TYPE_CHECKING, Any, Self
+
+from superlearner.cluster.client import call_reports
+from superlearner.core.history import Event
+from superlearner.core.message_reports import MessageReport
+from superlearner.core.snapshot.cluster import ClusterSnapshot
+from superlearner.core.snapshot.rows import MEASURED, RECONNECTED, EventWithRows
+from superlearner.errors import InvalidSpec, SuperlearnerError
+
+if TYPE_CHECKING:
+    from superlearner.views.widgets.replay import ReplayWidget
+
+#: Maximum number of events, and of message reports; later ones are dropped, and the replay says so.
+LIMIT = 20_000
+
+
+class Recording:
+    """The events of one cluster and this client's calls to it, during a ``with`` block.
+
+    It starts no thread, and holds only data once the block has ended. Sandboxes created with
+    ``labels={"superlearner-traced": "yes"}`` add the messages of their processes.
+
+    Parameters
+    ----------
+    cluster
+        A real or simulated cluster with blocking methods.
+
+    >>> with Recording(cluster) as recording:      # doctest: +SKIP
+    ...     cluster.chaos.kill_node("alpha")
+    >>> recording.replay()                         # doctest: +SKIP
+    """
+
+    def __init__(self, cluster: Any) -> None:
+        if getattr(cluster, "asynchronous", False) or not hasattr(cluster, "subscribe"):
+            raise InvalidSpec(
+                "Recording needs a blocking cluster, such as superlearner.connect(); nothing is recorded."
+            )
+        self._cluster = cluster
+        self._cleanup = ExitStack()
+        self._reloading: asyncio.Task[None] | None = None
+        #: Whether the cluster consists of real processes.
+        self.real: bool = getattr(cluster, "real", True)
+        #: The cluster at the start of the block.
+        self.first = ClusterSnapshot()
+        #: The events since, in order of arrival, with a new snapshot after each restart of the scheduler.
+        self.events: list[Event | ClusterSnapshot] = []
+        self.messages: list[MessageReport] = []
+        #: Whether `LIMIT` was reached.
+        self.truncated = False
+        #: Called after each addition, on the thread that serves the connection; must not block.
+        self.on_change: Callable[[], None] | None = None
+
+    def __enter__(self) -> Self:
+        cluster = self._cluster
+        if cluster is None:
+            raise InvalidSpec("This recording has finished, and is unchanged. Create a new Recording.")
+        with ExitStack() as cleanup:
+            cleanup.callback(cluster.subscribe(self._add_event))
+            cleanup.callback(cluster.subscribe(self._add_measured, MEASURED))
+            cleanup.callback(cluster.subscribe(self._reconnected, RECONNECTED))
+            call_reports.listeners[self._add_message] = cluster._session.transport  # noqa: SLF001
+            cleanup.callback(call_reports.listeners.pop, self._add_message)
+            self.first = cluster.snapshot()  # from now on, events carry the rows that they change
+            self._cleanup = cleanup.pop_all()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._cleanup.close()
+        self._cluster = self._reloading = self.on_change = None
+
+    def replay(self, title: str = "") -> ReplayWidget:
+        """Return a widget that steps through the recording; its ``close()`` releases it."""
+        from superlearner.views.replay.storyboard import Storyboard
+        from superlearner.views.widgets.replay import ReplayWidget
+
+        return ReplayWidget(view=Storyboard(self, title=title).view())
+
+    def _add_event(self, event: Event | ClusterSnapshot) -> None:
+        self._append(self.events, event)
+
+    def _add_message(self, report: MessageReport) -> None:
+        self._append(self.messages, report._replace(after=len(self.events) + report.after))
+
+    def _add_measured(self, event: Event) -> None:
+        if isinstance(event, EventWithRows) and event.rows.trees:
+            self._add_event(event)
+        for report in event.detail.get("messages", ()):
+            self._add_message(MessageReport(**report))
+
+    def _append(self, items: list[Any], item: object) -> None:
+        if len(items) >= LIMIT:
+            self.truncated = True
+            return
+        items.append(item)
+        if (notify := self.on_change) is not None:
+            notify()
+
+    def _reconnected(self, _event: Event) -> None:
+        async def reload(cluster: Any) -> None:
+            with suppress(SuperlearnerError):  # disconnected again
+                self._add_event(await cluster.awaited().snapshot())
+
+        if (cluster := self._cluster) is not None:
+            self._reloading = asyncio.create_task(reload(cluster))

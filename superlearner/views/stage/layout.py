@@ -1,0 +1,444 @@
+"""The stage: a cluster at one moment as places, sandboxes and process trees, in plain data and in words.
+
+>>> from superlearner.core.snapshot.rows import ClusterRow, Rows
+>>> alpha = NodeInfo("alpha", "tls://a", 1, "up", "healthy")
+>>> rows = Rows(at=9.0, cluster=ClusterRow(reachable=1, known=1), nodes={"alpha": alpha})
+>>> print(text(stage(ClusterSnapshot().changed(rows, 1))))
+All is well.
+alpha: up
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import field, replace
+from math import inf
+from typing import Any
+
+from superlearner._util.immutable import immutable
+from superlearner.core.health.alerts import Alert, by_cause
+from superlearner.core.history import Event
+from superlearner.core.info import NodeInfo, ProcessInfo, SandboxInfo
+from superlearner.core.link_faults import cut_off, frozen
+from superlearner.core.snapshot.cluster import ClusterSnapshot
+from superlearner.core.snapshot.trees import Tree
+from superlearner.views.text.alerts import active
+from superlearner.views.text.faults import ends, what
+from superlearner.views.text.sentences import reason, was_wanted
+from superlearner.views.text.summary import glance
+
+#: A moment as plain data, with these tables of rows by key. That of a process is ``sandbox/path/from/the/root``.
+State = dict[str, Any]
+TABLES = ("nodes", "sandboxes", "processes", "left")
+#: Rows of processes that were made before, by sandbox, with what they were made of.
+Known = dict[str, tuple[tuple[object, ...], dict[str, Any]]]
+#: For so many seconds the first line remembers what was lost, and that something was wrong.
+REMEMBERED = 600.0
+#: A process that fails so many times within so many seconds fails again and again.
+AGAIN, WITHIN = 3, 60.0
+#: So many processes that die within so many seconds are a storm.
+STORM = 10
+#: So many processes of a sandbox are remembered as ended; each may have had a place of its own.
+ENDED = 1000
+#: An alert names so many other things with the same cause, and counts the rest.
+NAMED = 5
+
+
+@immutable
+class Recent:
+    """What events have told and the snapshot shows later or not at all: ends, and the places that were left."""
+
+    #: Processes that have ended and do not run again yet: sandbox -> path -> how.
+    exits: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    #: Sandboxes whose OS process has ended, until it runs again.
+    hosts: frozenset[str] = frozenset()
+    #: Sandboxes that do not answer, though their OS process runs.
+    stuck: frozenset[str] = frozenset()
+    #: Nodes that are lost or fenced, until they join again, with the word for it.
+    gone: Mapping[str, str] = field(default_factory=dict)
+    #: Where sandboxes were when their node was lost: sandbox -> node and epoch.
+    left: Mapping[str, tuple[str, int]] = field(default_factory=dict)
+    #: When sandboxes last began anew, without a checkpoint.
+    fresh: Mapping[str, float] = field(default_factory=dict)
+    #: The supervisor that last gave up in a sandbox, and when.
+    gave_up: Mapping[str, tuple[str, float]] = field(default_factory=dict)
+    #: When processes last failed, and of what, unless somebody had asked for it: sandbox -> path -> times and reason.
+    failures: Mapping[str, Mapping[str, tuple[tuple[float, ...], str]]] = field(default_factory=dict)
+    #: When the control plane last began after it had broken off.
+    again: float = -inf
+    #: When the last processes died, and in which sandboxes.
+    deaths: tuple[tuple[float, str], ...] = ()
+    #: When something was last wrong with a sandbox; "" stands for the nodes.
+    trouble: Mapping[str, float] = field(default_factory=dict)
+
+    def lately(self, now: float, shown: Mapping[str, Any]) -> dict[str, Any]:
+        """Return what was lost lately of the sandboxes that are shown."""
+        since = now - REMEMBERED
+        return {
+            "fresh": [id for id, at in self.fresh.items() if at > since and id in shown],
+            "gave_up": {id: name for id, (name, at) in self.gave_up.items() if at > since and id in shown},
+            "again": self.again > since,
+            "storm": len(self.deaths) == STORM
+            and self.deaths[0][0] > now - WITHIN
+            and all(id in shown for _, id in self.deaths),
+            "trouble": any(at > since for id, at in self.trouble.items() if not id or id in shown),
+            "failing": {f"{id}/{path}": why for id in shown for path, why in self.failing(id, now).items()},
+        }
+
+    def failing(self, sandbox: str, now: float) -> dict[str, str]:
+        """Return the processes that fail again and again, and of what, until they run for as long as they failed."""
+        return {
+            path: why
+            for path, (times, why) in self.failures.get(sandbox, {}).items()
+            if len(times) == AGAIN
+            and times[-1] - times[0] < WITHIN
+            and now - times[-1] <= times[-1] - times[0]
+        }
+
+    def after(self, event: Event, before: ClusterSnapshot) -> Recent:
+        """Return this after an event; `before` is the cluster before it."""
+        if _of_the_past(event, before):
+            return self
+        later = self._after(event, before)
+        if not _is_trouble(event):
+            return later
+        known = {id: at for id, at in later.trouble.items() if at > event.at - REMEMBERED}
+        deaths = later.deaths
+        if event.kind == "process_exited":
+            deaths = (*deaths, (event.at, event.sandbox or ""))[-STORM:]
+        return replace(later, trouble={**known, event.sandbox or "": event.at}, deaths=deaths)
+
+    def _after(self, event: Event, before: ClusterSnapshot) -> Recent:
+        id, node, kind = event.sandbox or "", event.node or "", event.kind
+        if kind == "run_ended":
+            return Recent(fresh=self.fresh, gave_up=self.gave_up, again=event.at)
+        if kind == "supervisor_gave_up":
+            return replace(self, gave_up={**self.gave_up, id: (str(event.name), event.at)})
+        if kind == "cluster_stopped":
+            return Recent()
+        fresh = {**self.fresh, id: event.at} if is_fresh(event) else self.fresh
+        if kind in {"process_exited", "process_started", "process_restarted"} and "path" in event.detail:
+            paths = {path: how for path, how in self.exits.get(id, {}).items() if path != _path(event)}
+            if kind == "process_exited":
+                paths[_path(event)] = "stopped" if was_wanted(event) else "died"
+                if len(paths) > ENDED:
+                    del paths[next(iter(paths))]
+            return replace(self, exits={**self.exits, id: paths}, failures=self._failures(event))
+        if kind == "sandbox_unresponsive":
+            return replace(self, stuck=self.stuck | {id})
+        if kind in {"sandbox_responsive", "sandbox_moved"}:
+            return replace(self, stuck=self.stuck - {id})
+        if kind in {"host_exited", "sandbox_exited"}:
+            return replace(self, hosts=self.hosts | {id}, stuck=self.stuck - {id})
+        if kind in {"sandbox_started", "sandbox_restarted", "sandbox_restarting", "sandbox_destroyed"}:
+            exits = {other: paths for other, paths in self.exits.items() if other != id}
+            left = {
+                other: place
+                for other, place in self.left.items()
+                if (kind, other) != ("sandbox_destroyed", id)
+            }
+            failures = self.failures
+            if kind == "sandbox_destroyed":
+                failures = {other: known for other, known in failures.items() if other != id}
+            return replace(
+                self,
+                hosts=self.hosts - {id},
+                stuck=self.stuck - {id},
+                exits=exits,
+                left=left,
+                fresh=fresh,
+                failures=failures,
+            )
+        if kind in {"node_lost", "node_fenced"}:
+            lost = {row.id: (node, row.epoch) for row in before.sandboxes(node=node)}
+            gone = {**self.gone, node: kind.removeprefix("node_")}
+            return replace(self, gone=gone, left={**self.left, **lost} if kind == "node_lost" else self.left)
+        if kind in {"node_joined", "node_forgotten", "node_drained", "node_recovered"}:
+            gone = {name: word for name, word in self.gone.items() if name != node}
+            left = {other: place for other, place in self.left.items() if place[0] != node}
+            return replace(self, gone=gone, left=left)
+        return self
+
+    def _failures(self, event: Event) -> Mapping[str, Mapping[str, tuple[tuple[float, ...], str]]]:
+        if event.kind != "process_exited" or was_wanted(event) or event.detail.get("who"):
+            return self.failures
+        known = {
+            path: (times, why)
+            for path, (times, why) in self.failures.get(event.sandbox or "", {}).items()
+            if event.at - times[-1] < WITHIN
+        }
+        path = _path(event)
+        times = (*known.get(path, ((),))[0], event.at)[-AGAIN:]
+        return {**self.failures, event.sandbox or "": {**known, path: (times, reason(event.reason))}}
+
+
+def is_fresh(event: Event) -> bool:
+    """Tell whether a sandbox has come back without its state; one that had handled no message has lost nothing."""
+    detail = event.detail
+    return (
+        event.kind == "sandbox_restarted" and detail.get("restored", ()) is None and not detail.get("unused")
+    )
+
+
+def _is_trouble(event: Event) -> bool:
+    """Tell whether an event is one that readers see in red, until all is well again."""
+    if event.kind in {"process_exited", "node_lost"}:
+        return not was_wanted(event) and event.reason != "it has left"
+    return event.kind in {"host_exited", "sandbox_exited", "sandbox_unresponsive", "node_fenced"}
+
+
+def _of_the_past(event: Event, before: ClusterSnapshot) -> bool:
+    """Tell whether an event is about an instance that has a successor: a node that was cut off tells of it late."""
+    row = before.sandbox_rows.get(event.sandbox or "")
+    return row is not None and event.epoch is not None and event.epoch < row.epoch
+
+
+def place_of(path: Iterable[object]) -> str:
+    """Return the place of a process in its tree as text.
+
+    >>> place_of(("desk", "printer")), place_of(("a/b",)), place_of(())
+    ('desk/printer', 'a%2Fb', '')
+    """
+    return "/".join(str(id).replace("/", "%2F") for id in path)
+
+
+def _path(event: Event) -> str:
+    return place_of(event.detail["path"])
+
+
+def stage(
+    snapshot: ClusterSnapshot,
+    recent: Recent | None = None,
+    *,
+    only: str | None = None,
+    known: Known | None = None,
+) -> State:
+    """Return a moment of a cluster as plain data.
+
+    Parameters
+    ----------
+    snapshot
+        The cluster at that moment.
+    recent
+        What had just ended then.
+    only
+        The id of the only sandbox to show; None shows all.
+    known
+        Remembers rows, for the next moment of the same cluster.
+    """
+    recent = recent or Recent()
+    shown = [row for id, row in sorted(snapshot.sandbox_rows.items()) if only in {None, id}]
+    state: State = {
+        "at": snapshot.at,
+        "ended": snapshot.ended,
+        "nodes": {row.name: _node(row, snapshot, recent) for row in snapshot.nodes()},
+        "sandboxes": {row.id: _sandbox(row, snapshot, recent) for row in shown},
+        "left": {
+            row.id: {"node": place[0], "epoch": place[1]}
+            for row in shown
+            if (place := recent.left.get(row.id)) and place != (row.node, row.epoch)
+        },
+        "faults": [{"key": fault.id, "text": what(fault)} for fault in snapshot.faults],
+        "alerts": [
+            _alert(group)
+            for group in by_cause(
+                alert
+                for alert in active(snapshot.alerts)
+                # Those of nodes concern all that is shown.
+                if alert.state == "firing" and (only is None or alert.sandbox in {None, only})
+            )
+        ],
+    }
+    state["processes"] = _processes(snapshot, state["sandboxes"], recent, {} if known is None else known)
+    lately = recent.lately(snapshot.at, state["sandboxes"])
+    return state | {
+        "glance": glance(state | {"lately": lately}, snapshot.cluster.reachable, snapshot.cluster.known)
+    }
+
+
+def _alert(group: Sequence[Alert]) -> dict[str, Any]:
+    """Return the row of alerts with one cause."""
+    first, others = group[0], [alert.about for alert in group[1:]]
+    more = f" and {len(others) - NAMED} more" if len(others) > NAMED else ""
+    also = f" Also: {', '.join(others[:NAMED])}{more}." if others else ""
+    known = first.acknowledged and first.acknowledged.by
+    return {"key": first.id, "text": f"{first.summary}{also}", "known": known}
+
+
+def _node(row: NodeInfo, snapshot: ClusterSnapshot, recent: Recent) -> dict[str, Any]:
+    cold, apart = frozen(row.name, snapshot.faults), cut_off(row.name, snapshot.faults)
+    status = "fenced" if recent.gone.get(row.name) == "fenced" else row.status
+    if row.name in recent.gone and status != "fenced":
+        status = "down"
+    told: dict[str, Any] = {"status": status}
+    if cold:
+        told["frozen"] = True
+    if apart:
+        told["cut"], told["apart"] = list(apart), ends(apart)
+    if row.lease is not None and (cold or row.lease.suspected) and status != "down":
+        told["lease"] = [row.lease.heard_at, row.lease.ends_at]
+    if row.reason is not None:
+        told["why"] = str(row.reason)
+    return told
+
+
+def _sandbox(row: SandboxInfo, snapshot: ClusterSnapshot, recent: Recent) -> dict[str, Any]:
+    status: str = row.status
+    if status == "running":
+        # Of one that fell silent before the first event that is known, only the newest sample tells; it has no
+        # processes if it was taken before the start.
+        figures = snapshot.measured.get(row.node or "", {}).get("sandboxes", {}).get(row.id, {})
+        stuck = row.id in recent.stuck or (figures.get("responsive") is False and figures.get("processes"))
+        status = "ended" if row.id in recent.hosts else "stuck" if stuck else status
+    if row.id in recent.left and recent.left[row.id] == (row.node, row.epoch):
+        status = "gone"  # its node has just been lost, and it has no other yet
+    told: dict[str, Any] = {"node": row.node, "epoch": row.epoch, "status": status}
+    if row.restarts:
+        told["restarts"] = row.restarts
+    if row.move is not None:
+        told |= {"phase": row.move.phase, "source": row.move.source, "target": row.move.target}
+    if row.reason is not None and row.status not in {"running", "migrating"}:
+        told["why"] = str(row.reason)
+    return told
+
+
+#: What a process does while its whole sandbox is in this state.
+_WITH_ITS_SANDBOX = {
+    "starting": "starting",
+    "restarting": "starting",
+    "ended": "gone",
+    "gone": "gone",
+    "stopped": "exited",
+    "failed": "exited",
+    "lost": "exited",
+}
+
+
+def _processes(
+    snapshot: ClusterSnapshot, sandboxes: Mapping[str, Any], recent: Recent, known: Known
+) -> dict[str, Any]:
+    rows: dict[str, Any] = {}
+    for id, sandbox in sandboxes.items():
+        whole, exits = _WITH_ITS_SANDBOX.get(sandbox["status"]), recent.exits.get(id) or {}
+        tree = snapshot.tree_rows.get(id, {})
+        of = (tree, whole, exits)
+        before, made = known.get(id, ((None, None, None), {}))
+        if before[0] is not tree or before[1:] != of[1:]:
+            made = _tree(id, tree, whole, exits, before, made)
+            known[id] = of, made
+        rows |= made
+    return rows
+
+
+def _tree(
+    id: str,
+    tree: Tree,
+    whole: str | None,
+    exits: Mapping[str, str],
+    before: tuple[Any, ...],
+    made: Mapping[str, Any],
+) -> dict[str, Any]:
+    """Return the rows of one tree; those whose process is as `before` are the same objects."""
+    same = before[0] or {} if before[1] == whole else {}
+    rows: dict[str, Any] = {}
+    for path, process in tree.items():
+        place = place_of(path)
+        key, how = f"{id}/{place}", whole or exits.get(place)
+        old = same.get(path) is process and (before[2] or {}).get(place) == exits.get(place)
+        rows[key] = made[key] if old else _process(process, how)
+    return rows
+
+
+def _process(process: ProcessInfo, how: str | None) -> dict[str, Any]:
+    status = how or process.status
+    told: dict[str, Any] = {
+        "name": process.name or process.id,
+        "status": "up" if status in {"waiting", "running"} else status,
+    }
+    for name in ("pid", "strategy", "restarts", "value"):
+        if value := getattr(process, name):
+            told[name] = value
+    if process.type != "worker":
+        told["type"] = process.type
+    if process.mailbox > 1:
+        told["mailbox"] = process.mailbox
+    return told
+
+
+def trees(state: Mapping[str, Any]) -> dict[str, list[tuple[int, dict[str, Any]]]]:
+    """Return the processes of each sandbox with their depth, parents before their children."""
+    below: dict[str, list[str]] = {}
+    for key in state["processes"]:
+        id, _, path = key.partition("/")
+        parent = f"{id}/{path.rpartition('/')[0]}" if path else id
+        below.setdefault(parent, []).append(key)
+
+    def walk(key: str, depth: int) -> Iterator[tuple[int, dict[str, Any]]]:
+        for child in below.get(key, ()):
+            yield depth, state["processes"][child]
+            yield from walk(child, depth + 1)
+
+    return {id: list(walk(id, 0)) for id in state["sandboxes"]}
+
+
+def text(state: State, now: float | None = None) -> str:
+    """Return the moment in words."""
+    told, lines = state["glance"], []
+    now = state["at"] if now is None else now
+    left = max(0, round((told.get("until") or now) - now))
+    lines.append(told["text"].replace("{left}", f"{left} s"))
+    if told.get("advice"):
+        lines.append(f"→ {told['advice']}")
+    processes = trees(state)
+    for name, node in state["nodes"].items():
+        words = [word_of(node)]
+        if node.get("apart"):
+            words.append(f"cut off from {node['apart']}")
+        if node.get("why"):
+            words.append(str(node["why"]))
+        lines.append(f"{name}: {', '.join(words)}")
+        for id, sandbox in state["sandboxes"].items():
+            if sandbox["node"] == name:
+                lines += _sandbox_text(id, sandbox, processes[id])
+    lines += [
+        line
+        for id, sandbox in state["sandboxes"].items()
+        if sandbox["node"] not in state["nodes"]
+        for line in _sandbox_text(id, sandbox, processes[id])
+    ]
+    return "\n".join(lines)
+
+
+def word_of(node: Mapping[str, Any]) -> str:
+    """Say how a node is.
+
+    >>> word_of({"status": "suspected", "frozen": True}), word_of({"status": "suspected"})
+    ('frozen', 'silent')
+    """
+    if node.get("frozen"):
+        return "frozen"
+    return {"suspected": "silent", "down": "lost"}.get(node["status"], str(node["status"]))
+
+
+def _sandbox_text(
+    id: str, sandbox: Mapping[str, Any], processes: Iterable[tuple[int, dict[str, Any]]]
+) -> list[str]:
+    word = {
+        "ended": "its OS process has ended",
+        "gone": "lost with its node",
+        "stuck": "does not answer",
+    }.get(sandbox["status"], sandbox["status"])
+    if sandbox.get("target"):
+        word = f"moves to {sandbox['target']}"
+    why = f" ({sandbox['why']})" if sandbox.get("why") else ""
+    lines = [f"  {id}: {word}{why}, epoch {sandbox['epoch']}"]
+    for depth, process in processes:
+        words = [process["status"] if process["status"] != "up" else process.get("value", "runs")]
+        if process.get("restarts"):
+            words.append(f"restarted {process['restarts']}×")
+        if process.get("strategy"):
+            words.insert(0, process["strategy"])
+        if process.get("pid"):
+            words.append(process["pid"])
+        lines.append(f"    {'  ' * depth}{process['name']}: {', '.join(words)}")
+    return lines

@@ -1,0 +1,1 @@
+"""Snapshots and events as text and tables."""

@@ -1,0 +1,119 @@
+"""The dashboard as one HTML page, without a kernel: a recorded run that plays by itself, or a server's live cluster."""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import json
+from collections.abc import Mapping
+from functools import reduce
+from html import escape
+from importlib.resources import files
+from typing import Any
+
+from superlearner.views.stage.playback import merged
+
+#: The component's parts, in order.
+SCRIPTS = (
+    "run.js",
+    "samples.js",
+    "places.js",
+    "draw.js",
+    "sandbox.js",
+    "axis.js",
+    "figures.js",
+    "placement.js",
+    "tables.js",
+    "stage.js",
+)
+STYLES = ("stage.css",)
+#: The trait `desk` of a picture of the past.
+NO_BUTTONS = {"turn": 0, "buttons": [], "armed": None, "status": {"text": "", "tone": "quiet"}}
+
+_PAGE = """<!doctype html>
+<html lang="en">
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<title>{title}</title>
+<style>
+:root {{ color-scheme: light dark; }}
+:root[data-jp-theme-light="false"] {{
+  --jp-layout-color1: #212121; --jp-ui-font-color1: #fff; --jp-brand-color1: #2196f3;
+}}
+body {{ margin: 0; padding: 16px; background: var(--jp-layout-color1, #fff); }}
+{style}
+</style>
+<main></main>
+{data}<script type="module">{script}</script>
+</html>
+"""
+#: The page is dark when JupyterLab is, in a tab of which it may stand; else when the system is.
+_THEME = """
+const dark = matchMedia("(prefers-color-scheme: dark)"), lab = parent === window ? null : parent.document.body;
+const light = () => lab?.dataset.jpThemeLight ?? String(!dark.matches);
+const paint = () => document.documentElement.setAttribute("data-jp-theme-light", light());
+dark.addEventListener("change", paint);
+if (lab) new MutationObserver(paint).observe(lab, { attributeFilter: ["data-jp-theme-light"] });
+paint();
+"""
+#: Shows the run that stands in the page.
+_PLAY = """
+const traits = JSON.parse(document.querySelector("#run").textContent);
+const nothing = () => {}, set = (name, value) => { traits[name] = value; };
+const model = { get: name => traits[name], set, save_changes: nothing, send: nothing, on: nothing, off: nothing };
+render({ model, el: document.querySelector("main") });
+"""
+
+
+def code(names: tuple[str, ...]) -> str:
+    """Return parts of the component, joined."""
+    folder = files("superlearner.views") / "widgets"
+    return "\n".join((folder / name).read_text(encoding="utf-8") for name in names)
+
+
+def page(traits: Mapping[str, Any], title: str) -> str:
+    """Return the page that shows what a `StageWidget` with these traits shows."""
+    run = json.dumps(traits, default=str, separators=(",", ":")).replace("<", "\\u003c")
+    data = f'<script type="application/json" id="run">{run}</script>\n'
+    return _PAGE.format(title=escape(title), style=code(STYLES), data=data, script=_script(_PLAY))
+
+
+def live_page() -> tuple[str, str]:
+    """Return the page that shows the cluster of its server, and its content security policy."""
+    script = _script(code(("follow.js",)))
+    digest = base64.b64encode(hashlib.sha256(script.encode()).digest()).decode()
+    policy = (
+        f"default-src 'none'; style-src 'unsafe-inline'; script-src 'sha256-{digest}'; connect-src 'self'; "
+        "base-uri 'none'; form-action 'none'; frame-ancestors 'self'"
+    )
+    return _PAGE.format(title="The cluster", style=code(STYLES), data="", script=script), policy
+
+
+def _script(start: str) -> str:
+    return _THEME + code(SCRIPTS).replace("export default { render };", "") + start
+
+
+def recorded(
+    record: Mapping[str, Any], *, real: bool, note: str = "", at: float | None = None
+) -> dict[str, Any]:
+    """Return the traits that show a recorded run.
+
+    Parameters
+    ----------
+    record
+        What `superlearner.views.stage.playback.Record.as_dict` returned.
+    real
+        Whether real processes ran. There is no default: a picture must know.
+    note
+        A remark on the record itself.
+    at
+        The moment that is shown first: Unix time in seconds; None: the last one.
+    """
+    shown = [change for change in record["changes"] if at is None or change["at"] <= at]
+    state = reduce(merged, shown, record["start"])
+    return {
+        "view": {"real": real, "live": False, "note": note, "state": state, "record": record, "at": at},
+        "desk": NO_BUTTONS,
+        "selected": next(iter(record["start"]["sandboxes"]), ""),
+        "past": "",
+    }
