@@ -18,9 +18,9 @@ __version__ = "0.2.0"
 sys.meta_path.insert(0, MovedModules())
 
 if TYPE_CHECKING:
-    from superlearner.cluster.client.cluster import Cluster, connect
     from superlearner.cluster.client.history import open_history
     from superlearner.cluster.client.sandbox import Sandbox
+    from superlearner.cluster.local.cluster import Cluster, connect
     from superlearner.cluster.local.dual_manager import DualSandboxManager
     from superlearner.cluster.local.manager import LocalSandboxManager
     from superlearner.core.history import Event
@@ -55,7 +55,7 @@ if TYPE_CHECKING:
 _WHERE = {
     "CallTimeout": "errors",
     "Checkpoint": "core.spec",
-    "Cluster": "cluster.client.cluster",
+    "Cluster": "cluster.local.cluster",
     "ClusterClosed": "errors",
     "ClusterNotFound": "errors",
     "ClusterSnapshot": "core.snapshot.cluster",
@@ -83,7 +83,7 @@ _WHERE = {
     "SuperlearnerError": "errors",
     "UnknownNode": "errors",
     "child": "otp",
-    "connect": "cluster.client.cluster",
+    "connect": "cluster.local.cluster",
     "dashboard": "views",
     "lesson": "teaching.questions",
     "open_history": "cluster.client.history",

@@ -152,7 +152,7 @@ class JupyterNothing(InJupyter):
 
 async def connect() -> Any:
     """Return the local cluster; this imports Dask, so it is called with the first request."""
-    from superlearner.arsenal.local import connect as to_local_cluster
+    from superlearner.cluster.local.running import connect as to_local_cluster
 
     return await to_local_cluster()
 

@@ -94,9 +94,9 @@ def everything() -> Registry:
 
 
 async def _learned() -> Registry:
-    from superlearner.arsenal.local import connect
     from superlearner.arsenal.registry import shared
     from superlearner.arsenal.remote_operations import OFFERS_TIMEOUT, OperationTable
+    from superlearner.cluster.local.running import connect
     from superlearner.cluster.storage.connection_file import find_connection
 
     table = OperationTable(shared())
@@ -247,9 +247,9 @@ async def on_local_cluster(operation: Operation, given: dict[str, Any], *, confi
     """Carry out an operation on the local cluster that runs; none is started."""
     from superlearner.arsenal.access import Caller
     from superlearner.arsenal.json_output import to_json
-    from superlearner.arsenal.local import connect
     from superlearner.arsenal.ops import user
     from superlearner.arsenal.pipeline import run_operation
+    from superlearner.cluster.local.running import connect
 
     cluster = await connect()
     try:

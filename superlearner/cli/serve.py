@@ -88,8 +88,8 @@ async def _serve(
 ) -> None:
     from superlearner.arsenal.http.server import Server
     from superlearner.arsenal.http.tokens import token_path
-    from superlearner.arsenal.local import connect
     from superlearner.arsenal.reference.openapi import API_ROOT
+    from superlearner.cluster.local.running import connect
 
     try:
         served = Server(connect, token_file or token_path(), host=host, port=port, names=names, limits=limits)

@@ -27,8 +27,8 @@ from superlearner.arsenal import Operation
 from superlearner.arsenal.http.server import Server
 from superlearner.arsenal.http.tokens import read
 from superlearner.arsenal.json_output import to_json
-from superlearner.arsenal.local import connect
 from superlearner.cli.app import main
+from superlearner.cluster.local.running import connect
 
 Json = Any
 _ids = itertools.count(1)

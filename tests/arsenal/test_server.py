@@ -326,7 +326,7 @@ def test_without_a_cluster_it_says_so_and_finds_one_that_comes(cluster, tmp_path
     there, made = threading.Event(), []
 
     async def connect():
-        from superlearner.arsenal.local import connect as to_local
+        from superlearner.cluster.local.running import connect as to_local
 
         if not there.is_set():
             raise ClusterNotFound("No local cluster is running.")

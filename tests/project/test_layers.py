@@ -28,10 +28,6 @@ ROOMS = ("wire", "storage", "client", "node", "control", "local")
 
 #: The ways up that a person's own objects open: module -> what it may import from above itself, and why.
 DOORS = {
-    "superlearner.cluster.client.cluster": (
-        "superlearner.cluster.local",  # Cluster() and connect() start what does not run yet
-        "superlearner.cluster.control.install",  # connect() puts the control plane into somebody's scheduler
-    ),
     "superlearner.cluster.client.manager": (
         "superlearner.arsenal",  # cluster.ops
         "superlearner.views.display",  # what a notebook shows of it

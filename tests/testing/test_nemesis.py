@@ -17,7 +17,7 @@ from superlearner.cli import nemesis as command
 from superlearner.cli.demo import chaos
 from superlearner.cli.demo.steps import DemoFailed, Tale
 from superlearner.cluster.client.chaos import Chaos
-from superlearner.cluster.client.cluster import Cluster
+from superlearner.cluster.local.cluster import Cluster
 from superlearner.core.checking.operations import Operation
 from superlearner.core.checking.verdicts import FORWARDS, NOTHING_LOST, ONCE, ONE_OWNER, Verdict
 from superlearner.errors import InvalidSpec, MoveFailed

@@ -19,7 +19,7 @@ import psutil
 
 from superlearner.cli.demo.steps import PATIENCE, DemoFailed, Tale
 from superlearner.cli.history import event_table
-from superlearner.cluster.client.cluster import Cluster
+from superlearner.cluster.local.cluster import Cluster
 from superlearner.core.checking.operations import Operation
 from superlearner.core.checking.verdicts import NOTHING_LOST, ONCE, ONE_OWNER
 from superlearner.core.history import Event

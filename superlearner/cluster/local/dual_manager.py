@@ -10,10 +10,10 @@ from distributed import Client, Security
 from distributed.comm.addressing import get_address_host_port
 
 from superlearner import setting
-from superlearner.cluster.client.cluster import Cluster
 from superlearner.cluster.client.manager import Manager
 from superlearner.cluster.client.session import Session
 from superlearner.cluster.control.install import install
+from superlearner.cluster.local.cluster import Cluster
 from superlearner.cluster.local.dual_transport import DualTransport
 from superlearner.cluster.local.plane import LocalPlane
 from superlearner.cluster.local.transport import LocalTransport

@@ -19,8 +19,8 @@ from typing import Any, TypeVar
 
 import dask.config
 
-from superlearner.cluster.client.cluster import Cluster
 from superlearner.cluster.client.session import Session
+from superlearner.cluster.local.cluster import Cluster
 from superlearner.cluster.storage.connection_file import ConnectionInfo
 from superlearner.core.checking.linearizability import Counter, Model, Register, linearizable
 from superlearner.core.checking.operations import Operation

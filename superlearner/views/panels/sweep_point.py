@@ -137,7 +137,7 @@ class Measurement:
         nodes = self.parameters.get("nodes", 3)
         if not self.real:
             return VirtualCluster(nodes, seed=self.parameters.get("seed", 0))
-        from superlearner.cluster.client.cluster import Cluster  # cannot be imported in a browser
+        from superlearner.cluster.local.cluster import Cluster  # cannot be imported in a browser
 
         return Cluster(nodes)
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from superlearner.cluster.client.cluster import Cluster
 from superlearner.cluster.client.session import Session
+from superlearner.cluster.local.cluster import Cluster
 from superlearner.cluster.local.not_found import not_found
 from superlearner.cluster.storage.connection_file import ConnectionInfo, find_connection
 
