@@ -271,7 +271,7 @@ def test_how_sure_one_is_may_be_clicked_first_and_outlives_another_choice(q):
 def test_how_sure_one_was_is_not_said_of_the_next_prediction(q):
     def run() -> str:
         seen = Observation((replace(AGAIN, at=time.time()),))
-        return repr(q._show_comparison(q.lesson.questions()["next"], seen))
+        return repr(q._predictions.show_comparison(q.lesson.questions()["next"], seen))
 
     q.predict("next", "gone", sure="certain")
     assert "You were certain." in run()

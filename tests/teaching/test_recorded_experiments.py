@@ -110,17 +110,17 @@ def test_no_order_of_predictions_experiments_and_checks_earns_a_false_verdict(le
     predict = st.sampled_from([(about, choice) for about in seen for choice in questions[about].choices])
     cells = st.one_of(predict, st.tuples(st.just("run"), st.sampled_from(sorted(seen))))
     q = Questions(lesson, Progress(tmp_path / "progress.json"), NoCluster())
-    monkeypatch.setattr(q._progress, "checked", lambda *_, **__: None)  # it waits for the disk
+    monkeypatch.setattr(q._context.progress, "checked", lambda *_, **__: None)  # it waits for the disk
     clock = itertools.count(0, 1000)  # no experiment takes so long
     monkeypatch.setattr(kernel_history, "time", SimpleNamespace(time=lambda: next(clock)))
 
     @given(st.lists(cells, max_size=12))
     def play(order):
-        q._memory = kernel_history.Memory()
+        q._context.memory = kernel_history.Memory()
         chosen, ran = {}, {}  # the last choice, and when it became another; the last run
         for step, (what, which) in enumerate(order):
             if what == "run":
-                q.experiment(which)._compare(at(seen[which], next(clock)))
+                q._predictions.conclude(questions[which], at(seen[which], next(clock)))
                 ran[which] = step
             else:
                 q.predict(what, which)

@@ -76,7 +76,7 @@ def test_a_shop_that_breaks_a_promise_gets_the_seed_and_the_story_of_the_shortes
     assert fault in schedule
     steps = shown.verdict.evidence
     assert 2 <= len(steps) <= STEPS
-    recorded = {event.seq for event in q._memory.replays["shop"].run.recording.events}
+    recorded = {event.seq for event in q._context.memory.replays["shop"].run.recording.events}
     assert {step.seq for step in steps if isinstance(step, Event)} <= recorded
     assert '<img alt="' in shown.html
 
@@ -104,8 +104,8 @@ def test_the_picture_of_a_failure_is_as_new_as_its_headline(q):
     told = q.check("shop", shop(('"pay", timeout=20, request_id=order', '"pay", timeout=20'))).text
     assert "more payments than orders" in told
     steps, shown = (
-        q._memory.verdicts["shop"].evidence,
-        text(opened_state(q._memory.replays["shop"].view())),
+        q._context.memory.verdicts["shop"].evidence,
+        text(opened_state(q._context.memory.replays["shop"].view())),
     )
     paid = int(steps[-1].value.removeprefix("receipt "))
     assert f"Payments: {paid}," in shown

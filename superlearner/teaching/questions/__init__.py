@@ -1,0 +1,246 @@
+"""The object `q` in a lesson's notebook: predict, check, hint, solution.
+
+>>> import superlearner.teaching as teaching
+>>> q = teaching.lesson("01")                                                   # doctest: +SKIP
+>>> q.predict("process", "fresh")                                               # doctest: +SKIP
+>>> q.check("counter", Counter)                                                 # doctest: +SKIP
+
+These methods return feedback whatever the learner's code does. They raise only for a question id that the lesson does
+not have. `Questions` delegates to one module per subject in this package.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from contextlib import suppress
+from dataclasses import replace
+from typing import Any
+
+from superlearner.core.history import Event
+from superlearner.teaching.check import (
+    ChartQuestion,
+    Exercise,
+    Observation,
+    Prediction,
+    Recall,
+)
+from superlearner.teaching.grading.comparable import comparable
+from superlearner.teaching.housekeeping.fault_alerts import acknowledge_own
+from superlearner.teaching.housekeeping.required_nodes import restore_nodes
+from superlearner.teaching.lesson import Lesson, find_lesson
+from superlearner.teaching.progress import Progress, completion, is_done
+from superlearner.teaching.questions.context import LessonContext, NoQuestion
+from superlearner.teaching.questions.exercises import Exercises
+from superlearner.teaching.questions.hints import Hints
+from superlearner.teaching.questions.multiple_choice import MultipleChoice
+from superlearner.teaching.questions.predictions import Predictions
+from superlearner.teaching.questions.results import Results
+from superlearner.teaching.questions.sandboxes import NotebookSandboxes
+from superlearner.teaching.ui.experiment import Experiment
+from superlearner.teaching.ui.feedback import (
+    Shown,
+    outcome_word,
+    show_note,
+)
+
+__all__ = ["NoQuestion", "Questions", "lesson"]
+
+
+def lesson(name: str, cluster: Any = None, *, progress: Progress | None = None) -> Questions:
+    """Open a lesson and return its questions.
+
+    Parameters
+    ----------
+    name
+        The lesson's folder name, such as ``"01_a_process_that_dies"``, or its number.
+    cluster
+        The cluster on which the lesson's experiments and exercises run.
+    progress
+        Where to record progress. Default: the learner's progress file.
+
+    Raises
+    ------
+    LessonNotFound
+        If there is no such lesson. The message lists the folders that were searched.
+    """
+    if cluster is not None:
+        acknowledge_own(cluster)
+        restore_nodes(cluster)
+    return Questions(find_lesson(name), progress or Progress(), cluster)
+
+
+class Questions:
+    """The exercises and predictions of one lesson, asked and answered in a notebook."""
+
+    def __init__(self, lesson: Lesson, progress: Progress, cluster: Any = None) -> None:
+        self.lesson = lesson
+        self._context = context = LessonContext(lesson, progress, cluster)
+        self._sandboxes = NotebookSandboxes(context)
+        self._choices = MultipleChoice(context, self._sandboxes)
+        self._hints = Hints(context)
+        self._results = Results(context, self._sandboxes, self._hints)
+        self._predictions = Predictions(context, self._sandboxes, self._results)
+        self._exercises = Exercises(context, self._sandboxes, self._results)
+
+    def __repr__(self) -> str:
+        return self._cover().text
+
+    def _repr_mimebundle_(self, include: Any = None, exclude: Any = None) -> dict[str, Any]:
+        """Show the lesson, the learner's progress, and a reset button."""
+        cover = self._cover()
+        with suppress(ImportError):  # no widgets: text and HTML say the same
+            from superlearner.teaching.ui.reset_button import with_button
+
+            cover = replace(cover, widget=with_button(cover.html, self.lesson))
+        return cover._repr_mimebundle_()
+
+    def _cover(self) -> Shown:
+        done, required = completion(self._context.questions, self._context.entries())
+        return show_note(self.lesson.title, f"{done} of {required} done. q.progress() lists them.")
+
+    @property
+    def sandbox(self) -> str:
+        """The id of this notebook's sandbox, such as ``lesson-01-3f2a91``. Each copy of a notebook has its own."""
+        return self._sandboxes.main
+
+    def start(self, app: Any, name: str = "", **options: Any) -> Any:
+        """Start an application in this notebook's sandbox, replacing any earlier one, and return the sandbox.
+
+        With a `name`, start an additional sandbox. `options` are passed to `Cluster.create_sandbox`; labels apply only
+        to this notebook's sandboxes.
+        """
+        return self._sandboxes.start(app, name, **options)
+
+    def clean_up(self, cluster: Any = None) -> None:
+        """Destroy this notebook's sandboxes, including any from an earlier run."""
+        self._sandboxes.clean_up(cluster)
+
+    def clean_up_others(self) -> Shown:
+        """Destroy the sandboxes that `q` started in your other lessons. Everything else is kept."""
+        return self._sandboxes.clean_up_others()
+
+    def story(self) -> str:
+        """Describe what has happened in this notebook's sandboxes since each was started."""
+        return self._sandboxes.story()
+
+    def recall(self, about: str | None = None, choice: Any = ...) -> Shown:
+        """Ask a question about an earlier lesson. A click, or a typed `choice`, gets immediate feedback.
+
+        Without `about`, show all such questions and the button that resets the lesson. If other lessons have left
+        sandboxes running, another button removes them.
+        """
+        return self._choices.recall(about, choice)
+
+    def ask(self, about: str, choice: Any = ...) -> Shown:
+        """Ask a question about a chart. A click, or a typed `choice`, gets immediate feedback."""
+        return self._choices.ask(about, choice)
+
+    def predict(self, about: str, choice: Any = ..., *, sure: str | None = None) -> Shown:
+        """Make a prediction or, without a `choice`, show the question with a button for each choice.
+
+        The last choice counts, provided it was made before the experiment ran.
+
+        Parameters
+        ----------
+        about
+            The prediction's id.
+        choice
+            The key of a choice. The placeholder ``...`` means that it is not answered yet.
+        sure
+            Your confidence: ``"guess"``, ``"fairly"`` or ``"certain"``.
+        """
+        return self._predictions.predict(about, choice, sure=sure)
+
+    def experiment(self, about: str) -> Experiment:
+        """Record and show what happens in a ``with`` block, then compare the prediction `about` with it."""
+        return self._predictions.experiment(about)
+
+    def check(
+        self,
+        about: str,
+        given: Any = None,
+        *,
+        cluster: Any = None,
+        sandbox: str | None = None,
+        events: Iterable[Event] = (),
+        **values: Any,
+    ) -> Shown:
+        """Judge an exercise, or compare a prediction with what was recorded.
+
+        A prediction is compared with the cluster's events and the replies that this notebook received, never with the
+        notebook's variables.
+
+        Parameters
+        ----------
+        about
+            The id of the exercise or prediction.
+        given
+            The learner's solution, if the exercise runs one: a class, a spec, or a function without arguments that
+            returns one.
+        cluster
+            For an exercise that runs a solution, the cluster to run it on, in a sandbox of its own. Otherwise, the
+            cluster whose events are read.
+        sandbox
+            Read only this sandbox's events.
+        events
+            The recorded events, if there is no cluster to read them from.
+        values
+            Any other values that the check needs.
+        """
+        question = self._context.question(about)
+        self._context.memory.last = about
+        if isinstance(question, Recall):
+            return self.recall(about)
+        if isinstance(question, ChartQuestion):
+            return self.ask(about)
+        seen = Observation(tuple(events), {name: comparable(value) for name, value in values.items()})
+        if isinstance(question, Prediction):
+            return self._predictions.check(question, cluster, sandbox, seen)
+        return self._exercises.check(question, given, cluster, sandbox, seen)
+
+    def replay(self, about: str | None = None) -> Any:
+        """Replay a check or experiment, opened at the step that decided its verdict.
+
+        Step through it with its buttons or the arrow keys.
+
+        Parameters
+        ----------
+        about
+            The id of the exercise or prediction. Default: the most recent one with a recorded run.
+        """
+        return self._results.replay(about)
+
+    def hint(self, about: str | None = None) -> Shown:
+        """Show the next hint: first the one for the latest mistake, then the general ones in order."""
+        return self._hints.hint(about)
+
+    def solution(self, about: str | None = None, *, reveal: bool = False) -> Shown:
+        """Show the worked solution. Pass ``reveal=True`` to confirm."""
+        return self._hints.solution(about, reveal=reveal)
+
+    def use(self, about: str, given: Any = None) -> Any:
+        """Return the learner's solution if it passes its check, or else the worked solution.
+
+        This lets the lesson continue either way. Without `given`, return the worked solution.
+        """
+        return self._exercises.use(about, given)
+
+    def progress(self) -> Shown:
+        """Show the learner's progress in this lesson."""
+        entries = self._context.entries()
+        items = []
+        for id, question in self._context.questions.items():
+            entry = entries.get(id)
+            title = question.title if isinstance(question, Exercise) else question.question
+            if is_done(question, entry) and entry is not None:
+                items.append(f"done ({outcome_word(question, entry.outcome)}): {title}")
+            elif isinstance(question, ChartQuestion):
+                items.append(f"optional: {title}")
+            else:
+                items.append(f"to do ({entry.outcome if entry else 'not tried'}): {title}")
+        passed, required = completion(self._context.questions, entries)
+        path = self._context.progress.path
+        text = f"{passed} of {required} done. Kept in {path}; it is yours, delete it as you like."
+        if passed < required:
+            text += " What is not passed yet can be tried again: run its step from its first cell on."
+        return show_note(self.lesson.title, text, items=items)

@@ -1,0 +1,85 @@
+"""What all parts of `q` share: the lesson, its cluster, and what the learner has done so far."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from superlearner.errors import SuperlearnerError
+from superlearner.teaching.check import (
+    Exercise,
+    Question,
+)
+from superlearner.teaching.grading.kernel_history import NOTEBOOK, own_name
+from superlearner.teaching.lesson import Lesson
+from superlearner.teaching.progress import Entry, Progress
+
+
+class NoQuestion(SuperlearnerError, LookupError):
+    """The lesson has no exercise or prediction of that id."""
+
+    code = "no_question"
+    advice = "The ids stand in the lesson's check.py."
+
+
+class LessonContext:
+    """One lesson in one kernel."""
+
+    def __init__(self, lesson: Lesson, progress: Progress, cluster: Any) -> None:
+        self.lesson = lesson
+        self.progress = progress
+        self.cluster = cluster
+        self.questions = lesson.questions()
+        self._earlier = lesson.earlier_questions()
+        self.memory = NOTEBOOK.memory(lesson)
+        for question in self.questions.values():
+            NOTEBOOK.words.update(() if isinstance(question, Exercise) else question.choices)
+
+    @property
+    def real(self) -> bool:
+        """Whether the lesson's cluster consists of real processes."""
+        return bool(getattr(self.cluster, "real", True))
+
+    def connect(self) -> Any:
+        """Return the lesson's cluster, connecting to the local one if none was given."""
+        if self.cluster is None:
+            import superlearner
+
+            self.cluster = superlearner.connect()
+        return self.cluster
+
+    def question(self, about: str) -> Question:
+        """Return a question by its id, which may be from an earlier version of the lesson."""
+        if about in self._earlier:
+            return self._earlier[about]
+        if about not in self.questions:
+            raise NoQuestion(
+                f"{self.lesson.name} has no question {about!r}; there are: {', '.join(self.questions)}."
+            )
+        return self.questions[about]
+
+    def resolve(self, about: str | None) -> str:
+        """Return the given question id, or the id of the most recent question."""
+        chosen = about or self.memory.last
+        if chosen is None:
+            raise NoQuestion(f"Say which one: {', '.join(self.questions)}.")
+        return chosen
+
+    def entries(self) -> Mapping[str, Entry]:
+        """Return this lesson's saved progress."""
+        try:
+            return self.progress.entries(self.lesson.name)
+        except OSError:
+            return {}  # a check says why
+
+    def save(self, note: Callable[[], Any]) -> str | None:
+        """Write to the progress file; return a message for the learner if that fails."""
+        try:
+            note()
+        except OSError as error:
+            return f"(Your progress could not be saved: {error}.)"
+        return None
+
+    def save_prediction(self, about: str, **said: Any) -> None:
+        """Save a prediction, so that it survives a kernel restart."""
+        self.save(lambda: self.progress.predicted(self.lesson.name, own_name(), about, **said))

@@ -1,0 +1,165 @@
+"""Exercises: runs the learner's solution, and has `superlearner.teaching.check.judge` judge the record."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+from typing import Any
+
+from superlearner.teaching.authoring.exercise_script import run_source, standalone
+from superlearner.teaching.check import (
+    Exercise,
+    Observation,
+    Verdict,
+    judge,
+    read,
+)
+from superlearner.teaching.grading.failure_explanation import shortest, story
+from superlearner.teaching.grading.kernel_history import NOTEBOOK, interruptible
+from superlearner.teaching.housekeeping.required_nodes import restore_nodes
+from superlearner.teaching.questions.context import LessonContext, NoQuestion
+from superlearner.teaching.questions.recorded_events import with_recorded_events
+from superlearner.teaching.questions.results import HINT, Results
+from superlearner.teaching.questions.sandboxes import NotebookSandboxes
+from superlearner.teaching.schedules import in_words, try_work
+from superlearner.teaching.ui.feedback import (
+    Shown,
+    written_anew,
+)
+
+
+class Exercises:
+    """Checks the learner's solutions."""
+
+    def __init__(self, context: LessonContext, sandboxes: NotebookSandboxes, results: Results) -> None:
+        self._context = context
+        self._sandboxes = sandboxes
+        self._results = results
+
+    def check(
+        self, exercise: Exercise, given: Any, cluster: Any, sandbox: str | None, seen: Observation
+    ) -> Shown:
+        """Run a solution, or read what the cluster has recorded, and show the verdict."""
+        with interruptible():
+            if exercise.script:
+                seen = self._run(exercise, given, cluster, explained=True)
+            else:
+                seen = with_recorded_events(
+                    cluster, sandbox, seen, lambda seen: read(exercise.passed, seen) is not None
+                )
+            verdict = self._judge(exercise, given, seen)
+        failed = verdict.outcome in ("wrong", "crashed")
+        if failed:
+            verdict = replace(verdict, evidence=story(seen, verdict.evidence))
+        notes = [
+            seen.other_nodes if failed else None,
+            _about_schedule(exercise, verdict, seen),
+            _next_step(exercise, verdict),
+            self._results.keep_run(seen, verdict),
+            self._results.record(exercise.id, verdict),
+        ]
+        real = seen.run.real if seen.run else self._context.real
+        return self._results.show(verdict, exercise, notes, real=real)
+
+    def use(self, about: str, given: Any = None) -> Any:
+        """See `Questions.use`."""
+        question = self._context.question(about)
+        if not isinstance(question, Exercise) or not question.defines:
+            raise NoQuestion(
+                f"The exercise {about!r} of {self._context.lesson.name} makes nothing that could be used."
+            )
+        if given is not None:
+            if self._passes(question, given):
+                return given
+            print(  # noqa: T201 - a plain line under the learner's cell
+                f"Your {question.defines} has not passed its check yet. The next cells use a worked one in its "
+                "place, so you can read on and come back."
+            )
+        source = standalone(self._context.lesson, about)
+        return run_source(source, f"<the worked {question.defines}>")[question.defines]
+
+    def _passes(self, exercise: Exercise, given: Any) -> bool:
+        passed = self._context.memory.passed
+        if exercise.id in passed and (passed[exercise.id] is given or not exercise.script):
+            return True
+        # The cell with the check may have been left out, or what it has tried was changed since.
+        with interruptible():
+            return (
+                bool(exercise.script)
+                and self._judge(exercise, given, self._run(exercise, given)).outcome == "passed"
+            )
+
+    def _run(
+        self, exercise: Exercise, given: Any, cluster: Any = None, *, explained: bool = False
+    ) -> Observation:
+        """Run a solution as the exercise prescribes, and return what was observed."""
+        given = NOTEBOOK.value(exercise.defines) if given is None else given
+        cluster = cluster or (self._context.connect() if exercise.needs_cluster else self._context.cluster)
+        failed = NOTEBOOK.failed.get(exercise.defines)
+        if failed is not None:
+            seen = Observation(
+                broken_off=f"{failed} So there is nothing new to try. Mend it, run it, then run this cell again."
+            )
+        elif given is None or given is ...:
+            seen = Observation(answers={"given": ...})
+        elif callable(NOTEBOOK.value(exercise.defines)) and not callable(given):
+            seen = Observation(
+                broken_off=f"Hand in {exercise.defines} itself, without brackets or quotes: "
+                f'q.check("{exercise.id}", {exercise.defines}).'
+            )
+        elif not isinstance(given, type) and self._is_class(exercise):
+            seen = Observation(
+                broken_off=f"{exercise.defines} must be a class. Does its cell begin with “class {exercise.defines}”?"
+            )
+        else:
+            id = self._sandboxes.check_id(exercise.id)
+            other_nodes = restore_nodes(cluster) if exercise.needs_cluster else None
+            seen = try_work(exercise, given, cluster, id)
+            if explained:
+                seen = shortest(exercise, seen, given, cluster, id, written_anew())
+            seen = replace(seen, other_nodes=other_nodes)
+        return seen
+
+    def _is_class(self, exercise: Exercise) -> bool:
+        """Return whether an exercise asks for a class."""
+        return exercise.id in self._context.questions and bool(
+            re.search(
+                rf"^class {exercise.defines}\b", self._context.lesson.solution(exercise.id), re.MULTILINE
+            )
+        )
+
+    def _judge(self, exercise: Exercise, given: Any, seen: Observation) -> Verdict:
+        """Judge an observation, and remember the verdict."""
+        verdict = replace(judge(exercise, seen), output=seen.output)
+        before = self._context.memory.verdicts.get(exercise.id)
+        read = self._context.memory.hints_read.get(exercise.id, [])
+        if verdict.hint in read and (before is None or before.hint != verdict.hint):
+            read.remove(verdict.hint)  # other mistakes came between: it is worth reading again
+        self._context.memory.verdicts[exercise.id] = verdict
+        if verdict.outcome == "passed":
+            self._context.memory.passed[exercise.id] = given
+        return verdict
+
+
+def _next_step(question: Exercise, verdict: Verdict) -> str | None:
+    if verdict.outcome == "passed":
+        return None
+    unknown = re.search(r"NameError: name '(\w+)'", verdict.message)
+    if unknown and (about := NOTEBOOK.about_name(unknown[1])):
+        return about
+    return HINT if verdict.hint or question.hints else None
+
+
+def _about_schedule(question: Exercise, verdict: Verdict, seen: Observation) -> str | None:
+    """Say under which schedules an exercise has passed, or which one is enough to break it."""
+    if verdict.outcome == "not tried" or not seen.steps:
+        return None
+    if verdict.outcome == "passed":
+        many = len(question.schedules)
+        return f"{many} schedules of faults were simulated." if many else None
+    whole = question.schedule if seen.seed is None else question.schedules[seen.seed]
+    of = "" if seen.seed is None else f" of seed {seen.seed}"
+    told = in_words(seen)
+    if len(seen.steps) < len(whole):
+        return f"It takes only {len(seen.steps)} of the {len(whole)} steps{of}: {told}."
+    return f"These were all {len(whole)} steps{of}: {told}." if of else None

@@ -1,0 +1,108 @@
+"""What happens to a verdict: it is saved as progress, kept for replay, and shown."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+from superlearner.teaching.check import (
+    BROKE,
+    Exercise,
+    Observation,
+    Question,
+    Verdict,
+)
+from superlearner.teaching.grading.recorder import MAIN
+from superlearner.teaching.questions.context import LessonContext
+from superlearner.teaching.questions.hints import Hints
+from superlearner.teaching.questions.sandboxes import NotebookSandboxes
+from superlearner.teaching.ui.choices import stacked, with_actions
+from superlearner.teaching.ui.feedback import (
+    Shown,
+    show_note,
+    show_verdict,
+    still_picture,
+)
+from superlearner.teaching.ui.replay import Replay, replace_widget, replay_widget
+from superlearner.views.replay.storyboard import transcript
+from superlearner.views.stage.predictions import MARKS
+
+HINT = "q.hint() gives a hint."
+_REPLAY = "q.replay() shows it."
+
+
+class Results:
+    """Records and displays the verdicts of predictions and exercises."""
+
+    def __init__(self, context: LessonContext, sandboxes: NotebookSandboxes, hints: Hints) -> None:
+        self._context = context
+        self._sandboxes = sandboxes
+        self._hints = hints
+
+    def record(self, about: str, verdict: Verdict) -> str | None:
+        """Save a verdict as progress; return a note for the learner, if there is one."""
+        chosen = self._context.memory.predicted.get(about)
+        sure = self._context.memory.sure.get(about) if chosen else None
+        if sure and verdict.outcome != "not tried":  # it was said of this prediction, and of no later one
+            del self._context.memory.sure[about]
+            self._context.save_prediction(about, sure=None)
+        if verdict.changed and verdict.outcome != "not tried":
+            return "Your progress stays as it was: it is about the lesson's own experiment."
+        mistake = chosen.key if chosen and verdict.outcome == "wrong" else verdict.mistake
+        note = self._context.save(
+            lambda: self._context.progress.checked(
+                self._context.lesson.name, about, verdict.outcome, sure=sure, mistake=mistake
+            )
+        )
+        before = self._context.entries().get(about)
+        if verdict.outcome == "not tried" and before is not None and before.outcome == "passed":
+            return "You have passed this one before; that stays."
+        return note
+
+    def keep_run(self, seen: Observation, verdict: Verdict) -> str | None:
+        """Keep a run that shows the evidence for `replay`, and say so."""
+        self._context.memory.replays.pop(verdict.about, None)
+        if seen.run is None or not verdict.evidence:
+            return None
+        tried = isinstance(self._context.question(verdict.about), Exercise)
+        own = None if tried else MARKS.get(self._sandboxes.main)
+        said = verdict.message.removeprefix(BROKE) or BROKE
+        self._context.memory.replays[verdict.about] = Replay(
+            seen.run,
+            verdict.evidence[-1],
+            caller="the check" if tried else "your cell",
+            predicted={MAIN: own} if own else {},
+            violation=said.partition(". ")[0].strip() if tried and verdict.outcome != "passed" else "",
+        )
+        return _REPLAY
+
+    def show(self, verdict: Verdict, question: Question, notes: Iterable[str | None], *, real: bool) -> Shown:
+        """Show a verdict; where widgets can be used, what a note says to type is a button."""
+        remarks = [note for note in notes if note]
+        typed = {HINT: ("Hint", self._hints.hint), _REPLAY: ("Replay", self.replay)}
+        actions = {name: partial(act, question.id) for note, (name, act) in typed.items() if note in remarks}
+        others = [note for note in remarks if note not in typed]
+        picture, stage = "", None
+        if isinstance(question, Exercise) and verdict.outcome != "passed" and _REPLAY in remarks:
+            del actions["Replay"]
+            view = self._context.memory.replays[question.id].view()
+            picture, stage = still_picture(view), replay_widget(view)
+        clicked = show_verdict(verdict, question, notes=others, real=real)
+        shown = show_verdict(verdict, question, notes=remarks, real=real, picture=picture)
+        widget = with_actions(clicked.html, actions)
+        if stage is not None:
+            from ipywidgets import HTML
+
+            widget = stacked([widget or HTML(clicked.html), stage])
+        return replace(shown, widget=replace_widget(f"verdict {question.id}", widget))
+
+    def replay(self, about: str | None = None) -> Any:
+        """See `Questions.replay`."""
+        replays = self._context.memory.replays
+        last = replays.get(about) if about else next(reversed(replays.values()), None)
+        if last is None:
+            return show_note("Replay", "There is nothing to show yet: run a check or an experiment first.")
+        view = last.view()
+        return replace_widget(f"replay {about}", replay_widget(view)) or show_note("Replay", transcript(view))
