@@ -49,8 +49,8 @@ MOVED = {
     "views.sandboxes": "views.text.sandboxes",
     "views.series": "views.text.series",
     "views.story": "views.text.story",
-    "views.svg": "views.stage.tree_svg",
-    "views.tree": "views.text.tree",
+    "views.svg": "views.stage.tree",
+    "views.tree": "views.stage.tree",
 }
 
 

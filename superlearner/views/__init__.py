@@ -14,7 +14,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 from superlearner._util.moved_modules import alias_loaded
-from superlearner.views.stage.tree_svg import tree_svg
+from superlearner.views.stage.tree import TreeView, tree, tree_svg
 from superlearner.views.text.alerts import AlertsView, alerts
 from superlearner.views.text.faults import FaultsView, faults
 from superlearner.views.text.feed import FeedView, feed
@@ -22,7 +22,6 @@ from superlearner.views.text.nodes import NodesView, nodes
 from superlearner.views.text.sandboxes import SandboxesView, sandboxes
 from superlearner.views.text.series import SeriesView, series
 from superlearner.views.text.story import story
-from superlearner.views.text.tree import TreeView, tree
 
 if TYPE_CHECKING:
     from superlearner.views.panels import series_panel

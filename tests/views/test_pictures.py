@@ -5,6 +5,7 @@ from __future__ import annotations
 import xml.etree.ElementTree as ET
 from dataclasses import replace
 from datetime import UTC
+from itertools import pairwise
 
 import pytest
 
@@ -114,12 +115,27 @@ def test_children_of_a_dynamic_supervisor_with_one_id_have_keys_of_their_own():
     assert [node.key for node in tree(root, real=True).nodes] == ["root", "root/job", "root/job#1"]
 
 
-def test_parents_stand_in_the_middle_of_their_children_and_no_two_boxes_meet():
-    places = {node.key: node for node in tree(ROOT, real=True).nodes}
-    desk, printer, broken = (places[key] for key in ("root/desk", "root/desk/printer", "root/desk/broken"))
-    assert desk.y == (printer.y + broken.y) / 2
-    assert desk.x < printer.x == broken.x
-    assert len({(node.x, node.y) for node in places.values()}) == len(places)
+def test_each_process_is_drawn_at_its_position_with_children_indented_below_their_parent():
+    view = tree(ROOT, real=True)
+    drawn = ET.fromstring(tree_svg(view))
+    boxes = drawn.findall("{*}g/{*}rect")
+    assert [(float(box.get("x")), float(box.get("y"))) for box in boxes] == [
+        (one.x, one.y) for one in view.nodes
+    ]
+    assert (float(drawn.get("width")), float(drawn.get("height"))) == (view.width, view.height)
+    root, desk, printer, broken, counter = view.nodes
+    assert root.x < desk.x == counter.x < printer.x == broken.x
+    assert all(above.y + float(boxes[0].get("height")) < below.y for above, below in pairwise(view.nodes))
+    assert [box.get("stroke-dasharray") is not None for box in boxes] == [False, False, False, True, False]
+
+
+def test_a_deep_tree_is_drawn_in_full_with_its_note():
+    root = COUNTER
+    for level in range(30):
+        root = replace(DESK, id=f"level{level}", children=(root,))
+    drawn = ET.fromstring(tree_svg(tree(root, real=True, note="Out of date.")))
+    labels = [text.text for text in drawn.findall(".//{*}text")]
+    assert labels[-2:] == ["counter · <alpha.shop.2> · ↻ 1", "Out of date."]
 
 
 def test_an_empty_tree_says_so():
@@ -136,7 +152,7 @@ def test_each_picture_says_whether_it_is_real(real, word):
     for picture in pictures:
         assert f"({word})" in picture.text().splitlines()[0]
         assert picture.as_dict()["real"] is real
-    assert f"· {word}" in tree_svg(pictures[0])
+    assert f">{word}</text>" in tree_svg(pictures[0])
 
 
 def test_a_picture_cannot_be_made_without_saying_whether_it_is_real():

@@ -353,7 +353,7 @@ def _process(process: ProcessInfo, how: str | None) -> dict[str, Any]:
     status = how or process.status
     told: dict[str, Any] = {
         "name": process.name or process.id,
-        "status": "up" if status in {"waiting", "running"} else status,
+        "status": stage_status(status),
     }
     for name in ("pid", "strategy", "restarts", "value"):
         if value := getattr(process, name):
@@ -363,6 +363,11 @@ def _process(process: ProcessInfo, how: str | None) -> dict[str, Any]:
     if process.mailbox > 1:
         told["mailbox"] = process.mailbox
     return told
+
+
+def stage_status(status: str) -> str:
+    """Return a process's status as the stage shows it: an idle and a busy process are both ``up``."""
+    return "up" if status in {"waiting", "running"} else status
 
 
 def trees(state: Mapping[str, Any]) -> dict[str, list[tuple[int, dict[str, Any]]]]:

@@ -1,4 +1,4 @@
-"""The stage as a still SVG picture, for pages without a kernel; it carries its own colours.
+"""The stage as a static SVG image with its own colours, for pages without a kernel.
 
 >>> from superlearner.core.snapshot.cluster import ClusterSnapshot
 >>> from superlearner.views.stage.layout import stage
@@ -8,7 +8,7 @@ True
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from html import escape
 from textwrap import wrap
 from typing import Any
@@ -18,24 +18,28 @@ from superlearner.views.text.numbers import ending, shorten
 from superlearner.views.text.status_marks import origin
 
 _INK, _SOFT, _LINE, _BODY, _END = "#212121", "#666", "#bbb", "#f4f4f4", "#d32f2f"
-_WIDTH, _GAP, _ROW, _COLUMNS = 290, 24, 26, 3
+_WIDTH, _GAP, _COLUMNS = 290, 24, 3
+_MARGIN, _HEADER, _ROW, _INDENT, _LINE_HEIGHT = 12, 28, 26, 20, 20
 #: How wide a letter of the headline is, and what stands beside it: whether this is real.
 _LETTER, _ORIGIN = 9, 90
 #: So many processes of a sandbox are drawn.
 _MOST = 14
 
+#: The processes of one sandbox with their depths, parents first, as `superlearner.views.stage.layout.trees` lists them.
+Processes = Sequence[tuple[int, Mapping[str, Any]]]
+
 
 def still(state: State, *, real: bool) -> str:
     """Return a moment as a complete SVG document."""
     columns = max(1, min(_COLUMNS, len(state["nodes"])))
-    width, parts = columns * (_WIDTH + _GAP) - _GAP + 24, []
+    width, parts = columns * (_WIDTH + _GAP) - _GAP + 2 * _MARGIN, []
     headline = wrap(state["glance"]["text"].replace(" in {left}", " soon"), (width - _ORIGIN) // _LETTER)
-    top = next_top = 28 + 20 * max(1, len(headline))
+    top = next_top = 28 + _LINE_HEIGHT * max(1, len(headline))
     processes = trees(state)
     for place, (name, node) in enumerate(state["nodes"].items()):
         column = place % columns
         top = top if column else next_top
-        x, y = 12 + column * (_WIDTH + _GAP), top
+        x, y = _MARGIN + column * (_WIDTH + _GAP), top
         colour = _END if node["status"] == "down" else _INK
         parts.append(f'<path d="M{x} {y}h{_WIDTH}" stroke="{colour}" stroke-width="2"/>')
         parts.append(
@@ -45,44 +49,80 @@ def still(state: State, *, real: bool) -> str:
         y += 32
         for id, sandbox in state["sandboxes"].items():
             if sandbox["node"] == name:
-                parts += _sandbox(id, sandbox, processes[id][:_MOST], x, y)
-                y += 34 + _ROW * len(processes[id][:_MOST])
+                word = "" if sandbox["status"] == "running" else f"{sandbox['status']} · "
+                shown = processes[id][:_MOST]
+                parts += _sandbox(id, f"{word}epoch {sandbox['epoch']}", shown, x, y)
+                y += _HEADER + _ROW * len(shown) + 6
         next_top = max(next_top, y + 8)
+    heading = [
+        _text(_MARGIN, 28 + _LINE_HEIGHT * row, line, size=16, weight=600)
+        for row, line in enumerate(headline)
+    ]
+    heading.append(_text(width - _MARGIN, 28, origin(real), anchor="end", fill=_SOFT))
+    return _document(width, next_top, text(state), heading + parts)
+
+
+def still_sandbox(id: str, processes: Processes, *, real: bool, note: str, description: str) -> str:
+    """Return one sandbox, drawn as on the stage but with all its processes, as a complete SVG document."""
+    width, height = sandbox_size([depth for depth, _ in processes], note)
+    parts = list(_sandbox(id, origin(real), processes, _MARGIN, _MARGIN, width=width - 2 * _MARGIN))
+    for row, line in enumerate(reversed(_note_lines(note))):
+        parts.append(_text(_MARGIN, height - _MARGIN - _LINE_HEIGHT * row, line, fill=_SOFT))
+    return _document(width, height, description, parts)
+
+
+def sandbox_size(depths: Sequence[int], note: str) -> tuple[int, int]:
+    """Return the width and height of `still_sandbox` for processes at these depths."""
+    height = _HEADER + _ROW * len(depths) + _LINE_HEIGHT * len(_note_lines(note))
+    return _WIDTH + _INDENT * max(depths, default=0) + 2 * _MARGIN, height + 2 * _MARGIN
+
+
+def position(depth: int, row: int, x: int = _MARGIN, y: int = _MARGIN) -> tuple[int, int]:
+    """Return the top left corner of a process in a sandbox whose own corner is at `x`, `y`."""
+    return x + 10 + _INDENT * depth, y + _ROW * (row + 1)
+
+
+def _note_lines(note: str) -> list[str]:
+    return wrap(note, _WIDTH // 7)
+
+
+def _document(width: int, height: int, description: str, parts: Iterable[str]) -> str:
     opening = (
-        f'<svg xmlns="http://www.w3.org/2000/svg" width="{width}" height="{next_top}" role="img" '
-        f'viewBox="0 0 {width} {next_top}" aria-label="{escape(text(state))}" font-family="system-ui, sans-serif">'
+        f'<svg xmlns="http://www.w3.org/2000/svg" width="{width}" height="{height}" role="img" '
+        f'viewBox="0 0 {width} {height}" aria-label="{escape(description)}" font-family="system-ui, sans-serif">'
     )
-    return "\n".join(
-        [
-            opening,
-            f'<rect width="{width}" height="{next_top}" fill="#fff"/>',
-            *(_text(12, 28 + 20 * row, line, size=16, weight=600) for row, line in enumerate(headline)),
-            _text(width - 12, 28, origin(real), anchor="end", fill=_SOFT),
-            *parts,
-            "</svg>",
-        ]
-    )
+    return "\n".join([opening, f'<rect width="{width}" height="{height}" fill="#fff"/>', *parts, "</svg>"])
 
 
 def _sandbox(
-    id: str, sandbox: Mapping[str, Any], processes: list[tuple[int, dict[str, Any]]], x: int, y: int
+    id: str, status: str, processes: Processes, x: int, y: int, *, width: int = _WIDTH
 ) -> Iterator[str]:
-    yield f'<rect x="{x}" y="{y}" width="{_WIDTH}" height="{28 + _ROW * len(processes)}" rx="3" fill="{_BODY}"/>'
+    yield f'<rect x="{x}" y="{y}" width="{width}" height="{_HEADER + _ROW * len(processes)}" rx="3" fill="{_BODY}"/>'
     yield _text(x + 10, y + 17, ending(id, 24), weight=600)
-    word = "" if sandbox["status"] == "running" else f"{sandbox['status']} · "
-    yield _text(x + _WIDTH - 10, y + 17, f"{word}epoch {sandbox['epoch']}", size=11, anchor="end", fill=_SOFT)
+    yield _text(x + width - 10, y + 17, status, size=11, anchor="end", fill=_SOFT)
+    bottoms: dict[int, int] = {}  # of the latest process at each depth
     for row, (depth, process) in enumerate(processes):
-        left, middle = x + 10 + 20 * depth, y + 37 + _ROW * row
-        up, supervisor = process["status"] == "up", process.get("type") == "supervisor"
-        value = str(process.get("value", "")) if up else process["status"]
-        label = f"{process['name']}  {value}".rstrip()
-        dashes = "" if up else ' stroke-dasharray="3 2"'
-        wide = min(_WIDTH - left + x - 8, 24 + 7 * len(label))
-        yield (
-            f'<rect x="{left}" y="{middle - 11}" width="{wide}" height="22" rx="{2 if supervisor else 11}" '
-            f'fill="#fff" stroke="{_INK if up else _LINE}"{dashes}/>'
-        )
-        yield _text(left + 11, middle + 4, shorten(label, (wide - 18) // 6), fill=_INK if up else _SOFT)
+        left, top = position(depth, row, x, y)
+        bottoms[depth] = top + 22
+        if depth:
+            branch = f"M{left - _INDENT // 2} {bottoms[depth - 1]}V{top + 11}H{left}"
+            yield f'<path d="{branch}" fill="none" stroke="{_LINE}"/>'
+        yield _process(process, left, top, x + width - 8 - left)
+
+
+def _process(process: Mapping[str, Any], x: int, y: int, room: int) -> str:
+    up, supervisor = process["status"] == "up", process.get("type") == "supervisor"
+    value = str(process.get("value", process.get("strategy", ""))) if up else process["status"]
+    restarts = f"↻ {process['restarts']}" if process.get("restarts") else ""
+    label = " · ".join(filter(None, (str(process["name"]), value, restarts)))
+    dashes = "" if up else ' stroke-dasharray="3 2"'
+    width = min(room, 24 + 7 * len(label))
+    return (
+        f"<g><title>{escape(process.get('description', label))}</title>"
+        f'<rect x="{x}" y="{y}" width="{width}" height="22" rx="{2 if supervisor else 11}" '
+        f'fill="#fff" stroke="{_INK if up else _LINE}"{dashes}/>'
+        f"{_text(x + 11, y + 15, shorten(label, (width - 17) // 7), fill=_INK if up else _SOFT)}</g>"
+    )
 
 
 def _text(

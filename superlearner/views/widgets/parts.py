@@ -6,8 +6,7 @@ from collections.abc import Callable
 from importlib.resources import files
 from typing import Any
 
-from superlearner.views.stage.tree_svg import tree_svg
-from superlearner.views.text.tree import TreeView
+from superlearner.views.stage.tree import TreeView, tree_svg
 from superlearner.views.widgets.base import Picture
 
 

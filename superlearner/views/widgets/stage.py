@@ -22,6 +22,7 @@ from superlearner.views.stage import predictions
 from superlearner.views.stage.layout import text
 from superlearner.views.stage.playback import Record, is_news, live_record, record_of
 from superlearner.views.stage.still import still
+from superlearner.views.stage.tree import TreeView, tree
 from superlearner.views.text import placement
 from superlearner.views.text.alerts import alerts
 from superlearner.views.text.faults import faults
@@ -29,7 +30,6 @@ from superlearner.views.text.feed import feed
 from superlearner.views.text.nodes import nodes
 from superlearner.views.text.sandboxes import sandboxes
 from superlearner.views.text.status_marks import origin
-from superlearner.views.text.tree import TreeView, tree
 from superlearner.views.web.page import SCRIPTS, STYLES, code, recorded
 from superlearner.views.widgets.base import Picture
 from superlearner.views.widgets.board import Board, close_widget, origin_of, refuse_async

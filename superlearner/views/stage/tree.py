@@ -1,4 +1,4 @@
-"""A supervision tree as a picture: nodes with stable keys and places, and the same tree as text.
+"""One supervision tree as a view. The stage lays it out and draws it; see `superlearner.views.stage.still`.
 
 >>> from superlearner.core.info import ProcessInfo
 >>> counter = ProcessInfo("counter", "<alpha.shop.2>", "counter", "worker", "waiting", restarts=1)
@@ -18,16 +18,15 @@ from typing import Any
 
 from superlearner._util.immutable import immutable
 from superlearner.core.info import ProcessInfo
-from superlearner.views.text.numbers import count, number, shorten
+from superlearner.views.stage.layout import stage_status
+from superlearner.views.stage.still import position, sandbox_size, still_sandbox
+from superlearner.views.text.numbers import count, number
 from superlearner.views.text.status_marks import Tone, mark, origin
-
-#: The size of a node's box and the room between boxes, in pixels.
-BOX_WIDTH, BOX_HEIGHT, GAP_X, GAP_Y, MARGIN = 168, 46, 28, 12, 10
 
 
 @immutable
 class TreeNode:
-    """One process in the picture."""
+    """One process in a `TreeView`."""
 
     #: The path of child ids from the root: the same before and after a restart, unlike the pid.
     key: str
@@ -43,24 +42,25 @@ class TreeNode:
     tone: Tone
     restarts: int
     mailbox: int
-    #: One sentence for screen readers and the tool tip.
+    #: One sentence for screen readers and the tooltip.
     description: str
     depth: int
+    #: The top left corner of its box in `tree_svg`, in pixels.
     x: float
     y: float
 
 
 @immutable
 class TreeView:
-    """A whole tree, ready to be drawn; parents stand before their children."""
+    """A supervision tree, ready to draw. Parents precede their children in `nodes`."""
 
     title: str
-    #: False when the tree was made by the simulator; every rendering says which.
+    #: False if the tree comes from the simulator; every rendering is labelled accordingly.
     real: bool
     nodes: tuple[TreeNode, ...]
     width: float
     height: float
-    #: What is wrong with the picture itself, such as that it is the last one known; empty if nothing.
+    #: A caveat about the view, for example that it is out of date; empty if there is none.
     note: str = ""
 
     def text(self) -> str:
@@ -84,43 +84,48 @@ class TreeView:
         return asdict(self) | {"nodes": [asdict(node) for node in self.nodes], "text": self.text()}
 
     def find(self, key: str) -> TreeNode | None:
-        """Return the node of that key, None if it is not (any longer) in the tree."""
+        """Return the node with this key, or None if it is not in the tree."""
         return next((node for node in self.nodes if node.key == key), None)
 
 
 def tree(root: ProcessInfo | None, *, real: bool, title: str = "", note: str = "") -> TreeView:
-    """Lay out a process tree from left to right, as OTP's observer does.
+    """Return a view of a supervision tree: one row per process, with children indented under their parent.
 
     Parameters
     ----------
     root
-        What ``sb.tree()`` or ``rt.tree()`` returned; None draws an empty picture.
+        The result of ``sb.tree()`` or ``rt.tree()``; None gives an empty view.
     real
-        Whether these are real processes. There is no default: a picture must know.
+        Whether the processes are real or simulated. Required, because every view is labelled with it.
     title
-        What the picture shows, such as a sandbox's id.
+        The heading, such as a sandbox's id.
     note
-        A remark on the picture itself, shown with it.
+        A caveat to show with the view.
     """
-    if root is None:
-        return TreeView(title, real, (), 2 * MARGIN + BOX_WIDTH, 2 * MARGIN + BOX_HEIGHT, note)
-    placed = list(_walk(root, None, 0))
-    rows = _rows(placed)
-    nodes = tuple(_node(info, key, parent, depth, rows[key]) for info, key, parent, depth in placed)
-    return TreeView(
-        title,
-        real,
-        nodes,
-        width=max(node.x for node in nodes) + BOX_WIDTH + MARGIN,
-        height=max(node.y for node in nodes) + BOX_HEIGHT + MARGIN,
-        note=note,
-    )
+    processes = () if root is None else _walk(root, None, 0)
+    nodes = tuple(_node(*process, row) for row, process in enumerate(processes))
+    return TreeView(title, real, nodes, *sandbox_size([node.depth for node in nodes], note), note)
 
 
-_Placed = tuple[ProcessInfo, str, str | None, int]
+def tree_svg(view: TreeView) -> str:
+    """Return the tree as a complete SVG document, drawn like a sandbox on the dashboard.
+
+    >>> tree_svg(tree(None, real=True, title="shop")).startswith("<svg ")
+    True
+    """
+    rows = [
+        (
+            node.depth,
+            asdict(node) | {"name": node.label, "status": stage_status(node.status), "value": node.pid or ""},
+        )
+        for node in view.nodes
+    ]
+    return still_sandbox(view.title, rows, real=view.real, note=view.note, description=view.text())
 
 
-def _walk(info: ProcessInfo, parent: str | None, depth: int, twin: int = 0) -> Iterator[_Placed]:
+def _walk(
+    info: ProcessInfo, parent: str | None, depth: int, twin: int = 0
+) -> Iterator[tuple[ProcessInfo, str, str | None, int]]:
     """Yield each process with its key; children of a dynamic supervisor may share an id and are numbered."""
     key = (f"{parent}/" if parent else "") + str(info.id) + (f"#{twin}" if twin else "")
     yield info, key, parent, depth
@@ -130,26 +135,8 @@ def _walk(info: ProcessInfo, parent: str | None, depth: int, twin: int = 0) -> I
         yield from _walk(child, key, depth + 1, seen[str(child.id)])
 
 
-def _rows(placed: list[_Placed]) -> dict[str, float]:
-    """Give each leaf its own row, and each parent the middle of its children."""
-    children: dict[str, list[str]] = {}
-    for _, key, parent, _ in placed:
-        if parent is not None:
-            children.setdefault(parent, []).append(key)
-    rows: dict[str, float] = {}
-    leaves = iter(range(len(placed)))
-    # Leaves are numbered in reading order first; then, backwards, every child is placed before its parent.
-    for _, key, _, _ in placed:
-        if key not in children:
-            rows[key] = float(next(leaves))
-    for _, key, _, _ in reversed(placed):
-        if key in children:
-            rows[key] = (rows[children[key][0]] + rows[children[key][-1]]) / 2
-    return rows
-
-
-def _node(info: ProcessInfo, key: str, parent: str | None, depth: int, row: float) -> TreeNode:
-    look = mark(info.status)
+def _node(info: ProcessInfo, key: str, parent: str | None, depth: int, row: int) -> TreeNode:
+    look, (x, y) = mark(info.status), position(depth, row)
     return TreeNode(
         key=key,
         parent=parent,
@@ -165,8 +152,8 @@ def _node(info: ProcessInfo, key: str, parent: str | None, depth: int, row: floa
         mailbox=info.mailbox,
         description=_description(info),
         depth=depth,
-        x=MARGIN + depth * (BOX_WIDTH + GAP_X),
-        y=MARGIN + row * (BOX_HEIGHT + GAP_Y),
+        x=x,
+        y=y,
     )
 
 
@@ -214,8 +201,3 @@ def _line(node: TreeNode) -> str:
     if node.mailbox:
         parts.append(f"{count(node.mailbox, 'message')} waiting")
     return "  ".join(parts)
-
-
-def box_label(node: TreeNode) -> str:
-    """Return the label cut to what fits into a box."""
-    return shorten(node.label, 17)
