@@ -163,7 +163,7 @@ def test_a_disk_that_fills_up_while_nothing_happens_is_seen_and_shown(tmp_path, 
         plane = Plane(str(tmp_path / "journal.sqlite"))
         monitor = plane.alert_monitor
         monitor.judge()
-        assert plane.picture.now().status().cluster_health == "healthy"
+        assert plane.snapshots.now().status().cluster_health == "healthy"
         free = 0
         fired = asyncio.Event()
         monkeypatch.setattr(plane, "publish", lambda topic, _: topic == "alerts" and fired.set())
@@ -173,7 +173,7 @@ def test_a_disk_that_fills_up_while_nothing_happens_is_seen_and_shown(tmp_path, 
         assert alert.severity == "critical"
         assert str(tmp_path) in alert.summary
         assert "Free space" in alert.summary
-        now = plane.picture.now()
+        now = plane.snapshots.now()
         assert (now.status().cluster_health, now.health.score) == ("degraded", 0)
         await monitor.close()
         plane._recorder.close()

@@ -224,7 +224,7 @@ def test_what_a_sample_has_brought_comes_with_the_next_event_too():
     """Else a recorded run would show a fault for ever whose node has ended without an event of its own."""
 
     async def told() -> list[object]:
-        picture = Plane().picture
+        picture = Plane().snapshots
         picture.faults = (FaultRecord("pause_node-1", "pause_node", {"node": "beta"}, at=1.0),)
         injected = picture.take_changes([Event("fault_injected", 100)])
         picture.faults = ()

@@ -10,19 +10,17 @@ import asyncio
 import re
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from typing import Any, Protocol
 
-from superlearner.cluster.node.commands import InstanceGone
-from superlearner.core.control.events import DestroyRequested
+from superlearner.cluster.control.protocols import ClusterView, EventSink
+from superlearner.cluster.node.commands import InstanceGone, NodeClient
+from superlearner.core.control.events import ControlEvent, DestroyRequested
 from superlearner.core.history import Event
 from superlearner.errors import NoSandbox, SuperlearnerError
 from superlearner.sandbox.host.actor import PROCESS, Describe
 from superlearner.sandbox.host.held_actors import CREATOR
 from superlearner.sandbox.pickling import payload
 from superlearner.sandbox.protocol.responses import unpack
-
-if TYPE_CHECKING:
-    from superlearner.cluster.control.driver import ControlDriver
 
 #: Seconds between two polls of a creator, and the limit of the backoff after failures.
 POLL_INTERVAL, MAX_BACKOFF = 2.0, 30.0
@@ -33,11 +31,34 @@ _GENERATED_ID = re.compile(r"\w+-[0-9a-f]{12}")
 _FAILURES = (SuperlearnerError, OSError, InstanceGone)
 
 
+class SandboxRequests(Protocol):
+    """The client requests that the collector makes."""
+
+    async def lookup(self, sandbox: str) -> tuple[Any, ...]:
+        """Return the location of a sandbox, starting with its node, address and epoch."""
+
+    async def checkpoint(self, sandbox: str) -> dict[str, Any]:
+        """Take a checkpoint."""
+
+
+class ActorOwner(ClusterView, EventSink, Protocol):
+    """What the collector needs of the control plane."""
+
+    nodes: NodeClient
+
+    @property
+    def requests(self) -> SandboxRequests:
+        """The request handlers."""
+
+    async def ask(self, event: ControlEvent) -> Any:
+        """Pass a request to the control machine and return its result."""
+
+
 class ActorCollector:
     """Destroys the unnamed actors of one control plane; `spawn` starts a task that is cancelled when that stops."""
 
     def __init__(
-        self, plane: ControlDriver, spawn: Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]]
+        self, plane: ActorOwner, spawn: Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]]
     ) -> None:
         self._plane = plane
         self._spawn = spawn

@@ -12,10 +12,14 @@ from __future__ import annotations
 import asyncio
 import logging
 import shutil
+from collections import deque
 from dataclasses import asdict, replace
-from typing import TYPE_CHECKING, Any
+from pathlib import Path
+from typing import Any, Protocol
 
 from superlearner import setting
+from superlearner.cluster.control.protocols import ClusterView, EventSink
+from superlearner.cluster.control.snapshot_publisher import SnapshotPublisher
 from superlearner.cluster.control.webhook import Webhook
 from superlearner.core.control.records import SandboxRecord
 from superlearner.core.health.alert_rules import (
@@ -32,14 +36,11 @@ from superlearner.core.health.alert_rules import (
 from superlearner.core.health.alerts import Alert, AlertBook, Condition
 from superlearner.core.health.bottlenecks import Bottlenecks, Resource, bottlenecks, of_node, of_sandbox
 from superlearner.core.health.scores import SAMPLES, ClusterScore, cluster_score, node_score, sandbox_score
-from superlearner.core.health.thresholds import ROOM
-from superlearner.core.history import Event
+from superlearner.core.health.thresholds import ROOM, Thresholds
+from superlearner.core.history import Event, EventLog
 from superlearner.core.link_faults import silencing
 from superlearner.core.scheduling.quorum import can_decide
 from superlearner.errors import in_words
-
-if TYPE_CHECKING:
-    from superlearner.cluster.control.driver import ControlDriver
 
 logger = logging.getLogger(__name__)
 #: Events that trigger a check at once, besides the failures that `Flaps` counts.
@@ -73,10 +74,38 @@ MOST_CHECKING = 0.1
 FULL_NETWORK = 125_000_000
 
 
+class MonitoredCluster(ClusterView, EventSink, Protocol):
+    """What alerts and health scores need of the control plane."""
+
+    snapshots: SnapshotPublisher
+    thresholds: Thresholds
+    samples: dict[str, deque[dict[str, Any]]]
+    #: Why each node failed to start.
+    failed: dict[str, str]
+
+    @property
+    def log(self) -> EventLog:
+        """The events in memory."""
+
+    @property
+    def state_dir(self) -> Path | None:
+        """The directory with the journal or the checkpoints."""
+
+    @property
+    def journal_failure(self) -> str | None:
+        """Why the journal cannot be written."""
+
+    def save_unwritten(self) -> list[Condition]:
+        """Retry failed writes to the state directory; return what is still wrong."""
+
+    def publish(self, topic: str, message: Any) -> None:
+        """Publish a message under a Dask topic."""
+
+
 class AlertMonitor:
     """Raises alerts and computes health scores for one control plane."""
 
-    def __init__(self, plane: ControlDriver, prefix: str = "") -> None:
+    def __init__(self, plane: MonitoredCluster, prefix: str = "") -> None:
         self._plane = plane
         self._interval = float(setting.get("alerts.interval"))
         waits = {"resource_exhaustion": float(setting.get("alerts.resource-wait"))}
@@ -86,7 +115,7 @@ class AlertMonitor:
         self._flaps = Flaps(setting.get("alerts.flapping-most"), float(setting.get("alerts.flapping-window")))
         self._lost = LostStates()
         for event in plane.log:
-            plane.picture.unsaved.note(event)
+            plane.snapshots.unsaved.note(event)
             self._lost.note(event)
         #: The ends of workers that somebody asked for.
         self.planned = PlannedEnds()
@@ -95,7 +124,7 @@ class AlertMonitor:
         url = setting.get("alerts.webhook")
         self._webhook = None if url is None else Webhook(url, self._on_webhook_failed)
         self._loop = asyncio.get_running_loop()
-        #: When the health in the picture was last judged, on the loop's clock.
+        #: When the health in the snapshot was last judged, on the loop's clock.
         self._scored_at = 0.0
         #: Seconds until an event that may change an alert is followed by a check: a check looks at every sandbox.
         self._delay = BATCH_DELAY
@@ -131,7 +160,7 @@ class AlertMonitor:
         self._delay = max(BATCH_DELAY, (self._loop.time() - began) / MOST_CHECKING)
 
     def on_sample(self) -> None:
-        """Judge the health in the picture, at most once in the time between two samples of a node.
+        """Judge the health in the snapshot, at most once in the time between two samples of a node.
 
         No event tells that a disk fills up, so that is looked at here.
         """
@@ -143,14 +172,14 @@ class AlertMonitor:
                 self._judge_within(self._delay)
 
     def _show_alerts(self) -> None:
-        """Put the active alerts in the picture, and note whom they are about."""
-        active = self._plane.picture.alerts = tuple(self.book.active)
+        """Put the active alerts in the snapshot, and note whom they are about."""
+        active = self._plane.snapshots.alerts = tuple(self.book.active)
         self._alerted = {alert.sandbox for alert in active}
         self._alerted_nodes = {alert.node for alert in active}
 
     def _show_health(self) -> None:
         score = self.score(quorum=can_decide(*self._plane.state.reach))
-        self._plane.picture.health = replace(score, nodes=(), sandboxes=())
+        self._plane.snapshots.health = replace(score, nodes=(), sandboxes=())
 
     def acknowledge(self, id: str, by: str, note: str | None) -> Alert:
         """Acknowledge an alert."""
@@ -209,7 +238,7 @@ class AlertMonitor:
             return DiskFacts(str(path), ROOM, str(error))
 
     def _node(self, name: str, facts: dict[str, Any]) -> NodeFacts:
-        fault, planned = silencing(name, self._plane.picture.faults), name in self.planned.nodes
+        fault, planned = silencing(name, self._plane.snapshots.faults), name in self.planned.nodes
         if not facts["up"]:
             why = in_words(facts.get("reason"))
             return NodeFacts(name, reachable=False, reason=why, planned=planned, fault=fault)
@@ -239,7 +268,7 @@ class AlertMonitor:
             reason=None if record.reason is None else in_words(record.reason),
             responsive=figures.get("responsive") if running else None,
             memory=used / limit if running and limit and used is not None else None,
-            unsaved=self._plane.picture.unsaved.of(record.id),
+            unsaved=self._plane.snapshots.unsaved.of(record.id),
             planned=record.id in self.planned.sandboxes or record.node in self.planned.nodes,
         )
 

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Mapping
 from collections.abc import Set as AbstractSet
 from contextlib import suppress
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Any
 
 from superlearner import setting
 from superlearner.cluster.control.actor_collector import ActorCollector
@@ -21,10 +21,11 @@ from superlearner.cluster.control.application_versions import ApplicationVersion
 from superlearner.cluster.control.effects import Effects
 from superlearner.cluster.control.faults import FaultControl
 from superlearner.cluster.control.held_states import hold_copy, hold_here
+from superlearner.cluster.control.protocols import NodeLauncher
 from superlearner.cluster.control.recorder import Recorder
 from superlearner.cluster.control.reports import control_event
 from superlearner.cluster.control.requests import Requests
-from superlearner.cluster.control.snapshot_publisher import PictureKeeper
+from superlearner.cluster.control.snapshot_publisher import SnapshotPublisher
 from superlearner.cluster.control.unnamed_actors import UnnamedActors
 from superlearner.cluster.node.agent import (
     LEASE_OP,
@@ -75,22 +76,6 @@ from superlearner.core.supervision.restart import LEFT
 from superlearner.errors import StartFailed, UnknownNode, Unsupported, no_such_node
 
 
-class NodeLauncher(Protocol):
-    """Starts and stops nodes, where that is possible: on this machine."""
-
-    async def add(self, name: str, labels: Mapping[str, str] | None = None) -> None:
-        """Start a node with these labels."""
-
-    async def remove(self, name: str) -> None:
-        """Stop a node for good."""
-
-    def signal(self, name: str, number: int) -> None:
-        """Send a signal to a node's worker process, if it runs."""
-
-    async def pause(self, name: str) -> None:
-        """Stop a node's worker process with SIGSTOP; return once it has stopped."""
-
-
 class ControlDriver(Effects):
     """Drives the control machine: handles requests and reports, and carries out the machine's instructions.
 
@@ -133,15 +118,15 @@ class ControlDriver(Effects):
         self.thresholds = Thresholds(
             **{name.replace("-", "_"): value for name, value in setting.get("health").items()}
         )
-        #: What everybody sees of the cluster.
-        self.picture = PictureKeeper(self, self.thresholds)
+        #: Maintains the snapshot that clients see.
+        self.snapshots = SnapshotPublisher(self, self.thresholds)
         self._unused = UnusedSandboxes()
         self._recorder = Recorder(
             self._journal_path,
             setting.get("events.limit"),
             self._publish,
             recall=self._takes_over,
-            picture=self.picture,
+            changes=self.snapshots,
         )
         #: The alerts and health scores.
         self.alert_monitor = AlertMonitor(self, self.prefix)
@@ -224,7 +209,7 @@ class ControlDriver(Effects):
                 self.samples.setdefault(fields["node"], deque(maxlen=setting.get("telemetry.samples")))
                 self._announce_rejoined(fields["address"])
                 self.nodes.prepare(fields["address"])
-                self.picture.note_node(node)
+                self.snapshots.note_node(node)
                 self.handle(control_event(kind, fields, cause, now))
             case "node_leaving":
                 if self._is_up(fields["node"]) and self.known[fields["node"]]["address"] == fields["address"]:
@@ -325,9 +310,9 @@ class ControlDriver(Effects):
             rows = from_plain(TreeRows, tree)
             self._unused.note_tree(sandbox, rows)
             if not events:
-                self._push_rows(self.picture.change_tree(sandbox, rows), messages)
+                self._push_rows(self.snapshots.change_tree(sandbox, rows), messages)
                 return
-            self.picture.note_tree(sandbox, rows)
+            self.snapshots.note_tree(sandbox, rows)
         if messages:
             self._push_rows(Rows(self.now()), messages)
         if events:
@@ -361,7 +346,7 @@ class ControlDriver(Effects):
         self._recorder.measure(node, sample)
         self.publish("cluster_metrics", sample)
         self.alert_monitor.on_sample()
-        self._push_rows(self.picture.measure(node, sample))
+        self._push_rows(self.snapshots.measure(node, sample))
 
     def inventory(self) -> dict[str, Any]:
         """Return everything held here for sandboxes; all values are empty once all are destroyed."""
@@ -562,5 +547,5 @@ class ControlDriver(Effects):
         if not self._is_up(node):
             self.known.pop(node, None)
             self.samples.pop(node, None)
-            self.picture.note_node(node)
+            self.snapshots.note_node(node)
             self.handle(NodeForgotten(node, cause=self.new_cause("forget"), at=self.now()))

@@ -12,9 +12,11 @@ import signal
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any, Protocol
 
-from superlearner.cluster.control.link_rules import LinkRulePublisher
+from superlearner.cluster.control.link_rules import LinkedCluster, LinkRulePublisher
+from superlearner.cluster.control.protocols import EventSink, NodeLauncher
+from superlearner.cluster.control.snapshot_publisher import SnapshotPublisher
 from superlearner.cluster.node.commands import InstanceGone, NodeClient
 from superlearner.core.history import Event
 from superlearner.core.link_faults import (
@@ -26,13 +28,23 @@ from superlearner.core.link_faults import (
     number,
     rules_of,
 )
-from superlearner.errors import InvalidSpec, NoConnection, NoSandbox, Unsupported
-
-if TYPE_CHECKING:
-    from superlearner.cluster.control.driver import ControlDriver
+from superlearner.errors import InvalidSpec, NoConnection, NoSandbox, UnknownNode, Unsupported
 
 #: Timeout in seconds for a node to send a signal to a sandbox.
 SIGNAL_TIMEOUT = 10.0
+
+
+class FaultTarget(LinkedCluster, EventSink, Protocol):
+    """What fault injection needs of the control plane."""
+
+    snapshots: SnapshotPublisher
+
+    @property
+    def launcher(self) -> NodeLauncher | None:
+        """Signals nodes from outside; None if superlearner did not start them."""
+
+    def not_up(self, node: str) -> UnknownNode:
+        """Return the error for a node that is down or unknown."""
 
 
 @dataclass(eq=False)
@@ -61,7 +73,7 @@ class FaultControl:
         Prefix of the faults' ids.
     """
 
-    def __init__(self, plane: ControlDriver, nodes: NodeClient, *, prefix: str = "") -> None:
+    def __init__(self, plane: FaultTarget, nodes: NodeClient, *, prefix: str = "") -> None:
         self._plane = plane
         self._nodes = nodes
         self._prefix = prefix
@@ -255,8 +267,8 @@ class FaultControl:
         return active
 
     def _show(self) -> None:
-        """Show the active faults in the picture; the next event tells of the change."""
-        self._plane.picture.faults = tuple(self.active())
+        """Show the active faults in the snapshot; the next event carries the change."""
+        self._plane.snapshots.faults = tuple(self.active())
 
     def _note(
         self,

@@ -6,20 +6,24 @@ import asyncio
 import logging
 import time
 from collections.abc import Callable, Collection, Coroutine, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any, Protocol
 
+from superlearner.cluster.control.protocols import ClusterView
 from superlearner.cluster.node.commands import NodeClient
 from superlearner.cluster.wire.addresses import can_break
-from superlearner.cluster.wire.link_faults import plain_rules
+from superlearner.cluster.wire.link_faults import Endpoint, plain_rules
 from superlearner.core.link_faults import SCHEDULER, Link, LinkRule
 from superlearner.errors import Unsupported
-
-if TYPE_CHECKING:
-    from superlearner.cluster.control.driver import ControlDriver
 
 logger = logging.getLogger(__name__)
 #: Timeout in seconds for a node to confirm new rules.
 ACK_TIMEOUT = 3.0
+
+
+class LinkedCluster(ClusterView, Protocol):
+    """A cluster with the control plane's end of its links."""
+
+    endpoint: Endpoint
 
 
 class LinkRulePublisher:
@@ -33,7 +37,7 @@ class LinkRulePublisher:
         Sends commands to the nodes, over connections that are exempt from faults.
     """
 
-    def __init__(self, plane: ControlDriver, nodes: NodeClient) -> None:
+    def __init__(self, plane: LinkedCluster, nodes: NodeClient) -> None:
         self._plane = plane
         self._nodes = nodes
         self._tasks: set[asyncio.Task[Any]] = set()

@@ -18,8 +18,9 @@ from distributed.diagnostics.plugin import SchedulerPlugin
 
 from superlearner import setting
 from superlearner.cluster.control import prometheus
-from superlearner.cluster.control.driver import ControlDriver, NodeLauncher
+from superlearner.cluster.control.driver import ControlDriver
 from superlearner.cluster.control.faults import FaultControl
+from superlearner.cluster.control.protocols import NodeLauncher
 from superlearner.cluster.node.agent import LEASE_OP, REPORT_OP, START_OP, node_name
 from superlearner.cluster.node.commands import ChannelNodeClient
 from superlearner.cluster.node.plugin import NodePlugin, find_instance
@@ -126,7 +127,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         await scheduler.listen("inproc://")  # without TLS, as nothing leaves this process
         address = scheduler.listeners[-1].contact_address
         self.client = await Client(address, asynchronous=True, set_as_default=False)
-        self._unpublish = prometheus.publish(self.picture.now)
+        self._unpublish = prometheus.publish(self.snapshots.now)
         self.record(*self._first_events())
         interval = setting.get("telemetry.interval")
         agent = NodePlugin(interval, lease, fenced=partition == "quorum", state=self.state_path)
@@ -220,7 +221,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
     async def before_close(self) -> None:
         """Stop the control plane while the scheduler can still communicate."""
         self.stop()
-        self.picture.end()
+        self.snapshots.end()
         self.record(Event("cluster_stopped", at=self.now(), detail={"address": self.scheduler.address}))
         self._unpublish()
         self._process_watcher.close()

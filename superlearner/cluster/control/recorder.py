@@ -29,8 +29,8 @@ RETRY = 1.0
 LAST_EVENTS = 50
 
 
-class Picture(Protocol):
-    """Knows what has changed: `superlearner.cluster.control.snapshot_publisher.PictureKeeper`."""
+class ChangeSource(Protocol):
+    """Tracks what has changed: `superlearner.cluster.control.snapshot_publisher.SnapshotPublisher`."""
 
     def take_changes(self, events: Sequence[Event]) -> Rows:
         """Return the rows of everything that has changed since the last event, for the last of `events`."""
@@ -52,7 +52,7 @@ class Recorder:
         Called with each event after it is numbered.
     recall
         Whether to load the newest events of the journal into the log, for a scheduler that continues a cluster.
-    picture
+    changes
         Gives the rows that events carry when they are published and written; the log keeps them without.
     """
 
@@ -63,11 +63,11 @@ class Recorder:
         publish: Callable[[Event], None],
         *,
         recall: bool = False,
-        picture: Picture | None = None,
+        changes: ChangeSource | None = None,
     ) -> None:
         self._path = path
         self._publish = publish
-        self._picture = picture
+        self._changes = changes
         self._journal: Journal | None = None
         self._retry: asyncio.TimerHandle | None = None
         #: Why the journal cannot be written; None while it can.
@@ -99,8 +99,8 @@ class Recorder:
         They belong to one moment: the last of them carries the rows of what all have changed.
         """
         numbered = [self.log.append(event) for event in events]
-        if self._picture is not None:
-            changes = self._picture.take_changes(numbered)
+        if self._changes is not None:
+            changes = self._changes.take_changes(numbered)
             nothing = Rows(changes.at)
             numbered = [with_rows(event, nothing) for event in numbered]
             numbered[-1] = with_rows(numbered[-1], changes)
@@ -160,8 +160,8 @@ class Recorder:
             self._retry = asyncio.get_running_loop().call_later(RETRY, self._try_again)
         else:
             self._retry = self.failure = None
-            if self._picture is not None:
-                self._picture.begin_again()  # what the log held has no rows
+            if self._changes is not None:
+                self._changes.begin_again()  # what the log held has no rows
             self.record(Event("journal_recovered", at=unix_time(), detail={"path": self._path, **detail}))
 
     def _reopen(self) -> dict[str, int]:

@@ -5,17 +5,23 @@ from __future__ import annotations
 import asyncio
 import os
 import signal
-from collections.abc import Callable, Coroutine, Mapping
+from collections import deque
+from collections.abc import Callable, Coroutine, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from importlib.metadata import version
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 
 import msgpack
 
 from superlearner import setting
+from superlearner.cluster.control.actor_collector import ActorCollector, ActorOwner
+from superlearner.cluster.control.alert_monitor import AlertMonitor
+from superlearner.cluster.control.application_versions import ApplicationVersions
+from superlearner.cluster.control.faults import FaultControl, FaultTarget
 from superlearner.cluster.control.offer_registry import OfferRegistry
+from superlearner.cluster.control.protocols import NodeLauncher
 from superlearner.cluster.node.commands import InstanceGone
 from superlearner.cluster.wire.channel import ServedChannel
 from superlearner.cluster.wire.names import node_id
@@ -37,7 +43,7 @@ from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.health.alerts import Alert
 from superlearner.core.health.bottlenecks import Bottlenecks
 from superlearner.core.health.scores import ClusterScore
-from superlearner.core.history import Event
+from superlearner.core.history import Event, EventLog
 from superlearner.core.info import (
     ApplicationVersion,
     CheckpointInfo,
@@ -76,8 +82,6 @@ from superlearner.sandbox.pickling import payload
 if TYPE_CHECKING:
     from distributed.comm import Comm
 
-    from superlearner.cluster.control.driver import ControlDriver
-
 #: Location of a running sandbox: (node, address, epoch, pid, status), and the addresses of nodes that may take it
 #: over.
 Found = tuple[str, str, int, int | None, str, tuple[str, ...]]
@@ -91,14 +95,65 @@ class _Serialised(bytes):
     """An answer that is a payload already."""
 
 
+class ServedPlane(ActorOwner, FaultTarget, Protocol):
+    """What the request handlers need of the control plane."""
+
+    actor_collector: ActorCollector
+    alert_monitor: AlertMonitor
+    faults: FaultControl
+    versions: ApplicationVersions
+    samples: dict[str, deque[dict[str, Any]]]
+
+    @property
+    def log(self) -> EventLog:
+        """The events in memory."""
+
+    @property
+    def state_dir(self) -> os.PathLike[str] | None:
+        """The directory with the journal or the checkpoints."""
+
+    def inventory(self) -> dict[str, Any]:
+        """Return everything held for sandboxes."""
+
+    def keep_unnamed(self, sandboxes: Iterable[str], client: object = None) -> None:
+        """Extend the lifetime of a client's unnamed actors."""
+
+    def disconnected(self, client: object) -> None:
+        """Let a client's unnamed actors expire."""
+
+    def forget(self, node: str) -> None:
+        """Remove a node permanently."""
+
+    async def retire(self, node: str, address: str) -> None:
+        """Stop the worker of a drained node."""
+
+    async def expect(self, address: str, sandbox: str) -> None:
+        """Prepare a node for a sandbox that will migrate to it."""
+
+    async def on_instance(self, address: str, sandbox: str, epoch: int, method: str, *args: Any) -> Any:
+        """Call a method of an instance."""
+
+    async def wait_change(self) -> None:
+        """Wait until the next event has been handled."""
+
+    async def wait_record_change(self, record: SandboxRecord) -> None:
+        """Wait until a sandbox's record differs from `record`."""
+
+    async def wait_first_node(self) -> None:
+        """Wait until there is a node."""
+
+    async def wait_for_nodes(self, names: Iterable[str]) -> None:
+        """Wait until the named nodes have joined."""
+
+
 class Requests:
     """Serves the requests of clients."""
 
-    def __init__(self, plane: ControlDriver) -> None:
+    def __init__(self, plane: ServedPlane) -> None:
         self._plane = plane
         #: Channels of clients that receive events, with the kinds they want; None: all kinds, and samples.
         self._subscribers: dict[ServedChannel, frozenset[str] | None] = {}
-        #: Those that keep a picture of the cluster: they get every event with its rows.
+        #: Those that keep a snapshot of the cluster: they get every event with its rows.
         self._followers: set[ServedChannel] = set()
         self._offers = OfferRegistry()
         #: The last list of sandboxes, serialised, with what it was made from.
@@ -319,11 +374,11 @@ class Requests:
 
     async def sandboxes(self, node: str | None = None, status: str | None = None) -> list[SandboxInfo]:
         """Return the sandboxes, by id."""
-        return self._plane.picture.now().sandboxes(node, status)
+        return self._plane.snapshots.now().sandboxes(node, status)
 
     async def sandbox(self, sandbox: str) -> SandboxInfo:
         """Return the info of one sandbox."""
-        return self._plane.picture.now().sandbox(sandbox)
+        return self._plane.snapshots.now().sandbox(sandbox)
 
     async def keep(self, sandboxes: list[str], client: object = None) -> None:
         """Keep unnamed actors for another five minutes; their client asks again in time."""
@@ -349,23 +404,23 @@ class Requests:
 
     async def groups(self) -> list[GroupInfo]:
         """Return the groups, by id."""
-        return self._plane.picture.now().groups()
+        return self._plane.snapshots.now().groups()
 
     async def group(self, group: str) -> GroupInfo:
         """Return one group."""
-        return self._plane.picture.now().group(group)
+        return self._plane.snapshots.now().group(group)
 
     async def nodes(self) -> list[NodeInfo]:
         """Return the nodes by name, including those that are down."""
-        return self._plane.picture.now().nodes()
+        return self._plane.snapshots.now().nodes()
 
     async def status(self) -> ClusterStatus:
         """Return a summary: nodes, health, quorum."""
-        return self._plane.picture.now().status()
+        return self._plane.snapshots.now().status()
 
     async def snapshot(self) -> ClusterSnapshot:
         """Return everything as it is now. From then on this client gets every event with its rows."""
-        return self._plane.picture.now()
+        return self._plane.snapshots.now()
 
     async def explain(self, spec: SandboxSpec) -> list[PlacementRow]:
         """Return the scores by which a sandbox like this one would be placed now."""
@@ -550,7 +605,7 @@ class Requests:
 
     async def _list(self, node: str | None = None, status: str | None = None) -> _Serialised:
         """Return the answer to `sandboxes`, which is made again only when something that it shows has changed."""
-        now = self._plane.picture.now()
+        now = self._plane.snapshots.now()
         shown = (now.cluster, now.node_rows, now.sandbox_rows, now.measured, node, status)
         if self._listed is None or self._listed[0] != shown:
             self._listed = shown, _Serialised(payload.dumps(now.sandboxes(node, status), "the answer"))
@@ -629,7 +684,7 @@ class Requests:
             )
         )
 
-    def _launcher(self) -> Any:
+    def _launcher(self) -> NodeLauncher:
         if self._plane.launcher is None:
             raise Unsupported(
                 "Superlearner did not start this cluster's nodes (but Dask's own commands, Kubernetes, a job queue): "
@@ -645,7 +700,7 @@ class Requests:
         return str(facts["address"])
 
     def _info(self, record: SandboxRecord) -> SandboxInfo:
-        return self._plane.picture.now().with_measurements(self._plane.picture.row(record))
+        return self._plane.snapshots.now().with_measurements(self._plane.snapshots.row(record))
 
 
 #: The names of all requests.

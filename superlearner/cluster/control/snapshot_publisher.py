@@ -1,11 +1,12 @@
-"""Keeps the picture of a cluster: makes the rows of what has changed, and folds them as every subscriber does."""
+"""Maintains the cluster snapshot: builds rows for what has changed, and applies them as every subscriber does."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, Protocol, TypeVar
 
+from superlearner.cluster.control.protocols import ClusterView
 from superlearner.cluster.wire.addresses import plain_address
 from superlearner.core.control.records import SandboxRecord
 from superlearner.core.health.alert_rules import UnsavedStates
@@ -13,15 +14,12 @@ from superlearner.core.health.alerts import Alert
 from superlearner.core.health.scores import ClusterScore
 from superlearner.core.health.thresholds import Thresholds
 from superlearner.core.history import Event
-from superlearner.core.info import NodeInfo, NodeStatus, SandboxInfo
+from superlearner.core.info import CheckpointInfo, NodeInfo, NodeStatus, SandboxInfo
 from superlearner.core.link_faults import FaultRecord, frozen
 from superlearner.core.snapshot import trees
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.rows import ClusterRow, Rows
 from superlearner.core.snapshot.trees import TreeRows
-
-if TYPE_CHECKING:
-    from superlearner.cluster.control.driver import ControlDriver
 
 T = TypeVar("T")
 #: One event in so many carries everything, or in as many as there are sandboxes if these are more. A recorded moment
@@ -31,8 +29,15 @@ FULL_EVERY = 5000
 _FREQUENT = frozenset({"checkpoint_stored"})
 
 
-class PictureKeeper:
-    """The picture of one control plane.
+class SnapshotSource(ClusterView, Protocol):
+    """What snapshots are built from."""
+
+    def left(self, sandbox: str) -> CheckpointInfo | None:
+        """Return the checkpoint of a sandbox that only the control plane holds."""
+
+
+class SnapshotPublisher:
+    """The snapshot of one control plane.
 
     Parameters
     ----------
@@ -42,13 +47,13 @@ class PictureKeeper:
         The limits by which the health of nodes is judged.
     """
 
-    def __init__(self, plane: ControlDriver, thresholds: Thresholds) -> None:
+    def __init__(self, plane: SnapshotSource, thresholds: Thresholds) -> None:
         self._plane = plane
         policy = plane.state.policy
         self._run = ClusterRow(
             run=plane.now(), partition=policy.partition, lease=policy.lease, thresholds=thresholds
         )
-        #: The newest picture, and that after the last event which carried its changes.
+        #: The newest snapshot, and that after the last event which carried its changes.
         self.snapshot = self._recorded = ClusterSnapshot()
         #: The faults in force and the alerts that are not resolved; whoever changes them sets them here, before the
         #: event that tells of it.
@@ -131,7 +136,7 @@ class PictureKeeper:
     # -- Rows ------------------------------------------------------------------------------------------
 
     def _changes(self, before: ClusterSnapshot | None = None) -> Rows:
-        """Return the rows that differ from a picture, else from the newest, without trees and measurements."""
+        """Return the rows that differ from a snapshot, else from the newest, without trees and measurements."""
         state, before = self._plane.state, before or self.snapshot
         nodes, sandboxes, groups = state.take_changes()
         self._nodes |= nodes

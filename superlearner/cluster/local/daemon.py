@@ -348,7 +348,7 @@ async def _serve(
     await plane.wait_for_nodes(settings["nodes"])
     plane.restore()
     # Only the cluster with a connection file is known to other programs.
-    async with snapshot_socket.served(plane.picture.now) if settings["path"] else contextlib.nullcontext():
+    async with snapshot_socket.served(plane.snapshots.now) if settings["path"] else contextlib.nullcontext():
         _report_ready(settings, scheduler, served=served)
         await asyncio.Event().wait()
 

@@ -229,13 +229,13 @@ class DualTransport:
 
     async def _snapshot(self) -> ClusterSnapshot:
         local, *remote = await self._ask_both("snapshot")
-        picture: ClusterSnapshot = remote[0].beside(local) if remote else local
+        merged: ClusterSnapshot = remote[0].beside(local) if remote else local
         shown = {info.id: info for info in await self._sandboxes()}
-        gone = dict.fromkeys(id for id in picture.sandbox_rows if id not in shown)
+        gone = dict.fromkeys(id for id in merged.sandbox_rows if id not in shown)
         return replace(
-            picture,
+            merged,
             seq=self._transports.log.last_seq,
-            sandbox_rows=picture.sandbox_rows.after({**gone, **shown}),
+            sandbox_rows=merged.sandbox_rows.after({**gone, **shown}),
         )
 
     async def _sandboxes(self, **kwargs: Any) -> list[Any]:

@@ -1,6 +1,6 @@
-"""The picture of the shared local cluster on a private Unix socket, for programs that do without Dask.
+"""The snapshot of the shared local cluster on a private Unix socket, for programs that do without Dask.
 
-Whoever connects gets the whole picture as one JSON document. Only the user who owns the cluster can connect.
+Each connection receives the whole snapshot as one JSON document. Only the user who owns the cluster can connect.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
     from superlearner.core.snapshot.cluster import ClusterSnapshot
 
-#: Seconds to wait for a picture: a frozen scheduler sends none.
+#: Seconds to wait for a snapshot: a frozen scheduler sends none.
 PATIENCE = 5.0
 
 
@@ -32,18 +32,18 @@ def socket_path() -> Path:
 
 @contextlib.asynccontextmanager
 async def served(look: Callable[[], ClusterSnapshot]) -> AsyncIterator[None]:
-    """Serve the picture for as long as the block lasts; without a socket if its path is too long for one."""
-    # Those who only read the picture do without these.
+    """Serve the snapshot for as long as the block lasts; without a socket if its path is too long for one."""
+    # Those who only read the snapshot do without these.
     import asyncio
     import logging
 
     from superlearner.core.plain_data import to_plain
 
     async def send(_reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        picture = look()
-        rows = replace(picture.rows(), measured=picture.measured)
+        snapshot = look()
+        rows = replace(snapshot.rows(), measured=snapshot.measured)
         with contextlib.suppress(OSError):
-            writer.write(json.dumps({"seq": picture.seq, "rows": to_plain(rows)}).encode())
+            writer.write(json.dumps({"seq": snapshot.seq, "rows": to_plain(rows)}).encode())
             await writer.drain()
             writer.close()
             await writer.wait_closed()
@@ -53,7 +53,7 @@ async def served(look: Callable[[], ClusterSnapshot]) -> AsyncIterator[None]:
     try:
         server = await asyncio.start_unix_server(send, path)
     except OSError as error:
-        logging.getLogger(__name__).warning("superlearner: no picture is served at %s: %s", path, error)
+        logging.getLogger(__name__).warning("superlearner: cannot serve snapshots at %s: %s", path, error)
         yield
         return
     path.chmod(0o600)
@@ -65,7 +65,7 @@ async def served(look: Callable[[], ClusterSnapshot]) -> AsyncIterator[None]:
 
 
 def read_picture() -> ClusterSnapshot | None:
-    """Return the picture of the running local cluster; None if none answers."""
+    """Return the snapshot of the running local cluster; None if none answers."""
     parts = []
     with socket.socket(socket.AF_UNIX) as connection:
         connection.settimeout(PATIENCE)

@@ -136,5 +136,5 @@ class TransportPair:
             self._on_event(event)
 
     def _on_event(self, event: Event) -> None:
-        # Rows are those of one side, and its numbers: a picture of both has to be asked for.
+        # Rows are those of one side, and its numbers: a snapshot of both has to be asked for.
         self.handlers.dispatch(self.log.append(without_rows(event)))

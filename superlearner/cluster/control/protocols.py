@@ -1,0 +1,51 @@
+"""Interfaces that several parts of the control plane share.
+
+Each part declares what it needs of the driver as a protocol in its own module, so no part imports the driver.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Protocol
+
+from superlearner.core.control.machine import ControlState
+from superlearner.core.history import Event
+
+
+class ClusterView(Protocol):
+    """The current state of the cluster."""
+
+    state: ControlState
+    #: The last ``node_ready`` report of each node.
+    known: dict[str, dict[str, Any]]
+    #: The address at which clients reach the control plane.
+    address: str
+
+    def now(self) -> float:
+        """Return the current Unix time."""
+
+
+class EventSink(Protocol):
+    """Records events."""
+
+    def new_cause(self, what: str) -> str:
+        """Return a unique id for a request or a report."""
+
+    def record(self, *events: Event) -> None:
+        """Log and publish events."""
+
+
+class NodeLauncher(Protocol):
+    """Starts and stops nodes, where that is possible: on this machine."""
+
+    async def add(self, name: str, labels: Mapping[str, str] | None = None) -> None:
+        """Start a node with these labels."""
+
+    async def remove(self, name: str) -> None:
+        """Stop a node for good."""
+
+    def signal(self, name: str, number: int) -> None:
+        """Send a signal to a node's worker process, if it runs."""
+
+    async def pause(self, name: str) -> None:
+        """Stop a node's worker process with SIGSTOP; return once it has stopped."""
