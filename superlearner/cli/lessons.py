@@ -1,4 +1,4 @@
-"""``lessons``: list them, write a new one, look at it, build the notebooks, check them, look at a class's progress."""
+"""``lessons``: list, create, preview, build and check lessons, and summarise a class's progress."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def list_lessons(*, as_json: bool) -> None:
 @click.argument("topic")
 @json_option
 def new_lesson(topic: str, *, as_json: bool) -> None:
-    """Write a small lesson that runs, for you to change: superlearner lessons new "A queue that is full"."""
+    """Create a small working lesson to edit: superlearner lessons new "A queue that is full"."""
     from superlearner.teaching.authoring.new_lesson import create_lesson
 
     path = create_lesson(topic)
@@ -70,7 +70,7 @@ def preview_lesson(lesson: str, *, show: bool, as_json: bool) -> None:
 )
 @json_option
 def build_lessons(folder: Path | None, *, only_check: bool, as_json: bool) -> None:
-    """Write the learner's notebooks, with the solutions cut out, into the folder notebooks beside the lessons."""
+    """Build the learners' notebooks, without solutions, into the notebooks folder next to the lessons."""
     from superlearner.teaching.authoring import build
     from superlearner.teaching.lesson import find_lessons, lessons_folder
 
@@ -94,7 +94,7 @@ def build_lessons(folder: Path | None, *, only_check: bool, as_json: bool) -> No
 )
 @json_option
 def check_lessons(folder: Path | None, *, run: bool, as_json: bool) -> None:
-    """Look for what is wrong with the lessons: code, ids, tags, hints, notebooks that are not up to date."""
+    """Check the lessons for problems: code, ids, tags, hints and outdated notebooks."""
     from superlearner.teaching.authoring import build
     from superlearner.teaching.authoring.selftest import simulated_complaints
     from superlearner.teaching.lesson import lessons_folder
@@ -114,7 +114,7 @@ def check_lessons(folder: Path | None, *, run: bool, as_json: bool) -> None:
     "--pyodide",
     "runtime",
     type=click.Path(exists=True, path_type=Path),
-    help="Pyodide's npm package, as an archive or a folder. By default npm gets it.",
+    help="Pyodide's npm package, as an archive or a folder. By default it is downloaded with npm.",
 )
 @json_option
 def build_site(folder: Path, runtime: Path | None, *, as_json: bool) -> None:

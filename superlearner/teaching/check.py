@@ -31,8 +31,8 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 Outcome = Literal["passed", "wrong", "crashed", "not tried"]
-#: How the message begins when something broke that no mistake of the exercise explains.
-BROKE = "It broke while it was tried. "
+#: The start of the message for a crash that none of the exercise's known mistakes explains.
+BROKE = "It crashed during the check. "
 #: So many exits are the evidence where something broke.
 EXITS = 3
 #: What proves a verdict, oldest first: events of the cluster, and calls of the notebook with their answers.
@@ -40,26 +40,26 @@ Evidence = Sequence[Event | Operation]
 
 #: What is worth thinking about when one of these is said about the learner's code, and no known mistake explains it.
 RAISED_HINTS = {
-    "coroutine": "What an `async` function gives back is no answer yet. Which call here has no `await` before it?",
-    "never end?": "Look for a `while` whose condition stays true. And a process does one thing at a time: while it "
-    "waits or sleeps, it cannot answer.",
-    "in your work has the name": "Each part stands in the list of a supervisor, and each supervisor in the list of "
-    "another one, up to the one that you hand in.",
-    "returned nothing": "What a function has made stays inside it until `return` hands it out.",
-    "required positional argument": "Something is missing between the brackets of this line. Compare it with a line "
+    "coroutine": "An `async` function returns a coroutine, not its result. Which call here is missing an `await`?",
+    "never end?": "Look for a `while` whose condition stays true. Also, a process does one thing at a time: while it "
+    "waits or sleeps, it cannot reply.",
+    "in your work has the name": "Each process must be a child of a supervisor, and each supervisor a child of "
+    "another, up to the one that you pass to the check.",
+    "returned nothing": "A function's result only reaches its caller through `return`.",
+    "required positional argument": "A call in this line is missing an argument. Compare it with a line "
     "that works.",
-    "CallTimeout": "The answer took longer than this call waits. How long may a repair take?",
-    "AttributeError": "The value in this line is not what you expect. A process keeps nothing in self: what it knows "
-    "comes in as its state.",
-    "BadReturn": "Each handler hands something back: Reply(answer, new_state) for a call, the new state for all else.",
+    "CallTimeout": "The reply took longer than this call's timeout. How long can a recovery take?",
+    "AttributeError": "The value in this line is not what you expect. A process keeps nothing in self: its data "
+    "arrives in the state argument.",
+    "BadReturn": "Every handler must return something: Reply(answer, new_state) for a call, otherwise the new state.",
     "IndexError": "The list is shorter than this line expects. What if it is empty?",
-    "KeyError": "The dictionary does not have this key now. What if it has gone, or was never there?",
-    "NameError": "Python does not know this name here. Is it written exactly as where it was made?",
-    "string indices must be integers": "This line looks something up in a text. Was it a text from the beginning? Look "
+    "KeyError": "The dictionary does not have this key. What if it was removed, or never added?",
+    "NameError": "This name is not defined here. Is it spelled exactly as in its definition?",
+    "string indices must be integers": "This line looks up a key in a string. Was it a string from the start? Look "
     "at what each Reply keeps as the state.",
-    "TypeError": "A value of another kind came than this line can use. Which kinds of message reach it?",
-    "UnboundLocalError": "This name gets its value only on some ways through the code. Which way came here?",
-    "already_started": "Two children ask for the same name, and a name leads to one process only.",
+    "TypeError": "This line received a value of an unexpected type. Which kinds of message reach it?",
+    "UnboundLocalError": "This variable is only assigned on some code paths. Which path led here?",
+    "already_started": "Two children register the same name, but a name can refer to only one process.",
 }
 
 #: An exit with one of these comes of a slip in the code, and what else is found then comes of that exit. Such work
@@ -76,13 +76,13 @@ _SLIPS = (
 )
 
 #: Said in place of why something came that the lesson's own code does not lead to.
-_CHANGED = "The lesson's own code leads to something else: has a cell been changed?"
+_CHANGED = "The lesson's original code gives a different result. Did you change a cell?"
 _REPAIRED = "Repaired: with this code the outage does not happen."
 
 
 @immutable
 class Raised:
-    """An exception, kept as plain text so that an observation can be compared and written by hand."""
+    """An exception as plain text, so that an observation can be compared and written by hand."""
 
     #: The exception's class name, such as ``ProcessDied``.
     type: str
@@ -91,7 +91,7 @@ class Raised:
 
     @classmethod
     def of(cls, error: BaseException) -> Raised:
-        """Keep what `error` says."""
+        """Record the type and message of `error`."""
         return cls(type(error).__name__, str(error))
 
     def __str__(self) -> str:
@@ -100,7 +100,7 @@ class Raised:
 
 @immutable
 class Step:
-    """One line of a script that is a plain table; `Trial` can do more.
+    """One step of a table-driven script. For anything more complex, write a function that takes a `Trial`.
 
     ``call``, ``cast`` and ``kill`` mean what they mean on a sandbox; ``state`` reads a process's state. After
     a ``kill`` the next step waits until its supervisor has decided what to do about it.
@@ -110,29 +110,29 @@ class Step:
     #: The registered name.
     target: str
     message: Any = None
-    #: Under which name the answer is kept; None: it is not kept.
+    #: The key under which the reply is recorded; None discards it.
     label: str | None = None
-    #: Whether this message ends the process, so that the next step has to wait as after a ``kill``.
+    #: Whether this message makes the process exit, so that the next step waits as it does after a ``kill``.
     ends: bool = False
 
 
 @immutable
 class Observation:
-    """All that a check may know: the recorded events, the answers that came, and what was raised on the way."""
+    """Everything a check can see: the recorded events, the replies, and any exceptions."""
 
     events: tuple[Event, ...] = ()
-    #: The answer of each labelled step, or a `Raised`.
+    #: The reply to each labelled step, or a `Raised`.
     answers: Mapping[str, Any] = field(default_factory=dict)
-    #: What ended the observation early, such as a refused specification; None if it went to its end.
+    #: The exception that ended the run early, such as an invalid spec; None if the run completed.
     crash: Raised | None = None
-    #: The calls from outside, oldest first, with their answers. A prediction is compared with these: a variable of the
+    #: The calls from outside, oldest first, with their replies. Predictions use these, because a variable in the
     #: notebook may come from another step.
     calls: tuple[Operation, ...] = ()
     #: The sandbox that the notebook works with, where there is one.
     sandbox: str | None = None
-    #: Why it was broken off, in the learner's words, such as "'counter' did not answer 'increment' within 5 s."
+    #: Why the run was aborted, worded for the learner, such as "'counter' did not answer 'increment' within 5 s."
     broken_off: str | None = None
-    #: The end of what the learner's code has printed.
+    #: The tail of what the learner's code printed.
     output: str = ""
     #: The line of the learner's code that raised first, where one did.
     line: str = ""
@@ -148,7 +148,7 @@ class Observation:
     seed: int | None = None
     #: How the nodes differed from those that the lesson is written for, and what to do about it.
     other_nodes: str | None = None
-    #: The cluster during all this, for `Questions.replay`.
+    #: The recording of the cluster, for `Questions.replay`.
     run: Run | None = field(default=None, repr=False, compare=False)
 
     def of(self, kind: str, name: str | None = None) -> list[Event]:
@@ -176,7 +176,7 @@ Finder = Callable[[Observation], Evidence | None]
 
 @immutable
 class Mistake:
-    """A likely mistake: how it shows, what to tell about it, and the hint that it alone earns."""
+    """A likely mistake: how to recognise it, what to tell the learner, and its specific hint."""
 
     id: str
     found: Finder
@@ -184,8 +184,8 @@ class Mistake:
     message: str
     #: What to think about, without giving the answer away.
     hint: str
-    #: Python source of an exercise cell that makes this mistake, or what is replaced for that in the worked solution.
-    #: The tests run it: it must earn this hint.
+    #: Python source of an exercise cell that makes this mistake, or replacements to apply to the worked solution.
+    #: The tests check that it gets this hint.
     example: str | Mapping[str, str] = ""
 
 
@@ -196,16 +196,16 @@ class Exercise:
     Options:
 
     - ``passed``: finds the evidence that the work does what was asked, or None;
-    - ``praise``: said when it does;
-    - ``script``: what is done to the learner's work before it is judged: a function of a `Trial`, or a table of steps;
-    - ``app``: for a table, makes the application from what the learner handed in (default: it is one);
+    - ``praise``: the message shown when it does;
+    - ``script``: how the solution is exercised: a function that takes a `Trial`, or a table of steps;
+    - ``app``: for a table, builds the application from the learner's solution (default: use it as it is);
     - ``defines``: the name that the exercise's cell defines, for `Questions.use`;
-    - ``mistakes``: the likely ones, the most telling first;
+    - ``mistakes``: the likely mistakes, most specific first;
     - ``hints``: general hints, from a nudge to nearly the answer;
-    - ``needs_cluster``: the script breaks links or nodes, which this machine alone does not have;
+    - ``needs_cluster``: the script injects link or node faults, so it needs a cluster;
     - ``schedule``: the steps of the script, such as orders and faults, which it gets as its second argument. After a
-      failure parts of it are tried, so the worked solution has to pass with each part that `is_fair`;
-    - ``schedules``: more of them by their seeds, which are played on a simulated cluster once the first has passed.
+      failure subsets of it are tried, so the worked solution must pass with every subset that `is_fair`;
+    - ``schedules``: further schedules by seed, run on a simulated cluster once the first has passed.
     """
 
     id: str
@@ -229,7 +229,7 @@ class Prediction:
     ``happened`` reads the record and returns ``(choice, evidence)``, None when it has not happened yet, or a sentence
     that says why the record does not show it for certain. The newest evidence is the moment from which the result
     could be known.
-    ``why`` is told once it has been seen.
+    ``why`` is shown after the result.
     """
 
     id: str
@@ -238,15 +238,15 @@ class Prediction:
     happened: Callable[[Observation], tuple[str, Evidence] | str | None]
     why: str
     hints: tuple[str, ...] = ()
-    #: The name of the process that it is about, for a mark beside this one on the live picture.
+    #: The name of the process in question, which is marked on the stage.
     process: str = ""
-    #: The choices that a repair of the lesson's own code leads to.
+    #: The choices that result when the learner fixes the lesson's code.
     repaired: tuple[str, ...] = ()
 
 
 @immutable
 class Recall:
-    """A question about an earlier lesson, answered from memory; the answer is shown at once."""
+    """A question about an earlier lesson, answered from memory, with immediate feedback."""
 
     id: str
     question: str
@@ -274,22 +274,22 @@ Question = Exercise | Prediction | Recall | ChartQuestion
 
 @immutable
 class Verdict:
-    """What is told to the learner."""
+    """The result of a check, as shown to the learner."""
 
     #: The exercise's or prediction's id.
     about: str
     outcome: Outcome
     message: str
     evidence: tuple[Event | Operation, ...] = ()
-    #: The hint that this outcome has earned; empty where there is none of its own.
+    #: The hint specific to this outcome; empty if there is none.
     hint: str = ""
     #: The id of the mistake that was recognised, if any.
     mistake: str | None = None
-    #: The end of what the learner's code has printed while it was tried.
+    #: The tail of what the learner's code printed during the check.
     output: str = ""
     #: The line of the learner's code that raised.
     line: str = ""
-    #: Whether this came of something else than the lesson's own experiment, which alone counts for the progress.
+    #: Whether the learner changed the experiment. Only the original one counts towards progress.
     changed: bool = False
 
 
@@ -300,7 +300,7 @@ def judge(exercise: Exercise, seen: Observation) -> Verdict:
         return Verdict(exercise.id, "not tried", text, line=seen.blank)
     if seen.unawaited and judge(exercise, replace(seen, unawaited="")).outcome != "passed":
         # What else is found comes of this.
-        text = "A call in your code was never carried out: there is no await before it."
+        text = "A call in your code never ran, because it is missing an await."
         return Verdict(exercise.id, "wrong", text, hint=RAISED_HINTS["coroutine"], line=seen.unawaited)
     if seen.broken_off is not None:
         # What is missing from the record is missing because of this, so no other mistake is looked for.
@@ -345,7 +345,7 @@ def _returned_badly(exercise: Exercise, died: Event) -> Verdict:
         value = rest.partition(": return ")[0]
         said = f"{handler} returned {value} and not a Reply. What does the caller get, and what does the process keep?"
     elif rest.startswith("Reply("):
-        said = f"{handler} returned a Reply, but nobody waits for an answer there. It returns the new state alone."
+        said = f"{handler} returned a Reply, but no caller is waiting for one. Return only the new state."
     message = f"The process {died.name} died: {said}"
     return Verdict(exercise.id, "crashed", message, (died,), RAISED_HINTS["BadReturn"])
 
@@ -386,16 +386,16 @@ def compare(
     seen
         The record.
     predicted_at
-        When the choice was made, in seconds since 1970. One made after the result does not count.
+        When the choice was made, as Unix time. One made after the result does not count.
     usual
-        The key of what the lesson's own code leads to: ``why`` explains only this. None: it explains whatever came.
+        The choice that the lesson's original code produces; ``why`` is shown only for it. None: always.
     """
     happened = read(prediction.happened, seen)
     if happened is None or isinstance(happened, str):
         text = (
             happened
-            or "What was asked about has not happened. Run this step from its first cell on; where you have changed a "
-            "cell, look there first."
+            or "What the question asks about did not happen. Run this step from its first cell; "
+            "if you changed a cell, look there first."
         )
         return Verdict(prediction.id, "not tried", text)
     choice, evidence = happened
@@ -405,12 +405,12 @@ def compare(
     if predicted is None or predicted is ...:
         text = (
             f"What happened: {came} It is not judged without a prediction: "
-            "choose an answer above before you run this, next time."
+            "next time, choose an answer above before you run this cell."
         )
         return Verdict(prediction.id, "not tried", text, tuple(evidence), changed=changed)
     if predicted_at is not None and predicted_at > known_at(evidence):
         text = (
-            f"What happened: {came} You have chosen after that, so it does not count as a prediction. Run this step "
+            f"What happened: {came} You chose afterwards, so it does not count as a prediction. Run this step "
             "again, and choose before anything breaks."
         )
         return Verdict(prediction.id, "not tried", text, tuple(evidence), changed=changed)

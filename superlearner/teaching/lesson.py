@@ -48,7 +48,7 @@ _FOREIGN = re.compile(r"\s*#+\s*((BEGIN|END)\s+[A-Z]{4}|SOLUTION\b)")
 
 
 class LessonNotFound(SuperlearnerError):
-    """No lesson of that name can be found from here."""
+    """No lesson with that name was found."""
 
     code = "lesson_not_found"
     advice = (
@@ -58,7 +58,7 @@ class LessonNotFound(SuperlearnerError):
 
 
 class InvalidLesson(SuperlearnerError, ValueError):
-    """A lesson's text or its checks do not fit together; meant for whoever writes lessons."""
+    """A lesson's text or checks are inconsistent. The message is meant for the lesson's author."""
 
     code = "invalid_lesson"
     #: The line of the cell that is meant, counted from 0.
@@ -74,7 +74,7 @@ def invalid(message: str, line: int) -> InvalidLesson:
 
 @dataclass(frozen=True)
 class Lesson:
-    """One lesson on disk. Its text and its checks are read when they are asked for."""
+    """One lesson on disk. Its text and checks are loaded on demand."""
 
     folder: Path
 
@@ -95,7 +95,7 @@ class Lesson:
         Raises
         ------
         InvalidLesson
-            If it is not UTF-8, as files that some editors save.
+            If the file is not UTF-8.
         """
         try:
             return (self.folder / "lesson.md").read_text(encoding="utf-8-sig")
@@ -125,7 +125,7 @@ class Lesson:
         Raises
         ------
         InvalidLesson
-            If its markers do not fit; the message names the line.
+            If its markers are unbalanced; the message names the line.
         """
         if cell.kind != "code":
             return cell.source
@@ -140,7 +140,7 @@ class Lesson:
         Raises
         ------
         InvalidLesson
-            If ``check.py`` cannot be run, or does not say what it should; the message names the line.
+            If ``check.py`` cannot be run, or does not define valid questions; the message names the line.
         """
         if not (self.folder / "check.py").exists():
             return {}
@@ -249,7 +249,7 @@ def _step_over(edge: str, part: str, inside: str | None, line: str, number: int)
     if (edge == "BEGIN") == (inside is None) and (edge == "BEGIN" or part == inside):
         return part if edge == "BEGIN" else None
     raise invalid(
-        f"{line.strip()!r} has no partner: write ### BEGIN {part} ... ### END {part}, not nested.", number
+        f"{line.strip()!r} is unmatched: write ### BEGIN {part} ... ### END {part}, not nested.", number
     )
 
 
@@ -281,7 +281,7 @@ def lessons_folder(start: Path | None = None) -> Path:
     if named:
         folder = Path(named).expanduser()
         if not _holds_lessons(folder):
-            raise LessonNotFound(f"{LESSONS_VARIABLE}={named!r} holds no lessons.")
+            raise LessonNotFound(f"{LESSONS_VARIABLE}={named!r} contains no lessons.")
         return folder
     begin = (start or Path.cwd()).resolve()
     for above in (begin, *begin.parents):

@@ -73,7 +73,7 @@ def copy_notebooks(folder: Path) -> list[Path]:
     return new
 
 
-def copy_anew(lesson: Lesson, folder: Path) -> Path:
+def fresh_copy(lesson: Lesson, folder: Path) -> Path:
     """Write the untouched notebook of `lesson` into `folder` under the first free name, and return the new file.
 
     The names are ``01_topic.ipynb``, ``01_topic_2.ipynb``, ``01_topic_3.ipynb`` and so on.
@@ -100,11 +100,11 @@ def _reason(folder: Path, error: OSError) -> str:
     other = "use another folder: `superlearner lab DIR`."
     match error.errno:
         case errno.EACCES | errno.EPERM | errno.EROFS:
-            return f"you may not write there ({error.strerror}). Change that, or {other}"
+            return f"you have no write permission ({error.strerror}). Change that, or {other}"
         case errno.EEXIST | errno.ENOTDIR:
             file = next((path for path in (folder, *folder.parents) if path.is_file()), folder)
             return f"{file} is not a folder. Rename it, or {other}"
         case errno.ENOSPC | errno.EDQUOT:
-            return f"the disk is full ({error.strerror}). Make room and try again, or {other}"
+            return f"the disk is full ({error.strerror}). Free some space and try again, or {other}"
         case _:
-            return f"{error.strerror or error}. Mend that, or {other}"
+            return f"{error.strerror or error}. Fix that, or {other}"

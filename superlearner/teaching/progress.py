@@ -68,24 +68,24 @@ def completion(questions: Mapping[str, Question], entries: Mapping[str, Entry]) 
 class Progress:
     """The learner's progress file.
 
-    Every change is read, changed and written under a lock, through a new file that replaces the old one: two
-    notebooks may write at once, and a crash leaves the old file whole.
+    Every update takes a lock and replaces the file atomically, so two notebooks can write concurrently and a crash
+    leaves the old file intact.
 
     Parameters
     ----------
     path
-        The file. Default: see the module's text.
+        The file. Default: ``$SUPERLEARNER_PROGRESS``, or ``superlearner/progress.json`` in the user's data directory.
     """
 
     def __init__(self, path: Path | None = None) -> None:
         self.path = path or default_path()
 
     def entries(self, lesson: str) -> dict[str, Entry]:
-        """Return what is known of one lesson, by the id of its exercises and predictions."""
+        """Return one lesson's entries, by question id."""
         return {id: _entry(plain) for id, plain in self._read().get("lessons", {}).get(lesson, {}).items()}
 
     def entry(self, lesson: str, about: str) -> Entry:
-        """Return what is known of one exercise or prediction; a fresh entry where nothing is."""
+        """Return the entry for one question, or an empty entry if there is none."""
         return self.entries(lesson).get(about, Entry())
 
     def checked(
@@ -97,7 +97,7 @@ class Progress:
         sure: str | None = None,
         mistake: str | None = None,
     ) -> Entry:
-        """Note an outcome. What has passed once stays passed, until `forget`; "not tried" changes nothing."""
+        """Record an outcome. A pass is kept until `forget`; "not tried" changes nothing."""
         tried = outcome != "not tried"
 
         def change(entry: Entry) -> Entry:
@@ -111,24 +111,24 @@ class Progress:
         return self._change(lesson, about, change)
 
     def hinted(self, lesson: str, about: str, hints: int) -> Entry:
-        """Note that `hints` hints have been read."""
+        """Record that `hints` hints have been read."""
         return self._change(lesson, about, lambda entry: replace(entry, hints=max(entry.hints, hints)))
 
     def revealed(self, lesson: str, about: str) -> Entry:
-        """Note that the worked solution was shown."""
+        """Record that the worked solution was shown."""
         return self._change(lesson, about, lambda entry: replace(entry, revealed=True))
 
     def note(self, lesson: str, about: str, entry: Entry) -> Entry:
-        """Keep `entry` in place of what was known."""
+        """Replace the entry for one question."""
         return self._change(lesson, about, lambda _: entry)
 
     def predictions(self, lesson: str, notebook: str) -> dict[str, dict[str, Any]]:
-        """Return what `predicted` has noted of one notebook's copy of a lesson, by the id of its predictions."""
+        """Return the pending predictions of one notebook, by prediction id."""
         known = self._read().get("predictions", {})
         return dict(known.get(lesson, {}).get(notebook, {}))
 
     def predicted(self, lesson: str, notebook: str, about: str, **said: Any) -> None:
-        """Note a choice, its time, or how sure the learner is: they outlive the kernel, until the result comes."""
+        """Record a pending prediction (choice, time or confidence), so that it survives a kernel restart."""
         with self._locked():
             known = self._read()
             notebooks = known.setdefault("predictions", {}).setdefault(lesson, {})
@@ -136,7 +136,7 @@ class Progress:
             self._write(known)
 
     def forget(self, lesson: str) -> None:
-        """Forget all about one lesson, so that it can be done afresh."""
+        """Delete the progress of one lesson."""
         with self._locked():
             known = self._read()
             for kind in ("lessons", "predictions"):

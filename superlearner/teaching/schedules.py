@@ -20,7 +20,7 @@ FAULTS = {
     "kill": "the OS process of the {} is killed",
     "kill_node": "the node of the {} is killed",
     "freeze": "the node of the {} freezes for 6 s",
-    "lose": "what the {} answers to other nodes gets lost for half a second",
+    "lose": "replies from the {} to other nodes are lost for half a second",
 }
 #: Those that strike all that a node carries.
 _OF_NODES = ("kill_node", "freeze")

@@ -22,12 +22,12 @@ LESSON = find_lesson("08")
         ("open_halls()\nlive", "open_halls(\nlive", "this cell is no Python: "),
         ("# start(Payments, job, ...)", "# start(Payments, job ...)", "as the learner gets it, is no Python"),
         ('q.predict("empty", "nothing")', 'q.predict("emtpy", "nothing")', "no such question; there are: empty"),
-        ('q.predict("empty", "nothing")', 'q.predict("empty", "nohting")', "there are the choices "),
+        ('q.predict("empty", "nothing")', 'q.predict("empty", "nohting")', "the choices are "),
         ('q.experiment("copies")', 'q.experiment("copy")', "check.py has no such question"),
         ('q.check("services"', 'q.check("empty"', "check.py has no such question; there are: services"),
         ('sl.lesson("08_where_should_it_live"', 'sl.lesson("08_where"', "is another lesson: this one is"),
         (", ...)", ")", "the starter of services has no ..."),
-        ("def open_services", "def open_service", "is to define open_services, and this cell does not"),
+        ("def open_services", "def open_service", "must define open_services, but this cell does not"),
         ("## 1. The empty node", "![Nodes](nodes.png)", "the notebook would not find the picture 'nodes.png'"),
     ],
 )  # fmt: skip
@@ -56,7 +56,7 @@ def test_a_fence_that_nothing_closes_is_named(tmp_path):
     (folder / "lesson.md").write_text(
         LESSON.text().rstrip() + "\n\n```{code-cell} ipython3\n1 + 1\n", "utf-8"
     )
-    assert "nothing closes this fence" in problems(Lesson(folder))[0]
+    assert "this fence is never closed" in problems(Lesson(folder))[0]
 
 
 def test_a_new_lesson_proves_itself_and_a_wrong_solution_is_told(tmp_path):

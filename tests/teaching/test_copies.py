@@ -14,8 +14,8 @@ from superlearner.teaching.authoring import build
 from superlearner.teaching.lesson import Lesson
 from superlearner.teaching.notebook_copies import (
     CopyFailed,
-    copy_anew,
     copy_notebooks,
+    fresh_copy,
     home_folder,
     notebook_folder,
 )
@@ -132,7 +132,7 @@ def full_disk(monkeypatch):
 
 @pytest.mark.usefixtures("full_disk")
 def test_a_full_disk_leaves_no_half_filled_folder(tmp_path):
-    with pytest.raises(CopyFailed, match=r"the disk is full .*Make room"):
+    with pytest.raises(CopyFailed, match=r"the disk is full .*Free some space"):
         copy_notebooks(tmp_path / "folder")
     assert listing(tmp_path) == []
 
@@ -178,7 +178,7 @@ def test_a_kernel_knows_the_folder_of_its_notebook(named: str, found: str, tmp_p
 def test_a_lesson_begins_anew_beside_the_old_ones(tmp_path):
     copy_notebooks(tmp_path)
     (tmp_path / "01_a_process_that_dies.ipynb").write_text("my answers")
-    made = [copy_anew(LESSON, tmp_path) for _ in range(2)]
+    made = [fresh_copy(LESSON, tmp_path) for _ in range(2)]
     assert [path.name for path in made] == [
         "01_a_process_that_dies_2.ipynb",
         "01_a_process_that_dies_3.ipynb",

@@ -17,7 +17,7 @@ def test_the_map_counts_what_is_done_and_what_was_predicted_rightly_at_once():
     progress.checked(name, "hall", "wrong")
     line = next(line for line in repr(sl.progress()).splitlines() if "Someone is watching" in line)
     assert "2 of 6" in line
-    assert "1 of 2 predicted rightly" in line
+    assert "1 of 2 predicted correctly" in line
     assert f'href="{name}.ipynb"' in sl.progress()._repr_html_()
     assert ">The outage museum</a>" in sl.progress()._repr_html_(), "it has no number"
 

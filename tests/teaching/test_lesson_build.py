@@ -143,7 +143,7 @@ def test_one_lesson_can_be_checked_alone_and_an_empty_folder_is_told(tmp_path):
     lesson = write_lesson(tmp_path, TEXT)
     build.build([lesson])
     assert build.check(lesson.folder) == []
-    assert "holds no lesson" in build.check(tmp_path / "notebooks")[0]
+    assert "contains no lesson" in build.check(tmp_path / "notebooks")[0]
 
 
 def test_an_exercise_that_was_pasted_twice_and_two_questions_with_one_id_are_told(tmp_path):

@@ -168,7 +168,7 @@ def test_only_what_the_lessons_own_code_leads_to_counts_for_the_progress(q):
     q.predict("next", "back")
     shown = q.check("next", events=[AGAIN])  # of a cell that was changed
     assert shown.outcome == "passed"
-    assert "Your progress stays as it was" in repr(shown)
+    assert "Your progress is unchanged" in repr(shown)
     assert Progress().entry("09_nine", "next").outcome == "not tried"
 
 
@@ -304,7 +304,7 @@ def test_a_kept_prediction_that_the_lesson_no_longer_offers_is_left_out(q, monke
 def test_a_choice_after_the_result_is_not_sent_to_find_out(q):
     assert "Now find out." in repr(q.predict("next", "gone"))
     q.check("next", events=[AGAIN])
-    assert "It has happened already" in repr(q.predict("next", "back"))
+    assert "The experiment has already run" in repr(q.predict("next", "back"))
 
 
 class Array:
@@ -400,10 +400,10 @@ def test_a_cell_that_makes_something_else_is_not_judged_by_what_it_made_before()
     assert notebook.failed == {}
     for typo in ("class Conter: pass", "# nothing"):
         notebook._cell_ended(Cell(typo, cell_id="mine"))
-        assert notebook.failed["Counter"] == "Your cell does not make Counter."
+        assert notebook.failed["Counter"] == "Your cell does not define Counter."
     notebook._cell_ended(Cell("class Counter:", SyntaxError("expected an indented block"), "mine"))
     notebook._cell_ended(Cell("class MyCounter: pass", cell_id="mine"))
-    assert notebook.failed["Counter"] == "Your cell does not make Counter."
+    assert notebook.failed["Counter"] == "Your cell does not define Counter."
     notebook._cell_ended(Cell("class Counter: pass", cell_id="mine"))
     assert "Counter" not in notebook.failed
 
@@ -421,12 +421,12 @@ def test_behind_the_last_hint_stands_the_way_to_the_solution(q):
 @pytest.mark.parametrize(
     ("name", "said"),
     [
-        ("gone", 'it has quotes: "gone"'),
-        ("double", "double is made in another cell."),
+        ("gone", 'it needs quotes: "gone"'),
+        ("double", "double is defined in another cell."),
         ("dubble", "Did you mean 'double'?"),
         ("lnk", "Did you mean 'link'?"),
         ("link", "Run the one that begins with “from superlearner.otp import link, monitor”"),
-        ("temporary", 'it has quotes: "temporary"'),
+        ("temporary", 'it needs quotes: "temporary"'),
         ("xyz", ""),
     ],
 )
@@ -491,7 +491,7 @@ def test_what_other_lessons_have_left_is_removed_on_request_and_nothing_else(tmp
         q.start(Payments)
         before = {info.id for info in cluster.sandboxes()}
         shown = q.recall()
-        assert "Sandboxes of other lessons (05) are still there: 1." in repr(shown)
+        assert "Sandboxes left by other lessons (05): 1." in repr(shown)
         assert {info.id for info in cluster.sandboxes()} == before, "only offered"
         offer = next(
             part

@@ -57,7 +57,7 @@ BROKEN = [
             "the payments answers",
         ),
         (('"buy", timeout=20, request_id=order', '"buy", timeout=20'), "one stays empty", "the hall answers"),
-        ((", request_id=order", ""), "more payments than orders", "answers to other nodes"),
+        ((", request_id=order", ""), "more payments than orders", "to other nodes are lost"),
     )
 ]
 
@@ -216,7 +216,7 @@ def test_an_interrupt_ends_the_search_with_the_shortest_run_so_far():
 
     def tried(line):
         lines.append(line)
-        if "to it: 2 tried" in line:
+        if "reproduction: 2 tried" in line:
             raise KeyboardInterrupt
 
     with VirtualCluster() as cluster:

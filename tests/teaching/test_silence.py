@@ -79,7 +79,7 @@ def short_patience(monkeypatch):
         (counter(Loops), "'counter' did not answer 'increment' within 0.5 s"),
         (counter(Waits), "'counter' did not answer 'increment' within 0.5 s"),
         (counter(HoldsTheInterpreter), "'counter' did not answer 'increment' within 0.5 s"),
-        (counter(NeverStarts), "Its start did not end within 0.5 s"),
+        (counter(NeverStarts), "It did not finish starting within 0.5 s"),
         (never_made, "Your code did not return within 0.5 s"),
     ],
     ids=["loop", "wait", "interpreter", "init", "function"],

@@ -117,9 +117,9 @@ except sl.SuperlearnerError as error:
 #: Cells that only the button "Interrupt the kernel" ends: one sleeps, one computes.
 ENDLESS = """
 import time
-from superlearner.teaching.ui.reset_button import start_anew
+from superlearner.teaching.ui.reset_button import reset_button
 
-display(start_anew(q.lesson))
+display(reset_button(q.lesson))
 for number, wait in enumerate((time.sleep, abs), 1):
     try:
         print("Endless:", number)
@@ -197,7 +197,7 @@ def test_the_lessons_run_in_a_browser_that_reaches_no_other_host(served):
             page.wait_for_function(SAYS, arg=f"Endless: {number}", timeout=PATIENCE)
             page.get_by_role("button", name="Interrupt the kernel").click()
             page.wait_for_function(SAYS, arg=f"Interrupted: {number}", timeout=PATIENCE)
-        page.get_by_role("button", name="Start this lesson anew").last.click()
+        page.get_by_role("button", name="Get a fresh copy of this lesson").last.click()
         page.get_by_role("link", name=f"{LESSONS[-1].name}_2.ipynb").click(timeout=PATIENCE)
         page.get_by_role("tab", name=f"{LESSONS[-1].name}_2.ipynb").wait_for(timeout=PATIENCE)
     assert elsewhere == []

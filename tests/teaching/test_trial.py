@@ -75,7 +75,7 @@ def test_an_error_is_told_with_the_learners_own_line_and_a_hint(manager):
 
     verdict = judge(EXERCISE, observe(script, hall, manager))
     assert verdict.outcome == "crashed"
-    assert verdict.message == "It broke while it was tried. hall died: KeyError: 'A7'"
+    assert verdict.message == "It crashed during the check. hall died: KeyError: 'A7'"
     assert verdict.line == 'return Reply(seats["A7"], seats)'
     assert "dictionary" in verdict.hint
     linecache.clearcache()
@@ -135,7 +135,7 @@ def test_a_call_of_the_learners_that_waits_too_briefly_is_no_endless_loop(manage
     seen = observe(lambda trial: trial.run(trial.given, None, label="tickets"), ask, manager)
     verdict = judge(EXERCISE, seen)
     assert "tickets: CallTimeout" in verdict.message
-    assert "waits" in verdict.hint
+    assert "timeout" in verdict.hint
 
 
 @pytest.mark.slow

@@ -73,7 +73,7 @@ def test_an_unknown_wrong_answer_is_shown_as_it_was_seen():
         ("7", "Hall.handle_info returned 7: return the new state."),
         (
             "Reply(value='ok', state=7)",
-            "Hall.handle_info returned a Reply, but nobody waits for an answer there.",
+            "Hall.handle_info returned a Reply, but no caller is waiting for one.",
         ),
     ],
 )
@@ -120,7 +120,7 @@ def test_a_wrong_prediction_is_told_both_what_was_thought_and_what_came():
 def test_what_only_changed_code_leads_to_is_not_explained_with_the_lessons_reason():
     verdict = compare(PREDICTION, "gone", Observation((EXIT,)), usual="gone")
     assert verdict.message.endswith(
-        "It comes back. The lesson's own code leads to something else: has a cell been changed?"
+        "It comes back. The lesson's original code gives a different result. Did you change a cell?"
     )
 
 
@@ -141,7 +141,7 @@ def test_a_forgotten_await_is_told_before_all_that_comes_of_it():
 def test_without_a_prediction_what_happened_is_told_all_the_same():
     verdict = compare(PREDICTION, None, Observation((EXIT,)))
     assert "What happened: It comes back. Its supervisor saw it." in verdict.message
-    assert "choose an answer above before you run this, next time" in verdict.message
+    assert "next time, choose an answer above before you run this cell" in verdict.message
     assert verdict.evidence == (EXIT,)
 
 

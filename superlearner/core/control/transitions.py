@@ -234,7 +234,7 @@ class Life:
         """Start it again now, if its restarter can."""
         work.restarter.start_due(work, event)
 
-    def start_anew(self, work: Work, fact: RestartWanted, event: ControlEvent) -> None:
+    def reset_button(self, work: Work, fact: RestartWanted, event: ControlEvent) -> None:
         """Start a sandbox that is down, as somebody asked."""
         work.restarter.restart_requested(work, event, Waiter("restart", event.cause))
 
@@ -351,7 +351,7 @@ CHANGES: dict[type[Fact], dict[str, Change]] = {
     },
     RestartWanted: {
         "running": Life.restart,
-        "stopped failed lost": Life.start_anew,
+        "stopped failed lost": Life.reset_button,
         "starting rebooting quiescing moving waiting held": Life.await_start,
     },
     GroupStops: {

@@ -19,7 +19,7 @@ from superlearner.teaching.new_files import create_numbered
 #: do not get it.
 PROOF = "proof"
 #: Above what a lesson says about an experiment.
-_READ_ON = "Have you run it? Then open this."
+_READ_ON = "Open this after you have run it."
 _METADATA: dict[str, Any] = {
     "kernelspec": {"display_name": "Python 3 (ipykernel)", "language": "python", "name": "python3"},
     "language_info": {"name": "python"},
@@ -29,7 +29,7 @@ _IN_BROWSER: dict[str, Any] = {
 }
 _SIMULATED = (
     "> **Simulated.** This lesson runs in your browser. Its nodes, operating system processes and network are "
-    "simulated; what becomes of them is decided as in a real cluster. With superlearner installed, "
+    "simulated; they follow the same rules as a real cluster. With superlearner installed, "
     "`superlearner lab` opens the same lesson on real processes."
 )
 
@@ -85,7 +85,7 @@ def folded(text: str) -> str:
     A last paragraph that ends in a colon stays: it leads to the next cell.
 
     >>> print(folded("Nobody noticed.\n\n## 2. A rope\n\nSo somebody must."))
-    <details><summary><b>Have you run it? Then open this.</b></summary>
+    <details><summary><b>Open this after you have run it.</b></summary>
     <BLANKLINE>
     Nobody noticed.
     <BLANKLINE>
@@ -189,12 +189,11 @@ def check(folder: Path, notebooks: Path | None = None) -> list[str]:
     """
     lessons = lessons_in(folder)
     if not lessons:
-        return [f"{folder} holds no lesson: a lesson is a folder with a file lesson.md."]
+        return [f"{folder} contains no lesson: a lesson is a folder with a lesson.md file."]
     found = {lesson: problems(lesson) for lesson in lessons}
     sound = [lesson for lesson, wrong in found.items() if not wrong]
     return [problem for wrong in found.values() for problem in wrong] + [
-        f"{path.name} is not what its lesson says: run `superlearner lessons build`."
-        for path in stale(sound, notebooks)
+        f"{path.name} is out of date: run `superlearner lessons build`." for path in stale(sound, notebooks)
     ]
 
 

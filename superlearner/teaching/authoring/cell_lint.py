@@ -71,7 +71,7 @@ def _calls(lesson: Lesson, tree: ast.AST, questions: Mapping[str, Question]) -> 
                 choices = getattr(known[id], "choices", {})
                 match more:
                     case [ast.Constant(str(choice)), *_] if choices and choice not in choices:
-                        yield f"q.{method}({id!r}, {choice!r}): there are the choices {', '.join(choices)}."
+                        yield f"q.{method}({id!r}, {choice!r}): the choices are {', '.join(choices)}."
 
 
 def _defined(exercise: Exercise, tree: ast.Module, solution: bool) -> Iterator[str]:
@@ -86,8 +86,8 @@ def _defined(exercise: Exercise, tree: ast.Module, solution: bool) -> Iterator[s
         )
     }
     if exercise.defines not in names:
-        yield f"the exercise {exercise.id} is to define {exercise.defines}, and this cell does not."
+        yield f"the exercise {exercise.id} must define {exercise.defines}, but this cell does not."
     if not solution and not any(
         isinstance(node, ast.Constant) and node.value is ... for node in ast.walk(tree)
     ):
-        yield f"the starter of {exercise.id} has no ..., which tells what was not tried from what is wrong."
+        yield f"the starter of {exercise.id} has no ..., so an untouched starter would look like a wrong answer."

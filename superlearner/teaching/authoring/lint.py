@@ -46,7 +46,7 @@ def _text_problems(lesson: Lesson) -> Iterator[str]:
     if (lesson.folder / "lesson.md").read_bytes().startswith(b"\xef\xbb\xbf"):
         yield f"{lesson.name}/lesson.md:1: it begins with a byte order mark: save it as UTF-8 without one."
     if (open_since := unclosed(lesson.text())) is not None:
-        yield f"{lesson.name}/lesson.md:{open_since}: nothing closes this fence, so all that follows is in it."
+        yield f"{lesson.name}/lesson.md:{open_since}: this fence is never closed, so it swallows the rest of the file."
     notebooks = lesson.folder.parent.parent / "notebooks"
     for number, line in prose(lesson.text()):
         for picture in _PICTURE.findall(line):
@@ -57,8 +57,8 @@ def _text_problems(lesson: Lesson) -> Iterator[str]:
                 )
         if re.match(r"#+[^\S \t]", line):
             yield (
-                f"{lesson.name}/lesson.md:{number}: behind the # stands a non-breaking space, so this is no heading: "
-                "type a plain one."
+                f"{lesson.name}/lesson.md:{number}: the # is followed by a non-breaking space, "
+                "so this is not a heading: type a plain one."
             )
 
 

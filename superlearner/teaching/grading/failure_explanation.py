@@ -65,8 +65,8 @@ def shortest(
         if time.monotonic() - began > SEARCH:
             raise KeyboardInterrupt
         tried(
-            f"[{first.outcome}] {first.message} Looking for the shortest way to it: {parts} tried, "
-            f"{time.monotonic() - began:.0f} s. Press ■ (interrupt) to read on now."
+            f"[{first.outcome}] {first.message} Looking for the shortest reproduction: {parts} tried, "
+            f"{time.monotonic() - began:.0f} s. Press ■ (interrupt) to skip this."
         )
         again = play(exercise, steps, given, None if seen.seed is not None else manager, id)
         parts += 1
@@ -80,7 +80,7 @@ def shortest(
         briefs = () if seen.seed is None else brief_parts(exercise.schedules)
         if not any(fails(part, seed) for seed, part in briefs):
             shrink(seen.steps[::-1], lambda steps: fails(steps[::-1]))
-    tried(f"Shorter ways to this failure: {parts} tried in {time.monotonic() - began:.0f} s.")
+    tried(f"Shorter reproductions: {parts} tried in {time.monotonic() - began:.0f} s.")
     return best
 
 

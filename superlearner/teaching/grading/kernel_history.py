@@ -117,7 +117,7 @@ class Notebook:
         for name in undefined(source) - missing:
             self.failed.pop(name, None)
         for name in missing:
-            self.failed[name] = f"The cell that makes {name} ended with an error. {describe(error)}."
+            self.failed[name] = f"The cell that defines {name} raised an error. {describe(error)}."
         cell = getattr(result.info, "cell_id", None)
         if cell is None:
             return
@@ -126,7 +126,7 @@ class Notebook:
                 self._made_in[name] = cell
         for name, home in self._made_in.items():
             if home == cell and name not in made_by(source):
-                self.failed[name] = f"Your cell does not make {name}."
+                self.failed[name] = f"Your cell does not define {name}."
 
     def value(self, name: str) -> Any:
         """Return what a name stands for in the notebook; None where it has none, or there is no notebook."""
@@ -147,11 +147,11 @@ class Notebook:
         for source in cells:
             if name in made_by(source):
                 first = source.lstrip().partition("\n")[0]
-                return f"{name} is made in another cell. Run the one that begins with “{first}”, then this one again."
+                return f"{name} is defined in another cell. Run the one that begins with “{first}”, then this one."
         if name in self.words:
-            return f'{name} is one of the choices. It is a text, so it has quotes: "{name}".'
+            return f'{name} is one of the choices. It is a string, so it needs quotes: "{name}".'
         if any(f'"{name}"' in source for source in cells):
-            return f'{name} is a text, so it has quotes: "{name}".'
+            return f'{name} is a string, so it needs quotes: "{name}".'
         return did_you_mean(name, [made for source in cells for made in made_by(source)])
 
 

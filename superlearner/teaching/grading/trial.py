@@ -48,10 +48,10 @@ def silent(what: str, seconds: float | None = None) -> BrokenOff:
 
 
 class Trial:
-    """What a script can do to the learner's work. Everything that comes of it is recorded.
+    """Runs the learner's solution for a check's script, and records everything that happens.
 
-    A process is addressed by its name, or as ``"bank/teller"`` in a sandbox that was started under a name. What is not
-    here, the cluster has: ``trial.cluster.drain(...)``, ``trial.cluster.chaos.pause_node(...)``.
+    A process is addressed by its name, or as ``"bank/teller"`` in a sandbox that was started under a name. For anything
+    else, use the cluster: ``trial.cluster.drain(...)``, ``trial.cluster.chaos.pause_node(...)``.
 
     >>> def script(trial):
     ...     trial.start(trial.given)
@@ -95,9 +95,9 @@ class Trial:
         return self.cluster.sandbox(f"{self._id}-{name}" if name else self._id)
 
     def lose_answers(self, seconds: float, of: str = "", to: str | None = None) -> None:
-        """Lose all answers of a sandbox for some seconds; what it is asked still arrives.
+        """Drop a sandbox's replies for some seconds. Requests still reach it.
 
-        `to` is another sandbox, on another node; by default, the answers to callers outside are lost.
+        `to` is another sandbox, on another node; by default, replies to clients are dropped.
         """
         receiver = "client" if to is None else self.sandbox(to).info().node
         fault = self.cluster.chaos.drop(self.sandbox(of).info().node, receiver, 1.0, one_way=True)
@@ -110,7 +110,7 @@ class Trial:
         self.later(seconds, heal)
 
     def later(self, seconds: float, act: Callable[[Any], Coroutine[Any, Any, Any]]) -> None:
-        """Do something after some seconds, during the next steps; `act` gets the cluster with awaitable methods."""
+        """Run `act` after a delay, concurrently with the next steps. It receives the cluster in asynchronous mode."""
         awaited = self.cluster.awaited()
 
         async def wait() -> None:
@@ -130,7 +130,7 @@ class Trial:
         timeout: float | None = None,
         returns: bool = True,
     ) -> Any:
-        """Run a function of the learner's here, for some seconds at most, and return what it returns.
+        """Call one of the learner's functions in this process, with a time limit, and return its result.
 
         With a `label` an exception is kept under it, as an answer is; without one it ends the script. A function that
         returns None always ends it, since a `return` is missing, unless `returns` says that nothing needs its value.
@@ -148,9 +148,9 @@ class Trial:
     def call(
         self, target: str, request: Any, label: str | None = None, *, ends: bool = False, **options: Any
     ) -> Any:
-        """Ask a process; keep its answer, or what was raised, under `label`.
+        """Call a process, and record its reply or exception under `label`.
 
-        `ends`: the request ends the process, so its supervisor is waited for, as after a `kill`.
+        With `ends`, the request makes the process exit, so this waits for its supervisor as `kill` does.
         """
         box, process = self._find(target)
         asked = f"{target!r} did not answer {short(request)}"
@@ -163,12 +163,12 @@ class Trial:
         return answer
 
     def cast(self, target: str, message: Any) -> None:
-        """Tell a process something."""
+        """Cast a message to a process."""
         box, process = self._find(target)
         self._keep(None, lambda: box.cast(process, message), target)
 
     def kill(self, target: str, reason: Any = "kill") -> None:
-        """End a process from outside; return when its supervisor has decided what to do about that."""
+        """Kill a process, and wait until its supervisor has decided what to do."""
         box, process = self._find(target)
         if not isinstance(self._keep(None, lambda: box.kill(process, reason), target), Raised):
             self._settle(target)
@@ -179,7 +179,7 @@ class Trial:
         return self._keep(label, lambda: box.get_state(process), target)
 
     def wait(self, kind: str, name: str | None = None, *, timeout: float = 30.0) -> Event:
-        """Wait for an event of that kind, counted from the last thing that was done."""
+        """Wait for an event of this kind that happened after the previous step began."""
 
         def wanted(event: Event) -> bool:
             return event.kind == kind and name in (None, event.name, event.sandbox, event.node)
@@ -190,7 +190,7 @@ class Trial:
         return event
 
     def until(self, condition: Callable[[], object], timeout: float = STEP_TIMEOUT) -> bool:
-        """Wait for what no event tells, such as a message in a mailbox; tell whether it came in time."""
+        """Wait for a condition that no event reports, such as a queued message; return whether it held in time."""
         deadline, never = self.cluster.clock() + timeout, threading.Event()
         while not condition():
             if self.cluster.clock() > deadline:
@@ -211,7 +211,7 @@ class Trial:
                 self.state(step.target, step.label or "")
 
     def close(self) -> str:
-        """End all faults and sandboxes; return the end of what these have printed."""
+        """Heal all faults, destroy the sandboxes, and return the tail of their output."""
         printed: list[str] = []
         if self._background:
             self.cluster.run(_cancel(self._background))
@@ -372,7 +372,7 @@ def observe(
             broken_off = str(silent(f"{error} did not return"))
         except StartFailed as error:
             if _START_TIMED_OUT in str(error.reason):
-                broken_off = str(silent("Its start did not end"))
+                broken_off = str(silent("It did not finish starting"))
             else:
                 crash = Raised.of(error)
         except Exception as error:

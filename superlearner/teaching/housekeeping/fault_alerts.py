@@ -20,7 +20,7 @@ def acknowledge_own(cluster: Any) -> None:
         if any(alert.rule == "flapping" for alert in alerts):
             most = setting.get("alerts.flapping-most")
             for id in explained(alerts, cluster.events(kind="fault_injected"), most):
-                cluster.acknowledge_alert(id, "the lesson", "These faults were made on purpose.")
+                cluster.acknowledge_alert(id, "the lesson", "These faults were injected on purpose.")
 
 
 def explained(alerts: Iterable[Alert], faults: Iterable[Event], most: int) -> Iterator[str]:

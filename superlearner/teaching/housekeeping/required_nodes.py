@@ -42,9 +42,9 @@ def difference(up: Iterable[str], known: Iterable[str]) -> str | None:
 
     >>> difference(NODES, NODES)
     >>> difference(["alpha", "gamma"], ["alpha", "gamma"])
-    'The lesson needs the nodes alpha, beta, gamma. Missing: beta. Start it with what has started this cluster.'
+    'The lesson needs the nodes alpha, beta, gamma. Missing: beta. Start it the same way as the other nodes.'
     >>> difference([*NODES, "delta"], [*NODES, "delta"])
-    'The lesson is written for the nodes alpha, beta, gamma alone. To stop the others: cluster.drain("delta")'
+    'The lesson expects only the nodes alpha, beta, gamma. To stop the others: cluster.drain("delta")'
     """
     up, known = list(up), list(known)
     needed = ", ".join(NODES)
@@ -53,14 +53,14 @@ def difference(up: Iterable[str], known: Iterable[str]) -> str | None:
     if missing:
         return (
             f"The lesson needs the nodes {needed}. Missing: {', '.join(missing)}. "
-            "Start it with what has started this cluster."
+            "Start it the same way as the other nodes."
         )
     if down:
         return (
             f"The lesson needs the nodes {needed}. Not up: {', '.join(down)}. "
-            "End the faults that are in force: the dashboard lists them."
+            "Heal the active faults: the dashboard lists them."
         )
     others = [f'cluster.drain("{name}")' for name in known if name not in NODES]
     if others:
-        return f"The lesson is written for the nodes {needed} alone. To stop the others: {', '.join(others)}"
+        return f"The lesson expects only the nodes {needed}. To stop the others: {', '.join(others)}"
     return None

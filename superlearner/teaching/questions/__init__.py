@@ -240,7 +240,7 @@ class Questions:
                 items.append(f"to do ({entry.outcome if entry else 'not tried'}): {title}")
         passed, required = completion(self._context.questions, entries)
         path = self._context.progress.path
-        text = f"{passed} of {required} done. Kept in {path}; it is yours, delete it as you like."
+        text = f"{passed} of {required} done. Kept in {path}; you can delete that file at any time."
         if passed < required:
-            text += " What is not passed yet can be tried again: run its step from its first cell on."
+            text += " To retry a step, run it again from its first cell."
         return show_note(self.lesson.title, text, items=items)

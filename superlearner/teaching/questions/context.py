@@ -19,7 +19,7 @@ class NoQuestion(SuperlearnerError, LookupError):
     """The lesson has no exercise or prediction of that id."""
 
     code = "no_question"
-    advice = "The ids stand in the lesson's check.py."
+    advice = "The ids are defined in the lesson's check.py."
 
 
 class LessonContext:

@@ -24,7 +24,7 @@ from superlearner.teaching.questions.sandboxes import NotebookSandboxes
 from superlearner.teaching.schedules import in_words, try_work
 from superlearner.teaching.ui.feedback import (
     Shown,
-    written_anew,
+    status_line,
 )
 
 
@@ -66,13 +66,13 @@ class Exercises:
         question = self._context.question(about)
         if not isinstance(question, Exercise) or not question.defines:
             raise NoQuestion(
-                f"The exercise {about!r} of {self._context.lesson.name} makes nothing that could be used."
+                f"The exercise {about!r} of {self._context.lesson.name} does not define anything that can be used."
             )
         if given is not None:
             if self._passes(question, given):
                 return given
             print(  # noqa: T201 - a plain line under the learner's cell
-                f"Your {question.defines} has not passed its check yet. The next cells use a worked one in its "
+                f"Your {question.defines} has not passed its check yet. The next cells use the worked solution in its "
                 "place, so you can read on and come back."
             )
         source = standalone(self._context.lesson, about)
@@ -98,13 +98,13 @@ class Exercises:
         failed = NOTEBOOK.failed.get(exercise.defines)
         if failed is not None:
             seen = Observation(
-                broken_off=f"{failed} So there is nothing new to try. Mend it, run it, then run this cell again."
+                broken_off=f"{failed} There is nothing new to check. Fix that cell, run it, then run this cell again."
             )
         elif given is None or given is ...:
             seen = Observation(answers={"given": ...})
         elif callable(NOTEBOOK.value(exercise.defines)) and not callable(given):
             seen = Observation(
-                broken_off=f"Hand in {exercise.defines} itself, without brackets or quotes: "
+                broken_off=f"Pass {exercise.defines} itself, without parentheses or quotes: "
                 f'q.check("{exercise.id}", {exercise.defines}).'
             )
         elif not isinstance(given, type) and self._is_class(exercise):
@@ -116,7 +116,7 @@ class Exercises:
             other_nodes = restore_nodes(cluster) if exercise.needs_cluster else None
             seen = try_work(exercise, given, cluster, id)
             if explained:
-                seen = shortest(exercise, seen, given, cluster, id, written_anew())
+                seen = shortest(exercise, seen, given, cluster, id, status_line())
             seen = replace(seen, other_nodes=other_nodes)
         return seen
 
@@ -156,7 +156,7 @@ def _about_schedule(question: Exercise, verdict: Verdict, seen: Observation) -> 
         return None
     if verdict.outcome == "passed":
         many = len(question.schedules)
-        return f"{many} schedules of faults were simulated." if many else None
+        return f"{many} fault schedules were simulated." if many else None
     whole = question.schedule if seen.seed is None else question.schedules[seen.seed]
     of = "" if seen.seed is None else f" of seed {seen.seed}"
     told = in_words(seen)

@@ -25,13 +25,13 @@ class Hints:
         about = self._context.resolve(about)
         question = self._context.question(about)
         if isinstance(question, Recall):
-            return show_note("Hint", "Guess: the answer is shown at once.")
+            return show_note("Hint", "Take a guess: the answer is shown immediately.")
         if isinstance(question, ChartQuestion):
             return show_note("Hint", 'Press "Run all" above the chart, then hover over its points.')
         verdict = self._context.memory.verdicts.get(about)
         read = self._context.memory.hints_read.setdefault(about, [])
         if verdict is not None and verdict.hint and verdict.hint not in read:
-            title, text = "A hint for what the check has found", verdict.hint
+            title, text = "A hint for what the check found", verdict.hint
         elif question.hints:
             # The last one is the strongest: it is shown again when there is no other.
             number = next(
@@ -62,11 +62,12 @@ class Hints:
             return show_note("Solution", text + more)
         if about not in self._context.questions:
             return show_note(
-                "Solution", "This lesson no longer has the exercise. Start it anew for its newest text."
+                "Solution",
+                "This lesson no longer has the exercise. Get a fresh copy to see the current version.",
             )
         note = self._context.save(lambda: self._context.progress.revealed(self._context.lesson.name, about))
         code = self._context.lesson.solution(about)
-        text = "One way among several. Read it, then write your own from memory."
+        text = "This is one of several ways. Read it, then write your own from memory."
         return show_note(
             f"A worked solution: {question.title}", text, code=code, items=[note] if note else []
         )

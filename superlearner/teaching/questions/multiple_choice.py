@@ -55,9 +55,9 @@ class MultipleChoice:
                 shown.append(others)
                 widgets.append(others.widget)
             with suppress(ImportError):
-                from superlearner.teaching.ui.reset_button import start_anew
+                from superlearner.teaching.ui.reset_button import reset_button
 
-                widgets.append(start_anew(self._context.lesson))
+                widgets.append(reset_button(self._context.lesson))
         return Shown(
             "\n".join(one.text for one in shown),
             "".join(one.html for one in shown),

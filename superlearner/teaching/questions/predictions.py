@@ -59,7 +59,7 @@ class Predictions:
         """Return a prediction by its id."""
         question = self._context.question(about)
         if not isinstance(question, Prediction):
-            raise NoQuestion(f"{about!r} is no prediction: use q.check({about!r}, ...).")
+            raise NoQuestion(f"{about!r} is not a prediction: use q.check({about!r}, ...).")
         return question
 
     def predict(self, about: str, choice: Any = ..., *, sure: str | None = None) -> Shown:
@@ -100,7 +100,7 @@ class Predictions:
         said = f"You predict: {prediction.choices[choice]}"
         judged = self._context.memory.verdicts.get(prediction.id)
         if judged and judged.evidence and (known is None or known.key != choice):
-            return f"{said} It has happened already: run the experiment again, and this choice counts."
+            return f"{said} The experiment has already run: run it again for this choice to count."
         return f"{said} Now find out."
 
     def _mark(self, prediction: Prediction, mark: str | None) -> None:
@@ -145,7 +145,7 @@ class Predictions:
             self._results.record(prediction.id, verdict),
         ]
         if certain and verdict.outcome == "wrong":
-            notes.insert(0, "You were certain. A surprise like this one is remembered best.")
+            notes.insert(0, "You were certain. Surprises like this are the ones you remember.")
         return self._results.show(verdict, prediction, notes, real=self._context.real)
 
     def _compare_recorded(

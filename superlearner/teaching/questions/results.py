@@ -49,7 +49,7 @@ class Results:
             del self._context.memory.sure[about]
             self._context.save_prediction(about, sure=None)
         if verdict.changed and verdict.outcome != "not tried":
-            return "Your progress stays as it was: it is about the lesson's own experiment."
+            return "Your progress is unchanged: only the lesson's original experiment counts."
         mistake = chosen.key if chosen and verdict.outcome == "wrong" else verdict.mistake
         note = self._context.save(
             lambda: self._context.progress.checked(
@@ -58,7 +58,7 @@ class Results:
         )
         before = self._context.entries().get(about)
         if verdict.outcome == "not tried" and before is not None and before.outcome == "passed":
-            return "You have passed this one before; that stays."
+            return "You passed this one before, and that still counts."
         return note
 
     def keep_run(self, seen: Observation, verdict: Verdict) -> str | None:

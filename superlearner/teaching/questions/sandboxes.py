@@ -68,7 +68,7 @@ class NotebookSandboxes:
         """See `Questions.clean_up_others`."""
         left = self._left_by_others()
         _destroy(self._context.connect(), left)
-        return show_note("Other lessons", f"Removed: {', '.join(left) or 'nothing, since nothing was left'}.")
+        return show_note("Other lessons", f"Removed: {', '.join(left) or 'nothing, since none were left'}.")
 
     def _left_by_others(self) -> dict[str, str]:
         """Return the sandboxes of this learner's other lessons, each with its lesson's number."""
@@ -88,8 +88,10 @@ class NotebookSandboxes:
         if not left:
             return None
         lessons = ", ".join(sorted(set(left.values())))
-        text = f"Sandboxes of other lessons ({lessons}) are still there: {len(left)}. If you have finished there,"
-        stays = "What you have created without `q` stays."
+        text = (
+            f"Sandboxes left by other lessons ({lessons}): {len(left)}. If you have finished those lessons,"
+        )
+        stays = "Anything you created without `q` is kept."
         typed = show_note("Other lessons", f"{text} `q.clean_up_others()` removes them. {stays}")
         clicked = show_note("Other lessons", f"{text} remove them. {stays}")
         return replace(typed, widget=with_actions(clicked.html, {"Remove them": self.clean_up_others}))

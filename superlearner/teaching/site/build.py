@@ -52,7 +52,7 @@ def build_site(folder: Path, lessons: list[Lesson], runtime: Path | None = None)
         The folder holds something already, or a package is missing.
     """
     if folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
-        raise SiteNotBuilt(f"{folder} is no empty folder; nothing was written. Name a new one.")
+        raise SiteNotBuilt(f"{folder} is not an empty folder; nothing was written. Choose a new one.")
     try:
         from jupyterlite_pyodide_kernel.constants import PYODIDE_VERSION
 
@@ -81,7 +81,7 @@ def build_site(folder: Path, lessons: list[Lesson], runtime: Path | None = None)
         _write(lite / "jupyter-lite.json", _settings(names))
         _write(lite / "overrides.json", _OVERRIDES)
         _build(lite, folder, extensions)
-        start_early(folder)
+        slow = f"{slow} {start_early(folder)}".strip()
         (folder / "static" / "bokeh.bin").write_bytes(bokehjs_bundle())  # the first chart loads it
         (folder / "index.html").write_text(_welcome(lessons), "utf-8")
     return slow

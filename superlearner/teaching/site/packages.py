@@ -211,7 +211,9 @@ def _run(command: list[str], folder: Path, what: str) -> None:
     except FileNotFoundError:
         raise SiteNotBuilt(f"{command[0]} is needed to get {what}, and is not installed.") from None
     if done.returncode:
-        raise SiteNotBuilt(f"{what[0].upper()}{what[1:]} could not be got: {done.stderr.strip()[-500:]}")
+        raise SiteNotBuilt(
+            f"{what[0].upper()}{what[1:]} could not be downloaded: {done.stderr.strip()[-500:]}"
+        )
 
 
 def _name(name: str) -> str:

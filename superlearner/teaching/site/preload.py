@@ -6,6 +6,7 @@ from importlib.resources import files
 from pathlib import Path
 from string import Template
 
+_TESTED = "0.8"
 _STATIC = "extensions/@jupyterlite/pyodide-kernel-extension/static"
 #: JupyterLite's service worker answers for the notebooks, but passes on all other files, too, which slows them down.
 _FILES_ALONE = """self.addEventListener("fetch", (event) => {
@@ -14,18 +15,30 @@ _FILES_ALONE = """self.addEventListener("fetch", (event) => {
 """
 
 
-def start_early(site: Path) -> None:
-    """Change the pages and workers of a site that has `python.mjs` in the place of Pyodide's module."""
-    worker = next((site / _STATIC).glob("comlink.worker.*.js"))
-    _insert(worker, 'import "../../../../static/pyodide/pyodide.mjs";\n')
-    _insert(site / "service-worker.js", _FILES_ALONE)
-    template = (files(__package__) / "preload.html").read_text("utf-8")
-    early = Template(template).substitute(worker=f"../{worker.relative_to(site).as_posix()}")
-    _insert(site / "lab/index.html", early, before="<script>")
+def start_early(site: Path) -> str:
+    """Patch the pages and workers of a site that has `python.mjs` in place of Pyodide's module.
+
+    This is an optimisation that depends on JupyterLite's file layout. If that differs, change nothing and return a
+    warning; otherwise return an empty string.
+    """
+    template = Template((files(__package__) / "preload.html").read_text("utf-8"))
+    try:
+        (worker,) = (site / _STATIC).glob("comlink.worker.*.js")
+        preload = template.substitute(worker=f"../{worker.relative_to(site).as_posix()}")
+        patched = [
+            _inserted(worker, 'import "../../../../static/pyodide/pyodide.mjs";\n'),
+            _inserted(site / "service-worker.js", _FILES_ALONE),
+            _inserted(site / "lab/index.html", preload, before="<script>"),
+        ]
+    except (FileNotFoundError, ValueError):
+        return f"The site starts more slowly than it could: preloading Python needs JupyterLite {_TESTED}."
+    for path, content in patched:
+        path.write_text(content, "utf-8")
+    return ""
 
 
-def _insert(path: Path, text: str, before: str = "") -> None:
-    """Insert text before the first occurrence of another; without one, at the start."""
+def _inserted(path: Path, text: str, before: str = "") -> tuple[Path, str]:
+    """Return a file's path, and its content with `text` inserted at the start or before the first `before`."""
     content = path.read_text("utf-8")
     at = content.index(before)
-    path.write_text(content[:at] + text + content[at:], "utf-8")
+    return path, content[:at] + text + content[at:]

@@ -1,4 +1,4 @@
-"""The map of the course: what is done, predicted rightly and gained, and the same as a table for an instructor."""
+"""The map of the course: what is done, predicted correctly and gained, and the same as a table for an instructor."""
 
 from __future__ import annotations
 
@@ -96,7 +96,7 @@ class CourseMap:
         return text.getvalue()
 
     def _summaries(self) -> Iterator[tuple[str, str, int, int, str]]:
-        """Yield each lesson's name, title, how much of it is done, and what was predicted rightly."""
+        """Yield each lesson's name, title, how much of it is done, and what was predicted correctly."""
         for lesson, questions in self._lessons:
             entries = self._progress.entries(lesson.name)
             predicted = [
@@ -104,7 +104,9 @@ class CourseMap:
                 for id, question in questions.items()
                 if isinstance(question, Prediction) and id in entries and entries[id].first
             ]
-            right = f"{predicted.count('passed')} of {len(predicted)} predicted rightly" if predicted else ""
+            right = (
+                f"{predicted.count('passed')} of {len(predicted)} predicted correctly" if predicted else ""
+            )
             yield lesson.name, lesson.title, *completion(questions, entries), right
 
     def _gains(self) -> Shown | None:

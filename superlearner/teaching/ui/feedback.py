@@ -40,7 +40,7 @@ _PLAIN = "#3f6fb5"
 #: The outcomes of a prediction. One that fails is what an experiment is for, so it is not called an error.
 _PREDICTED = {"passed": WORDS["true"], "wrong": WORDS["false"], "not tried": "not judged"}
 _RECALLED = {"passed": "remembered", "wrong": "not remembered"}
-_PRINTED = "What was printed meanwhile:"
+_PRINTED = "Printed during the run:"
 _LINE = "Your line:"
 #: What the name of an exception of this package begins with.
 _MODULE = "superlearner.errors."
@@ -124,7 +124,7 @@ def still_picture(view: Mapping[str, Any]) -> str:
     )
 
 
-def written_anew() -> Callable[[str], None]:
+def status_line() -> Callable[[str], None]:
     """Return a function that shows a line below the running cell, each time in place of the last one.
 
     Outside of a notebook it does nothing.

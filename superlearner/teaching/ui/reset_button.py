@@ -1,4 +1,4 @@
-"""The button "Start this lesson anew" in a lesson's notebook."""
+"""The button "Get a fresh copy of this lesson" in a lesson's notebook."""
 
 from __future__ import annotations
 
@@ -11,23 +11,23 @@ import ipywidgets
 
 from superlearner.teaching.authoring.build import render
 from superlearner.teaching.lesson import Lesson
-from superlearner.teaching.notebook_copies import copy_anew, notebook_folder
+from superlearner.teaching.notebook_copies import fresh_copy, notebook_folder
 from superlearner.views.text.error_text import explain
 
-LABEL = "Start this lesson anew"
+LABEL = "Get a fresh copy of this lesson"
 
 
-def start_anew(lesson: Lesson) -> StartAnew:
+def reset_button(lesson: Lesson) -> ResetButton:
     """Return a button that puts a fresh copy of `lesson` beside this notebook, and links to it."""
-    return StartAnew(lesson)
+    return ResetButton(lesson)
 
 
 def with_button(html: str, lesson: Lesson) -> ipywidgets.VBox:
     """Return `html` with the button below it."""
-    return ipywidgets.VBox([ipywidgets.HTML(html), start_anew(lesson)])
+    return ipywidgets.VBox([ipywidgets.HTML(html), reset_button(lesson)])
 
 
-class StartAnew(ipywidgets.VBox):  # type: ignore[misc]
+class ResetButton(ipywidgets.VBox):  # type: ignore[misc]
     """The button and, below it, what it does or has done."""
 
     def __init__(self, lesson: Lesson) -> None:
@@ -37,7 +37,7 @@ class StartAnew(ipywidgets.VBox):  # type: ignore[misc]
         self.button.on_click(self._press)
         self._outcome = ipywidgets.Output()
         super().__init__([self.button, self._outcome], layout={"align_items": "flex-start"})
-        self._show("You get a fresh copy beside this notebook. This one stays as it is.")
+        self._show("The copy is saved next to this notebook, which is not changed.")
 
     def text(self) -> str:
         """Return what is shown as text."""
@@ -50,7 +50,7 @@ class StartAnew(ipywidgets.VBox):  # type: ignore[misc]
                 or not self._copy.exists()
                 or self._copy.read_text("utf-8") != render(self._lesson)
             ):
-                self._copy = copy_anew(self._lesson, notebook_folder())
+                self._copy = fresh_copy(self._lesson, notebook_folder())
         except Exception as error:  # in a callback it would vanish in the server's log
             self._show(explain(error))
             return

@@ -1,4 +1,4 @@
-"""The button that starts a lesson anew, pressed in a real JupyterLab.
+"""The button that makes a fresh copy of a lesson, pressed in a real JupyterLab.
 
 Skipped where there is no Chromium, except in CI, where a missing browser is a failure.
 """
@@ -17,8 +17,8 @@ pytestmark = lab.marks()
 
 CELL = """\
 from superlearner.teaching import lesson
-from superlearner.teaching.ui.reset_button import start_anew
-start_anew(lesson("01_a_process_that_dies").lesson)"""
+from superlearner.teaching.ui.reset_button import reset_button
+reset_button(lesson("01_a_process_that_dies").lesson)"""
 
 
 def test_a_double_click_makes_one_copy_beside_the_notebook_and_its_link_opens_it(tmp_path):
@@ -38,7 +38,7 @@ def test_a_double_click_makes_one_copy_beside_the_notebook_and_its_link_opens_it
     with lab.jupyterlab(tmp_path) as url, lab.browser_page() as page:
         lab.open_notebook(page, url, "my%20lessons/01_a_process_that_dies.ipynb")
         lab.run_all(page)
-        page.get_by_role("button", name="Start this lesson anew").dblclick()
+        page.get_by_role("button", name="Get a fresh copy of this lesson").dblclick()
         page.get_by_role("link", name="01_a_process_that_dies_2.ipynb").click()
         page.get_by_role("heading", name="A process that dies").wait_for()
         assert page.evaluate("jupyterapp.shell.currentWidget.context.path") == (

@@ -1,4 +1,4 @@
-"""The button that starts a lesson anew, as a Python object."""
+"""The button that makes a fresh copy of a lesson, as a Python object."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ pytest.importorskip("ipywidgets")
 
 from superlearner.teaching.authoring.build import render
 from superlearner.teaching.lesson import Lesson
-from superlearner.teaching.ui.reset_button import start_anew
+from superlearner.teaching.ui.reset_button import reset_button
 
 LESSON = Lesson(Path(__file__).parents[2] / "lessons" / "01_a_process_that_dies")
 NAME = f"{LESSON.name}.ipynb"
@@ -30,15 +30,15 @@ def html(widget) -> str:
 
 
 def test_it_says_what_it_will_do_also_as_text(notebook):
-    widget = start_anew(LESSON)
-    said = "[Start this lesson anew] You get a fresh copy beside this notebook. This one stays as it is."
+    widget = reset_button(LESSON)
+    said = "[Get a fresh copy of this lesson] The copy is saved next to this notebook, which is not changed."
     assert widget.text() == said
     assert widget._repr_mimebundle_()["text/plain"] == said
     assert [path.name for path in notebook.parent.iterdir()] == [NAME]
 
 
 def test_a_click_makes_a_fresh_copy_and_links_to_it(notebook):
-    widget = start_anew(LESSON)
+    widget = reset_button(LESSON)
     widget.button.click()
     copy = notebook.with_name("01_a_process_that_dies_2.ipynb")
     assert copy.read_text() == render(LESSON)
@@ -48,7 +48,7 @@ def test_a_click_makes_a_fresh_copy_and_links_to_it(notebook):
 
 
 def test_a_second_click_makes_another_one_only_when_the_first_was_used(notebook):
-    widget = start_anew(LESSON)
+    widget = reset_button(LESSON)
     widget.button.click()
     widget.button.click()
     assert len(list(notebook.parent.iterdir())) == 2
@@ -62,7 +62,7 @@ def test_a_failure_is_said_below_the_button(notebook, monkeypatch):
         raise OSError(28, "No space left on device")
 
     monkeypatch.setattr("os.fsync", full)
-    widget = start_anew(LESSON)
+    widget = reset_button(LESSON)
     widget.button.click()
-    assert "the disk is full (No space left on device). Make room and try again" in widget.text()
+    assert "the disk is full (No space left on device). Free some space and try again" in widget.text()
     assert "<a " not in html(widget)
