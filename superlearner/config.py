@@ -1,4 +1,4 @@
-"""The settings, for programs that read them through Dask: Dask knows them once this module is imported."""
+"""Importing this module registers the default settings with ``dask.config``."""
 
 from __future__ import annotations
 

@@ -1,14 +1,14 @@
-"""The errors that superlearner raises, in one tree.
+"""The exception hierarchy of superlearner.
 
-Each error says three things: what happened (its message), whether the request took effect
-(``definite``), and what to do (``advice``). ``definite=True`` means that it certainly did *not*
-take effect, so it is safe to repeat; ``definite=False`` means that it may have taken effect.
+Each error reports what happened (its message), whether the request took effect (``definite``), and what to do
+(``advice``). ``definite=True`` means that the request certainly did *not* take effect, so it is safe to retry;
+``definite=False`` means that it may have taken effect.
 
 >>> error = NoProcess("shop/counter")
 >>> error.code, error.definite
 ('no_process', True)
 >>> print(error)
-There is no process 'shop/counter'. Look at the names in tree() or processes().
+There is no process 'shop/counter'. Check the names in tree() or processes().
 """
 
 from __future__ import annotations
@@ -24,12 +24,12 @@ from superlearner._util.node_names import GREEK
 
 
 def did_you_mean(word: Any, known: Iterable[str]) -> str:
-    """Return ``"Did you mean ...?"`` with the nearest of the `known` words, or nothing when none is near.
+    """Return ``"Did you mean ...?"`` with the closest of the `known` words, or ``""`` if none is close.
 
     >>> did_you_mean("contuer", ["counter", "other"])
     "Did you mean 'counter'?"
 
-    One of a series is not taken for a misspelling of another: of numbered names, or of the letters that name nodes.
+    Names in the same series (numbered names, or the Greek letters that name nodes) are not treated as typos.
 
     >>> did_you_mean("shop-2", ["shop-1"]), did_you_mean("zeta", ["beta"]), did_you_mean("left", ["client"])
     ('', '', '')
@@ -44,7 +44,7 @@ def did_you_mean(word: Any, known: Iterable[str]) -> str:
 
 
 def in_words(reason: Any) -> str:
-    """Return an exit reason as part of a sentence, without its last full stop.
+    """Format an exit reason for use inside a sentence, without a trailing period.
 
     >>> in_words(("shutdown", ("failed_to_start_child", "counter", "no money")))
     "its child 'counter' did not start: no money"
@@ -78,20 +78,20 @@ _FORMATTER = _MessageFormatter()
 
 
 class SuperlearnerError(Exception):
-    """The root of the tree.
+    """The base class of all superlearner errors.
 
     Most subclasses only declare their fields (see `with_fields`) and the `template` of their message.
     """
 
     #: A stable, machine-readable name.
     code: str = "error"
-    #: True: it certainly did not happen. False: it may have happened.
+    #: True if the request certainly had no effect; False if it may have taken effect.
     definite: bool = True
     #: What happened, as one sentence with the fields in braces. Without it, the first argument is the message.
     template: str = ""
-    #: What to do; the end of the printed error.
+    #: What to do about it; printed after the message.
     advice: str = ""
-    #: The same without Python, for readers in a terminal, on a page or over HTTP; empty where `advice` needs none.
+    #: The advice for CLI, web and HTTP users; empty if `advice` mentions no Python API.
     plain_advice: str = ""
 
     def __post_init__(self) -> None:
@@ -108,10 +108,10 @@ class SuperlearnerError(Exception):
         return f"{self.what()} {self.advice}".rstrip()
 
     def next_step(self) -> str:
-        """Return what to do for readers without Python: what `str` of the error ends with, in their terms.
+        """Return the advice for CLI, web and HTTP users, without references to the Python API.
 
         >>> NoSandbox("shop").next_step()
-        'Look at the list of sandboxes.'
+        'Check the list of sandboxes.'
         """
         shown = str(self).removeprefix(self.what()).strip()
         if shown not in {"", self.advice}:
@@ -135,7 +135,7 @@ class SuperlearnerError(Exception):
 
 
 def is_library(file: str) -> bool:
-    """Tell whether a line of that file is superlearner's, Python's or the notebook's machinery."""
+    """Return whether a source file belongs to superlearner, the standard library or IPython."""
     package, python = os.path.dirname(__file__), os.path.dirname(os.__file__)  # noqa: PTH120 - texts are compared
     return (
         file.startswith(package)
@@ -149,9 +149,9 @@ _Error = TypeVar("_Error", bound=SuperlearnerError)
 
 @dataclass_transform(eq_default=False)
 def with_fields(error: type[_Error]) -> type[_Error]:
-    """Let a class of errors declare its parameters as fields, as a dataclass does.
+    """Class decorator that lets an error declare its parameters as dataclass fields.
 
-    Unlike a plain dataclass it is compared, hashed and shown as an exception.
+    Unlike a plain dataclass, the result compares, hashes and prints like an exception.
 
     >>> @with_fields
     ... class SoldOut(SuperlearnerError):
@@ -166,16 +166,16 @@ def with_fields(error: type[_Error]) -> type[_Error]:
 
 
 class InvalidSpec(SuperlearnerError, ValueError):
-    """A specification was refused at construction; nothing was started."""
+    """A spec failed validation; nothing was started."""
 
     code = "invalid_spec"
 
 
 class InvalidTransition(SuperlearnerError):
-    """A state machine got an event that is illegal in its state: a bug of superlearner itself."""
+    """A state machine received an event that is illegal in its current state. This is a bug in superlearner."""
 
     code = "invalid_transition"
-    advice = "This is a bug of superlearner: please report it with the story above."
+    advice = "This is a bug in superlearner: please report it and include the event history above."
 
 
 # -- Processes --------------------------------------------------------------------------------------
@@ -187,15 +187,15 @@ class NoProcess(SuperlearnerError):
     Parameters
     ----------
     target
-        The name or pid that was asked for.
+        The requested name or pid.
     known
-        The existing names, to suggest the nearest one.
+        The existing names, used to suggest a close match.
     """
 
     code = "no_process"
     template = "There is no process {target!q}."
-    advice = "Look at the names in tree() or processes()."
-    plain_advice = "Look at the processes of its sandbox."
+    advice = "Check the names in tree() or processes()."
+    plain_advice = "List the processes of its sandbox."
 
     def __init__(self, target: Any = "it", known: Iterable[str] = ()) -> None:
         super().__init__(target)
@@ -213,16 +213,16 @@ class ProcessNotFound(NoProcess):
     Parameters
     ----------
     pid
-        The pid that was asked for.
+        The requested pid.
     node
         The node.
     known
-        The existing pids, to suggest the nearest one.
+        The existing pids, used to suggest a close match.
     """
 
     code = "process_not_found"
-    template = "No process {pid!q} lives on node {node!r}; nothing was done."
-    advice = "It may have ended, and its successor has another pid: list the processes again."
+    template = "There is no process {pid!q} on node {node!r}; nothing was done."
+    advice = "It may have exited, and a restarted process gets a new pid: list the processes again."
 
     def __init__(self, pid: Any = "it", node: Any = None, known: Iterable[str] = ()) -> None:
         super().__init__(pid, known)
@@ -233,19 +233,19 @@ class ProcessNotFound(NoProcess):
 
 @with_fields
 class CallTimeout(SuperlearnerError, TimeoutError):
-    """No reply came within the timeout. The request may still be handled; a late reply is dropped."""
+    """No reply arrived within the timeout. The request may still be handled; a late reply is dropped."""
 
     code = "call_timeout"
-    template = "{target!q} did not answer within {timeout} s."
+    template = "{target!q} did not reply within {timeout} s."
     definite = False
-    advice = "It may still take effect. Give a longer timeout=, or look at the mailbox in processes()."
+    advice = "It may still take effect. Pass a longer timeout=, or check the mailbox in processes()."
     plain_advice = (
-        "It may still take effect: look at the state. A longer `timeout` waits for a sandbox that moves."
+        "It may still take effect: check the state. Use a longer `timeout` to wait out a migration."
     )
 
     #: The sandbox or process that was called.
     target: Any = "it"
-    #: Seconds until the call gave up.
+    #: The timeout, in seconds.
     timeout: float | None = None
 
 
@@ -254,39 +254,39 @@ class NoTrace(SuperlearnerError):
     """No trace has that id."""
 
     code = "no_trace"
-    advice = "It was stopped, has made room for newer ones, or has ended with the OS process of its sandbox."
+    advice = "It was stopped, evicted by newer traces, or lost when its sandbox's OS process exited."
 
-    #: The id that was asked for.
+    #: The requested id.
     id: Any = None
     #: The existing ids.
     known: tuple[str, ...] = ()
 
     def what(self) -> str:
         there = ", ".join(self.known) or "none"
-        return f"There is no trace {self.id!r} (there are: {there})."
+        return f"There is no trace {self.id!r} (available: {there})."
 
 
 @with_fields
 class TooManyTraces(SuperlearnerError):
-    """The limit of concurrent traces is reached; no trace was started."""
+    """The limit of concurrent traces has been reached; no trace was started."""
 
     code = "too_many_traces"
-    template = "{limit} traces are being taken here already; no other was begun."
-    advice = "Stop one, or wait until one has ended."
+    template = "{limit} traces are already running here; no new trace was started."
+    advice = "Stop one, or wait for one to finish."
 
-    #: The largest number of traces at a time.
+    #: The maximum number of concurrent traces.
     limit: int | None = None
 
 
 @with_fields
 class NotEnded(CallTimeout):
-    """A process got an exit signal and is still alive."""
+    """A process received an exit signal and is still alive."""
 
     code = "not_ended"
-    template = "{target!q} still lives {timeout} s after it was told to end ({reason!w})."
+    template = "{target!q} is still alive {timeout} s after receiving an exit signal ({reason!w})."
     advice = (
-        "It may still end. One that traps exits decides itself, and 'normal' ends nobody else: "
-        "the reason 'kill' ends it surely."
+        "It may still exit. A process that traps exits can ignore the signal, and 'normal' does not terminate "
+        "other processes: use the reason 'kill' to force it."
     )
 
     #: The exit reason that was sent to it.
@@ -299,7 +299,7 @@ class ProcessDied(SuperlearnerError):
 
     code = "process_died"
     definite = False
-    advice = "The request may have taken effect in part; its supervisor decides what is started again."
+    advice = "The request may have partly taken effect; the supervisor decides what is restarted."
 
     #: The exit reason of the callee.
     reason: Any = None
@@ -308,7 +308,7 @@ class ProcessDied(SuperlearnerError):
 
     def what(self) -> str:
         who = "The process" if self.target is None else f"{str(self.target)!r}"
-        return f"{who} died before it answered: {in_words(self.reason)}."
+        return f"{who} died before replying: {in_words(self.reason)}."
 
 
 class CallsItself(ProcessDied):
@@ -316,17 +316,17 @@ class CallsItself(ProcessDied):
 
     code = "calls_itself"
     definite = True
-    advice = "Call a function of your own, or cast() to yourself."
+    advice = "Call the function directly, or use cast() instead."
 
     def what(self) -> str:
-        return f"{str(self.target)!r} called itself and would wait for ever."
+        return f"{str(self.target)!r} called itself and would deadlock."
 
 
 class NotInProcess(SuperlearnerError):
-    """A verb was used outside of a process, or awaited in a handler that is not async."""
+    """A process operation was used outside a process, or awaited in a handler that is not async."""
 
     code = "not_in_process"
-    advice = "Inside a process write `async def` handlers to wait; outside use the runtime's methods, e.g. rt.call()."
+    advice = "Inside a process, use an `async def` handler to wait; outside, use the runtime's methods, e.g. rt.call()."
 
 
 @with_fields
@@ -349,8 +349,8 @@ class NameTaken(SuperlearnerError):
     """The name is registered to another process."""
 
     code = "name_taken"
-    template = "The name {name!r} belongs to {pid}."
-    advice = "Choose another name, or end its owner first."
+    template = "The name {name!r} is already registered to {pid}."
+    advice = "Choose another name, or stop its owner first."
 
     #: The pid of the owner.
     pid: Any = None
@@ -363,9 +363,9 @@ class StartFailed(SuperlearnerError):
     """A process or a sandbox could not start."""
 
     code = "start_failed"
-    advice = "Mend what the reason names, then start it again."
+    advice = "Fix the cause, then start it again."
 
-    #: The exit reason of the start.
+    #: The exit reason of the failed start.
     reason: Any = None
     #: The child or sandbox.
     what_failed: Any = None
@@ -383,7 +383,7 @@ class AlreadyStarted(SuperlearnerError):
     """A child with that id, or a process with that name, is already running."""
 
     code = "already_started"
-    template = "It runs already as {pid}."
+    template = "It is already running as {pid}."
     advice = "Use it, or terminate it first."
 
     #: Its pid.
@@ -392,12 +392,12 @@ class AlreadyStarted(SuperlearnerError):
 
 @with_fields
 class AlreadyPresent(SuperlearnerError):
-    """The supervisor has a child with that id, which is not running."""
+    """The supervisor already has a child with that id, which is not running."""
 
     code = "already_present"
-    template = "The supervisor has a child {id!r} already; it is not running."
-    advice = "Use restart_child(), or delete_child() before you start another."
-    plain_advice = "Restart that child, or delete it before you start another."
+    template = "The supervisor already has a child {id!r}, which is not running."
+    advice = "Use restart_child(), or delete_child() before starting another."
+    plain_advice = "Restart that child, or delete it before starting another."
 
     #: The child's id.
     id: Any = None
@@ -405,7 +405,7 @@ class AlreadyPresent(SuperlearnerError):
 
 @with_fields
 class ChildRunning(SuperlearnerError):
-    """The request needs a child that is not running."""
+    """The operation requires a child that is not running."""
 
     code = "child_running"
     template = "The child {id!r} is running."
@@ -422,10 +422,10 @@ class ChildNotFound(SuperlearnerError):
 
     code = "child_not_found"
     template = "The supervisor has no child {id!q}."
-    advice = "which_children() lists those it has."
-    plain_advice = "Look at the children of the supervisor."
+    advice = "Use which_children() to list its children."
+    plain_advice = "List the supervisor's children."
 
-    #: The id or pid that was asked for.
+    #: The requested id or pid.
     id: Any = None
 
 
@@ -434,8 +434,8 @@ class MaxChildren(SuperlearnerError):
     """A dynamic supervisor is full."""
 
     code = "max_children"
-    template = "The supervisor has reached its {limit} children."
-    advice = "End a child, or give the supervisor a larger max_children."
+    template = "The supervisor has reached its limit of {limit} children."
+    advice = "Terminate a child, or increase max_children."
 
     #: Its ``max_children``.
     limit: int | None = None
@@ -445,12 +445,12 @@ class MaxChildren(SuperlearnerError):
 
 
 class NoSandbox(NoProcess):
-    """The cluster knows no sandbox of that id."""
+    """The cluster has no sandbox with that id."""
 
     code = "no_sandbox"
     template = "There is no sandbox {target!q}."
-    advice = "sandboxes() lists those there are."
-    plain_advice = "Look at the list of sandboxes."
+    advice = "Use sandboxes() to list them."
+    plain_advice = "Check the list of sandboxes."
 
 
 @with_fields
@@ -468,17 +468,17 @@ class SandboxExists(SuperlearnerError):
 
     def what(self) -> str:
         where = f" on node {self.node!r}" if self.node else ""
-        return f"A sandbox {self.id!r} exists already{where}; nothing was created."
+        return f"A sandbox {self.id!r} already exists{where}; nothing was created."
 
 
 @with_fields
 class SandboxFailed(SuperlearnerError):
-    """The sandbox failed more often than its restart intensity allows, and is not restarted any more."""
+    """The sandbox exceeded its restart intensity and is no longer restarted."""
 
     code = "sandbox_failed"
-    template = "The sandbox {id!r} has failed and was given up: {reason!w}."
-    advice = "cluster.story(id) tells how; restart() tries again."
-    plain_advice = "Its events tell why it ends: mend that, then restart it."
+    template = "The sandbox {id!r} has failed and will not be restarted: {reason!w}."
+    advice = "See cluster.story(id) for the cause; call restart() to try again."
+    plain_advice = "Check its event log and fix the cause, then restart it."
 
     #: The sandbox's id.
     id: Any = None
@@ -521,12 +521,12 @@ def sandbox_failure(id: str, reason: Any) -> SandboxFailed:
 
 @with_fields
 class SandboxDown(SuperlearnerError):
-    """The sandbox has no OS process at the moment; nothing was done to it."""
+    """The sandbox currently has no OS process; nothing was done to it."""
 
     code = "sandbox_down"
-    template = "The sandbox {id!r} has no OS process now: it is {status}."
-    advice = "Nothing was done to it. info().status tells when it runs."
-    plain_advice = "Nothing was done to it. Wait until it runs."
+    template = "The sandbox {id!r} currently has no OS process: it is {status}."
+    advice = "Nothing was done to it. Wait until info().status is 'running'."
+    plain_advice = "Nothing was done to it. Wait until it is running."
 
     #: The sandbox's id.
     id: Any = None
@@ -540,10 +540,10 @@ class NoGroup(SuperlearnerError):
 
     code = "no_group"
     template = "There is no group {group!r}; nothing was changed."
-    advice = "groups() lists those there are; create_group() makes one."
-    plain_advice = "Look at the list of groups, or create it."
+    advice = "Use groups() to list them, or create_group() to create one."
+    plain_advice = "Check the list of groups, or create it."
 
-    #: The id that was asked for.
+    #: The requested id.
     group: Any = None
 
 
@@ -552,11 +552,11 @@ class NoFault(SuperlearnerError):
     """No fault with that id is active."""
 
     code = "no_fault"
-    template = "No fault {fault!r} acts now, so nothing was changed: it has ended, or never was."
-    advice = "chaos.faults() lists those that act."
-    plain_advice = "Look at the list of faults."
+    template = "No fault {fault!r} is active, so nothing was changed: it has ended or never existed."
+    advice = "Use chaos.faults() to list the active faults."
+    plain_advice = "Check the list of faults."
 
-    #: The id that was asked for.
+    #: The requested id.
     fault: Any = None
 
 
@@ -565,11 +565,11 @@ class NoAlert(SuperlearnerError):
     """No alert with that id is active."""
 
     code = "no_alert"
-    template = "No alert {alert!r} is active, so nothing was changed: it was resolved, or never was."
-    advice = "alerts() lists them."
-    plain_advice = "Look at the list of alerts."
+    template = "No alert {alert!r} is active, so nothing was changed: it was resolved or never existed."
+    advice = "Use alerts() to list them."
+    plain_advice = "Check the list of alerts."
 
-    #: The id that was asked for.
+    #: The requested id.
     alert: Any = None
     #: The ids of the active alerts.
     active: tuple[str, ...] = ()
@@ -580,7 +580,7 @@ class GroupExists(SuperlearnerError):
     """The group's id is in use; nothing was created."""
 
     code = "group_exists"
-    template = "A group {group!r} exists already; nothing was created."
+    template = "A group {group!r} already exists; nothing was created."
     advice = "Choose another id, or destroy_group() the old one first."
     plain_advice = "Choose another id, or destroy the old one first."
 
@@ -590,12 +590,12 @@ class GroupExists(SuperlearnerError):
 
 @with_fields
 class GroupFailed(SuperlearnerError):
-    """The group failed more often than its restart intensity allows; all its members are down."""
+    """The group exceeded its restart intensity; all its members are down."""
 
     code = "group_failed"
     template = "The group {group!r} has failed and its members are down: {reason!s}."
-    advice = "cluster.restart_group(id) starts all its members again."
-    plain_advice = "Restart the group: that starts all its members again."
+    advice = "Call cluster.restart_group(id) to restart all its members."
+    plain_advice = "Restart the group to start all its members again."
 
     #: The group's id.
     group: Any = None
@@ -608,10 +608,10 @@ class UnknownNode(SuperlearnerError):
     """The cluster has no such node."""
 
     code = "unknown_node"
-    advice = "cluster.nodes() lists the nodes."
-    plain_advice = "Look at the list of nodes."
+    advice = "Use cluster.nodes() to list the nodes."
+    plain_advice = "Check the list of nodes."
 
-    #: The name that was asked for.
+    #: The requested name.
     node: Any = None
     #: The names of the nodes that are up.
     nodes: tuple[str, ...] = ()
@@ -628,8 +628,8 @@ class NodeDown(UnknownNode):
     """The node belongs to the cluster, but is down."""
 
     code = "node_down"
-    advice = "Name another node, or wait until cluster.nodes() shows that it is up."
-    plain_advice = "Name another node, or wait until it is up."
+    advice = "Choose another node, or wait until cluster.nodes() shows that it is up."
+    plain_advice = "Choose another node, or wait until it is up."
 
     def what(self) -> str:
         others = f" There are: {', '.join(self.nodes)}." if self.nodes else ""
@@ -646,30 +646,30 @@ def no_such_node(node: Any, up: Iterable[str], *, known: bool) -> UnknownNode:
 
 @with_fields
 class NodeNotAvailable(SuperlearnerError):
-    """The node cannot answer requests now."""
+    """The node cannot serve requests at the moment."""
 
     code = "node_not_available"
     template = "The node {node!r} is not available: {reason!w}."
-    advice = "Nothing was done. cluster.nodes() tells when it is up; its sandboxes go on elsewhere if it stays away."
-    plain_advice = "Nothing was done. Its sandboxes go on elsewhere if it stays away."
+    advice = "Nothing was done. Check cluster.nodes() to see when it is up; if it stays down, its sandboxes fail over."
+    plain_advice = "Nothing was done. If it stays down, its sandboxes fail over."
 
     #: Its name.
     node: Any = None
-    #: Why.
+    #: The cause.
     reason: Any = None
 
 
 @with_fields
 class NoPlacement(SuperlearnerError):
-    """The placement rules refuse every node."""
+    """The placement rules reject every node."""
 
     code = "no_placement"
-    advice = "explain_placement() shows the whole table."
-    plain_advice = "Make room on a node, or add one."
+    advice = "Use explain_placement() to see the result for each node."
+    plain_advice = "Free up capacity on a node, or add a node."
 
     #: The sandbox's id.
     id: Any = None
-    #: Each node with the reason why it was refused.
+    #: Each node with the reason why it was rejected.
     reasons: tuple[tuple[str, str], ...] = ()
 
     def what(self) -> str:
@@ -679,38 +679,41 @@ class NoPlacement(SuperlearnerError):
 
 @with_fields
 class StaleEpoch(SuperlearnerError):
-    """The request reached an instance that no longer owns the sandbox; it was refused."""
+    """The request reached an instance that no longer owns the sandbox; it was rejected."""
 
     code = "stale_epoch"
-    advice = "Ask again: the registry knows the new owner."
+    advice = "Retry: the registry has the new owner."
 
     #: The sandbox's id.
     sandbox: Any = None
     #: The epoch of the request.
     epoch: int | None = None
-    #: The newest epoch, if known.
+    #: The latest epoch, if known.
     current: int | None = None
 
     def what(self) -> str:
         newer = f" (now {self.current})" if self.current is not None else ""
-        return f"Epoch {self.epoch} of sandbox {self.sandbox!r} is over{newer}."
+        return f"Epoch {self.epoch} of sandbox {self.sandbox!r} is stale{newer}."
 
 
 @with_fields
 class MissedEvents(SuperlearnerError):
-    """A picture of the cluster cannot be continued by this event: others lie between them."""
+    """An event cannot be applied to a cluster snapshot because earlier events are missing."""
 
     code = "missed_events"
-    advice = "Take a new one: cluster.snapshot()."
-    plain_advice = "Load the picture anew."
+    advice = "Take a new snapshot with cluster.snapshot()."
+    plain_advice = "Reload the snapshot."
 
-    #: The last event that the picture contains.
+    #: The sequence number of the last event in the snapshot.
     seen: int = 0
-    #: The event that came.
+    #: The sequence number of the event that arrived.
     came: int = 0
 
     def what(self) -> str:
-        return f"Event {self.came} does not continue the picture after event {self.seen}, or has no rows."
+        return (
+            f"Event {self.came} cannot be applied to the snapshot at event {self.seen}: events are missing, or it "
+            "has no rows."
+        )
 
 
 @with_fields
@@ -720,12 +723,10 @@ class NoConnection(SuperlearnerError):
     code = "no_connection"
     definite = False
     advice = (
-        "It may have taken effect. Ask for the state. Calls of durable actors, and those that are idempotent or have a "
-        "request_id, are sent again."
+        "It may have taken effect: check the state. Calls to durable actors, idempotent calls and calls with a "
+        "request_id are retried."
     )
-    plain_advice = (
-        "It may have taken effect: look at the state. A call with a `request_id` can be sent again."
-    )
+    plain_advice = "It may have taken effect: check the state. A call with a `request_id` is safe to retry."
 
     #: The sandbox or process that was called.
     target: Any = None
@@ -734,7 +735,7 @@ class NoConnection(SuperlearnerError):
 
     def what(self) -> str:
         why = f": {in_words(self.reason)}" if self.reason else ""
-        return f"The connection to {str(self.target)!r} was lost before it answered{why}."
+        return f"The connection to {str(self.target)!r} was lost before it replied{why}."
 
 
 @with_fields
@@ -743,25 +744,25 @@ class NoQuorum(SuperlearnerError):
 
     code = "no_quorum"
     template = "Only {alive} of {known} nodes can be reached: no quorum."
-    advice = "It works again when more than half of the nodes are back."
+    advice = "Retry when more than half of the nodes are reachable."
 
-    #: How many nodes can be reached.
+    #: The number of reachable nodes.
     alive: int = 0
-    #: How many nodes the cluster has.
+    #: The number of nodes in the cluster.
     known: int = 0
 
 
 @with_fields
 class MoveFailed(SuperlearnerError):
-    """A migration failed; the old instance keeps serving, unless it was lost meanwhile."""
+    """A migration failed; the old instance keeps serving, unless it was lost in the meantime."""
 
     code = "move_failed"
-    advice = "The sandbox still runs where it was; cluster.story(id) tells each phase."
-    plain_advice = "The sandbox still runs where it was; its events tell each phase."
+    advice = "The sandbox is still running on its original node; see cluster.story(id) for each phase."
+    plain_advice = "The sandbox is still running on its original node; see its event log for each phase."
 
     #: The sandbox's id.
     id: Any = None
-    #: Why.
+    #: The cause.
     reason: Any = None
     #: Whether the old instance keeps serving.
     stays: bool = True
@@ -769,26 +770,26 @@ class MoveFailed(SuperlearnerError):
     def __post_init__(self) -> None:
         super().__post_init__()
         if not self.stays:
-            self.advice = "info() shows what has become of it; cluster.story(id) tells each phase."
-            self.plain_advice = "Its events tell each phase, and what has become of it."
+            self.advice = "See info() for its current status and cluster.story(id) for each phase."
+            self.plain_advice = "See its event log for each phase and the outcome."
 
     def what(self) -> str:
         rolled_back = " and was rolled back" if self.stays else ""
-        return f"The move of sandbox {self.id!r} failed{rolled_back}: {in_words(self.reason)}."
+        return f"The migration of sandbox {self.id!r} failed{rolled_back}: {in_words(self.reason)}."
 
 
 @with_fields
 class DrainFailed(SuperlearnerError):
-    """A node could not be drained; sandboxes that have moved stay there, and the node, if up, takes new ones."""
+    """A node could not be drained. Migrated sandboxes stay on their new nodes; the node, if up, accepts new ones."""
 
     code = "drain_failed"
     template = "Node {node!r} could not be drained: {reason!w}."
-    advice = "It goes on serving; cluster.story(id) tells why a sandbox could not be moved."
-    plain_advice = "It goes on serving; the events tell why a sandbox could not be moved."
+    advice = "It keeps serving; see cluster.story(id) for why a sandbox could not be migrated."
+    plain_advice = "It keeps serving; see the event log for why a sandbox could not be migrated."
 
     #: The node's name.
     node: Any = None
-    #: Why.
+    #: The cause.
     reason: Any = None
     #: Whether the node is still up.
     lives: bool = True
@@ -796,12 +797,14 @@ class DrainFailed(SuperlearnerError):
     def __post_init__(self) -> None:
         super().__post_init__()
         if not self.lives:
-            self.advice = self.plain_advice = "Its sandboxes go on elsewhere, from their newest checkpoints."
+            self.advice = self.plain_advice = (
+                "Its sandboxes fail over to other nodes and resume from their latest checkpoints."
+            )
 
 
-#: The remedy for an object that cannot be saved as a whole.
+#: The advice for an object that cannot be pickled as a whole.
 LEAVE_OUT = (
-    "Locks, connections and open files cannot be saved: leave them out in __getstate__, and make them again in "
+    "Locks, connections and open files cannot be saved: exclude them in __getstate__, and recreate them in "
     "__setstate__."
 )
 
@@ -816,7 +819,7 @@ class CheckpointFailed(SuperlearnerError):
 
     #: The sandbox's id.
     id: Any = None
-    #: Why.
+    #: The cause.
     reason: Any = None
 
 
@@ -825,11 +828,11 @@ class NotDurable(SuperlearnerError):
     """The state behind a reply could not be stored, in a sandbox with ``durability="reply"``."""
 
     code = "not_durable"
-    template = "The answer of {target!q} is not durable: {reason!s}."
+    template = "The reply from {target!q} is not durable: {reason!s}."
     definite = False
     advice = (
-        "It was carried out, and is lost if its sandbox's node is lost before the next checkpoint. Ask for the state, "
-        "or repeat the call with the same request_id, if it had one."
+        "The request was executed, but its effect is lost if the sandbox's node fails before the next checkpoint. "
+        "Check the state, or retry the call with the same request_id, if it had one."
     )
 
     #: The sandbox or process that was called.
@@ -844,7 +847,7 @@ class NotDurable(SuperlearnerError):
             self.advice = f"{self.advice} {LEAVE_OUT}"
         elif "could not be written" in reason:
             self.advice = (
-                f"{self.advice} The next one is stored as soon as there is room where this one was refused."
+                f"{self.advice} Checkpoints resume as soon as space is available where this write failed."
             )
 
 
@@ -853,9 +856,9 @@ class RequestIdTaken(SuperlearnerError):
     """The request id was already used for a different request; nothing was done."""
 
     code = "request_id_taken"
-    template = "The request id {request_id!r} is that of another request to this sandbox; nothing was done."
-    advice = "Give each request an id of its own, such as str(uuid.uuid4()), and repeat it only with the same request."
-    plain_advice = "Give each request an id of its own, and repeat it only with the same request."
+    template = "The request id {request_id!r} was already used for another request to this sandbox; nothing was done."
+    advice = "Use a unique id for each request, such as str(uuid.uuid4()), and reuse it only to retry that request."
+    plain_advice = "Use a unique id for each request, and reuse it only to retry that request."
 
     #: The id.
     request_id: Any = None
@@ -869,11 +872,11 @@ class ReloadFailed(SuperlearnerError):
 
     code = "reload_failed"
     template = "The reload failed at {id!q} and was rolled back: {reason!w}."
-    advice = "The application runs on as before."
+    advice = "The application keeps running as before."
 
     #: The child at which it failed.
     id: Any = None
-    #: Why.
+    #: The cause.
     reason: Any = None
 
 
@@ -882,7 +885,7 @@ class NotSerializable(SuperlearnerError, TypeError):
     """A message, a reply or an application could not be pickled."""
 
     code = "not_serializable"
-    advice = "Send plain values: numbers, texts, tuples, lists, dicts, dataclasses."
+    advice = "Send plain values: numbers, strings, tuples, lists, dicts, dataclasses."
 
     #: Which value, such as ``"the request"``.
     what_is: Any = "the value"
@@ -895,12 +898,12 @@ class NotSerializable(SuperlearnerError, TypeError):
         self.definite = self.what_is not in _ANSWERS
         if self.what_is == "the application":
             self.advice = (
-                "Make locks, sockets and open files in the sandbox: in a GenServer's init(), or in the __init__ of an "
-                "actor's class."
+                "Create locks, sockets and open files in the sandbox: in a GenServer's init(), or in the __init__ "
+                "of an actor's class."
             )
         elif self.what_is == "the state":
             self.advice = (
-                "It stays as it is in the sandbox; keep locks, sockets and open files out of states."
+                "The state in the sandbox is unchanged; keep locks, sockets and open files out of it."
             )
 
     def what(self) -> str:
@@ -929,7 +932,7 @@ class MessageTooLarge(NotSerializable):
     """
 
     code = "message_too_large"
-    advice = "Put large data into a file and send its path, or send it in parts."
+    advice = "Write large data to a file and send its path, or send it in chunks."
 
     def __init__(self, what_is: Any = "the value", size: int = 0, limit: int = 0) -> None:
         super().__init__(what_is)
@@ -940,13 +943,13 @@ class MessageTooLarge(NotSerializable):
 
     def what(self) -> str:
         return (
-            f"{str(self.what_is).capitalize()} of {self.size / 2**20:,.1f} MiB is above the limit of "
+            f"{str(self.what_is).capitalize()} of {self.size / 2**20:,.1f} MiB exceeds the limit of "
             f"{self.limit / 2**20:,.1f} MiB (the setting superlearner.message-limit){self._happened()}."
         )
 
 
 class ClusterNotFound(SuperlearnerError):
-    """No cluster answers at that address."""
+    """No cluster responds at that address."""
 
     code = "cluster_not_found"
     advice = "Start one with `superlearner start`, or with superlearner.Cluster()."
@@ -954,10 +957,10 @@ class ClusterNotFound(SuperlearnerError):
 
 
 class ClusterSilent(ClusterNotFound):
-    """A local cluster runs but does not answer: it is frozen, or the machine is overloaded."""
+    """A local cluster is running but not responding: it is frozen, or the machine is overloaded."""
 
     code = "cluster_silent"
-    advice = "Try again, or end it with `superlearner stop`."
+    advice = "Try again, or stop it with `superlearner stop`."
 
 
 class ClusterClosed(SuperlearnerError):
@@ -965,10 +968,10 @@ class ClusterClosed(SuperlearnerError):
 
     code = "cluster_closed"
     advice = (
-        "Connect again: with superlearner.connect() to the local cluster, with superlearner.connect(client) or "
-        "connect(address) to another one."
+        "Reconnect with superlearner.connect() for the local cluster, or with superlearner.connect(client) or "
+        "connect(address) for another one."
     )
-    plain_advice = "The cluster has ended or starts again: ask again when there is one."
+    plain_advice = "The cluster has stopped or is restarting: retry once it is running."
 
 
 class Unsupported(SuperlearnerError):

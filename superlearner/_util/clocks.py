@@ -1,4 +1,4 @@
-"""The time, as the running event loop has it: a simulated loop has a time of its own."""
+"""The time according to the running event loop, which is virtual in a simulation."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Durations as Dask takes them: seconds, a ``timedelta``, or a text such as ``"5s"``."""
+"""Durations as Dask takes them: seconds, a ``timedelta``, or a string such as ``"5s"``."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ def in_seconds(value: Any, option: str, otherwise: str) -> float:
     >>> in_seconds("soon", "timeout", "nothing was done")
     Traceback (most recent call last):
         ...
-    superlearner.errors.InvalidSpec: timeout='soon' is no duration; nothing was done. Write seconds, or a text ...
+    superlearner.errors.InvalidSpec: timeout='soon' is not a valid duration; nothing was done. Use seconds, ...
     """
     seconds = value
     if isinstance(value, timedelta):
@@ -31,5 +31,5 @@ def in_seconds(value: Any, option: str, otherwise: str) -> float:
     if isinstance(seconds, int | float) and not isinstance(seconds, bool) and seconds == seconds:  # noqa: PLR0124 - NaN
         return float(seconds)
     raise InvalidSpec(
-        f"{option}={value!r} is no duration; {otherwise}. Write seconds, or a text such as '5s'."
+        f"{option}={value!r} is not a valid duration; {otherwise}. Use seconds, or a string such as '5s'."
     )

@@ -1,4 +1,4 @@
-"""Frozen dataclasses with slots that are sent and changed by the hundred: the same values, several times as fast."""
+"""Faster pickling and copying for frozen dataclasses with slots that are sent in bulk."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`immutable`: immutable dataclasses with slots, made quickly.
+"""`immutable`: frozen dataclasses with slots that are cheap to define.
 
 ``@dataclass(frozen=True, slots=True)`` compiles six methods for each class, which took a third of the time to import
 this package. Here all classes share five of them, and `__init__` is compiled when it is first used.

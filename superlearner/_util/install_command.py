@@ -1,4 +1,4 @@
-"""Where this package was installed from, for advice that works there.
+"""Build an install command that matches how this package was installed.
 
 Each command imports this module, few need what it imports.
 """

@@ -1,4 +1,4 @@
-"""The private folders of superlearner, and how files are written there."""
+"""The private directories of superlearner, and how files are written to them."""
 
 from __future__ import annotations
 
@@ -67,13 +67,13 @@ def _private(path: Path, variable: str) -> Path:
         path.mkdir(mode=0o700, parents=True, exist_ok=True)
     except OSError as error:
         raise SuperlearnerError(
-            f"The directory {path} cannot be made ({error.strerror}). Set {variable} to a directory of your own."
+            f"The directory {path} cannot be created ({error.strerror}). Set {variable} to a directory that you own."
         ) from None
     status = path.stat()
     if status.st_uid != os.getuid():
         raise SuperlearnerError(
-            f"The directory {path} belongs to another user, so keys cannot be kept there. "
-            f"Set {variable} to a directory of your own."
+            f"The directory {path} belongs to another user, so keys cannot be kept there. Set {variable} to a "
+            "directory that you own."
         )
     if stat.S_IMODE(status.st_mode) & 0o077:
         path.chmod(0o700)
@@ -119,7 +119,7 @@ def writing(path: Path, otherwise: str) -> Iterator[None]:
         refused.advice = (
             "Free space on its disk, then try again."
             if error.errno in _FULL
-            else f"See that {path.parent} may be written, or set SUPERLEARNER_STATE_DIR to another directory."
+            else f"Make sure that {path.parent} is writable, or set SUPERLEARNER_STATE_DIR to another directory."
         )
         raise refused from error
 

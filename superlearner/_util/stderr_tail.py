@@ -1,4 +1,4 @@
-"""What a process that has ended wrote last."""
+"""The last stderr output of a process that has exited."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The command ``superlearner``: a thin face over the library.
+"""The ``superlearner`` command: a thin CLI over the library.
 
 Modules are imported when their command runs, so that ``superlearner --help`` answers at once. The command itself is
 imported when it is asked for: sandboxes import `superlearner.cli.demo_app` from here.

@@ -1,4 +1,4 @@
-"""The group of commands, and what a person sees when one of them fails."""
+"""The command group and its error reporting."""
 
 from __future__ import annotations
 
@@ -18,28 +18,31 @@ from superlearner.setting import malformed_file
 COMMANDS = {
     "demo": (
         "superlearner.cli.demo.recovery",
-        "Three nodes, a sandbox, three kills: the state is back. With --chaos: every other fault.",
+        "Demonstrate recovery from three crashes. With --chaos: from other faults.",
     ),
-    "doctor": ("superlearner.cli.doctor", "Tell what is missing on this machine."),
+    "doctor": ("superlearner.cli.doctor", "Check this machine for missing requirements."),
     "history": ("superlearner.cli.history", "Print the event log of the cluster."),
-    "lab": ("superlearner.cli.lab", "JupyterLab with a running cluster, lessons and dashboard."),
+    "lab": ("superlearner.cli.lab", "Start JupyterLab with a cluster, the lessons and the dashboard."),
     "lessons": ("superlearner.cli.lessons", "List, build or check the lessons."),
     "ls": ("superlearner.cli.cluster", "List the sandboxes."),
     "nemesis": (
         "superlearner.cli.nemesis",
-        "Real faults on a local cluster while clients work, then the verdicts.",
+        "Inject real faults into a local cluster under load, then check safety.",
     ),
-    "op": ("superlearner.cli.op", "Run any operation; --list tells which there are."),
+    "op": ("superlearner.cli.op", "Run an operation; --list shows them all."),
     "openapi": ("superlearner.cli.op", "Print the OpenAPI document of all operations."),
-    "serve": ("superlearner.cli.serve", "The operations over HTTP, to callers that show a token."),
-    "simulate": ("superlearner.cli.simulate", "The control plane against seeded faults, in virtual time."),
+    "serve": ("superlearner.cli.serve", "Serve the operations over HTTP, with token authentication."),
+    "simulate": (
+        "superlearner.cli.simulate",
+        "Test the control plane against seeded faults, in virtual time.",
+    ),
     "start": ("superlearner.cli.cluster", "Start the local cluster in the background."),
     "status": ("superlearner.cli.cluster", "Show the cluster and its nodes."),
     "stop": (
         "superlearner.cli.cluster",
-        "Stop the local cluster, and delete its sandboxes unless told to keep them.",
+        "Stop the local cluster and delete its sandboxes, unless --keep is given.",
     ),
-    "token": ("superlearner.cli.token", "Who may ask the server of `serve`, and for what."),
+    "token": ("superlearner.cli.token", "Manage the access tokens for `serve`."),
 }
 
 #: Whether programs read the output of a command, in its context.
@@ -119,7 +122,11 @@ def failure(error: Exception) -> dict[str, Any]:
     kind: type[SuperlearnerError] = Unexpected
     message, advice = sentence(error), ""
     if isinstance(error, click.ClickException):  # nothing has begun
-        kind, message, advice = InvalidParameters, error.format_message(), "`--help` explains each command."
+        kind, message, advice = (
+            InvalidParameters,
+            error.format_message(),
+            "Use `--help` for details on each command.",
+        )
     about = {"code": kind.code, "message": message, "definite": kind.definite}
     return {"error": {**about, "details": {}, "advice": advice}}
 
@@ -131,7 +138,7 @@ def sentence(error: Exception) -> str:
     >>> sentence(ClusterNotFound("No local cluster is running."))
     'No local cluster is running. Start one with `superlearner start`.'
     >>> sentence(KeyError("x"))
-    "Unexpected KeyError: 'x'. Run again with SUPERLEARNER_DEBUG=1 to see where."
+    "Unexpected KeyError: 'x'. Run again with SUPERLEARNER_DEBUG=1 for a traceback."
     """
     if isinstance(error, SuperlearnerError):
         return " ".join(f"{error.what()} {error.next_step()}".split())
@@ -140,7 +147,7 @@ def sentence(error: Exception) -> str:
     if isinstance(error, ValueError) and (refusal := malformed_file(error)) is not None:
         return str(refusal)
     text = " ".join(str(error).split())
-    return f"Unexpected {type(error).__name__}: {text}. Run again with SUPERLEARNER_DEBUG=1 to see where."
+    return f"Unexpected {type(error).__name__}: {text}. Run again with SUPERLEARNER_DEBUG=1 for a traceback."
 
 
 @click.group(cls=Commands, context_settings={"help_option_names": ["-h", "--help"]})

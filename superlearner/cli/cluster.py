@@ -1,4 +1,4 @@
-"""``start``, ``stop``, ``status`` and ``ls``: the local cluster from a terminal.
+"""``start``, ``stop``, ``status`` and ``ls``: manage the local cluster.
 
 They answer at once: nothing that they need imports Dask or asyncio, and each imports only what it needs.
 """
@@ -33,7 +33,7 @@ nodes_option = click.option(
     "--nodes",
     type=click.IntRange(min=1),
     callback=_names,
-    help="How many nodes to start.  [default: the setting superlearner.nodes, 3]",
+    help="Number of nodes to start.  [default: the setting superlearner.nodes, 3]",
 )
 
 
@@ -67,7 +67,7 @@ def _waiting() -> str:
         return ""
     from superlearner.views.text import numbers as fmt
 
-    return f" {fmt.count(count, 'sandbox waits', 'sandboxes wait')} in {directory.path} to be started again."
+    return f" {fmt.count(count, 'sandbox is', 'sandboxes are')} kept in {directory.path} for the next start."
 
 
 def stored_states(path: str | Path) -> dict[str, float | None]:
@@ -117,8 +117,8 @@ def say_other_size(wanted: list[str] | None) -> None:
     from superlearner.views.text import numbers as fmt
 
     click.echo(
-        f"The running cluster has {fmt.count(there, 'node', 'nodes')}, not {len(wanted)}; nothing was changed. "
-        "`superlearner op add_node` and `superlearner op remove_node` do that.",
+        f"The running cluster has {fmt.count(there, 'node', 'nodes')}, not {len(wanted)}; nothing was changed. To "
+        "resize it, use `superlearner op add_node` or `superlearner op remove_node`.",
         err=True,
     )
 
@@ -129,7 +129,8 @@ def say_other_size(wanted: list[str] | None) -> None:
 def start(nodes: list[str] | None, *, as_json: bool) -> None:
     """Start the local cluster in the background and wait until it is ready.
 
-    One that runs already is left as it is. The sandboxes of one that was killed, or kept them, start again.
+    If a cluster is already running, it is left unchanged. Sandboxes from a cluster that was killed, or stopped with
+    --keep, are restored.
     """
     from superlearner.cluster.local.launch import AlreadyRuns, start_daemon
     from superlearner.cluster.storage.connection_file import find_connection
@@ -147,7 +148,7 @@ def start(nodes: list[str] | None, *, as_json: bool) -> None:
     if as_json:
         print_json(described(connection) | {"started": running is None} | report.as_json())
         return
-    told = "The cluster is ready" if running is None else "A cluster runs already"
+    told = "The cluster is ready" if running is None else "A cluster is already running"
     click.echo(
         f"{told}: nodes {', '.join(connection.nodes)}; process {connection.pid}; {connection.plain_address}"
     )
@@ -221,14 +222,14 @@ def _kept(connection: ConnectionInfo, sandboxes: list[str], older: dict[str, flo
     """Say which sandboxes the next start brings back, and which of them not with their newest state, or not whole."""
     lost = _not_kept(connection)
     sandboxes = [id for id in sandboxes if id not in lost]
-    said = [f"{name}: cannot be brought back: {why}." for name, why in lost.items()]
+    said = [f"{name}: cannot be restored: {why}." for name, why in lost.items()]
     if not sandboxes:
         return said
     return [
         *said,
-        f"{_named(sandboxes)}: kept; the next start brings them back.",
+        f"{_named(sandboxes)}: kept; the next start restores them.",
         *(f"  {line}" for line in state_ages(older, "stop")),
-        *(f"  {id}: not saved whole: {lacks}" for id, lacks in _not_whole(connection, sandboxes).items()),
+        *(f"  {id}: not fully saved: {lacks}" for id, lacks in _not_whole(connection, sandboxes).items()),
     ]
 
 
@@ -243,24 +244,27 @@ def end_and_keep(connection: ConnectionInfo) -> None:
 
 
 @click.command()
-@click.option("--keep", is_flag=True, help="Keep the sandboxes on disk: the next start brings them back.")
+@click.option("--keep", is_flag=True, help="Keep the sandboxes on disk: the next start restores them.")
 @click.option(
-    "--yes", "-y", is_flag=True, help="Stop without a question, whatever is deleted or cannot be kept."
+    "--yes",
+    "-y",
+    is_flag=True,
+    help="Do not ask for confirmation, even if state is deleted or cannot be saved.",
 )
 @json_option
 def stop(*, keep: bool, yes: bool, as_json: bool) -> None:
-    """Stop the local cluster, delete its sandboxes with their checkpoints, and wait until it is gone.
+    """Stop the local cluster, delete its sandboxes with their checkpoints, and wait for it to exit.
 
-    In a terminal it asks first if there are sandboxes. With --keep they come back with the next start.
+    In a terminal it asks for confirmation if there are sandboxes. With --keep they are restored on the next start.
     """
     connection = found()
     if keep and not yes and (unsaved := _unsaved()):
-        refused = SuperlearnerError(" ".join(["Nothing was stopped, as states would be lost.", *unsaved]))
-        refused.advice = "Solve that first, or stop with --keep --yes and lose them."
+        refused = SuperlearnerError(" ".join(["Nothing was stopped, because state would be lost.", *unsaved]))
+        refused.advice = "Fix that first, or stop with --keep --yes and accept the loss."
         raise refused
     sandboxes = _stored(connection)
     if sandboxes and not (keep or yes or as_json) and sys.stdin.isatty():
-        what = f"This deletes {_named(sandboxes)} with all checkpoints; --keep would keep them. Go on?"
+        what = f"This deletes {_named(sandboxes)} with all checkpoints; --keep would keep them. Continue?"
         if not click.confirm(what):
             click.echo("Nothing was stopped.")
             return
@@ -274,7 +278,7 @@ def stop(*, keep: bool, yes: bool, as_json: bool) -> None:
             fate = {"kept": kept, "not_kept": lost, "before_stop": older, "not_whole": lacks}
         print_json(described(connection) | {"stopped": True} | fate)
         return
-    click.echo(f"The cluster (process {connection.pid}) is stopped.")
+    click.echo(f"The cluster (process {connection.pid}) has stopped.")
     if keep:
         for line in _kept(connection, sandboxes, older):
             click.echo(line)

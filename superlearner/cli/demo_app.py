@@ -1,4 +1,4 @@
-"""The application of ``superlearner demo``, a counter and a greeter, and a ledger for the examples of operations."""
+"""The demo application (a counter and a greeter), and a ledger used in the examples of operations."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ class Counter(GenServer):
             case "report":
                 return Reply({"value": state, "pid": str(self_()), "os_pid": os.getpid()}, state)
             case _:
-                raise ValueError(f"The counter knows 'increment' and 'report', not {request!r}.")
+                raise ValueError(f"The counter accepts 'increment' and 'report', not {request!r}.")
 
 
 class Greeter(GenServer):
@@ -53,7 +53,7 @@ class Ledger(GenServer):
             case "read":
                 return Reply((state, os.getpid()), state)
             case _:
-                raise ValueError(f"The ledger knows ('write', entry) and 'read', not {request!r}.")
+                raise ValueError(f"The ledger accepts ('write', entry) and 'read', not {request!r}.")
 
 
 def application() -> Any:

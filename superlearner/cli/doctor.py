@@ -1,4 +1,4 @@
-"""``doctor``: what is missing on this machine, and what to do about it."""
+"""``doctor``: check this machine for missing requirements and suggest fixes."""
 
 from __future__ import annotations
 
@@ -43,11 +43,11 @@ class Check:
         """Write the finding as one line.
 
         >>> print(Check("Chromium", ok=False, found="not found", advice="apt-get install it", needed=False).line())
-        missing  Chromium: not found (not needed to run) -> apt-get install it
+        missing  Chromium: not found (optional) -> apt-get install it
         """
         if self.ok:
             return f"ok       {self.name}: {self.found}"
-        optional = "" if self.needed else " (not needed to run)"
+        optional = "" if self.needed else " (optional)"
         return f"missing  {self.name}: {self.found}{optional} -> {self.advice}"
 
 
@@ -68,7 +68,7 @@ def packages() -> Iterator[Check]:
             "package superlearner",
             ok=False,
             found="not installed",
-            advice="run `pip install -e .` in its folder",
+            advice="run `pip install -e .` in its directory",
         )
         return
     for text in wanted:
@@ -82,7 +82,7 @@ def packages() -> Iterator[Check]:
         except importlib.metadata.PackageNotFoundError:
             version = ""
         good = bool(version) and requirement.specifier.contains(version, prereleases=True)
-        advice = f"run `{install_command('' if core else 'lab')}` (wants {requirement.specifier})"
+        advice = f"run `{install_command('' if core else 'lab')}` (requires {requirement.specifier})"
         yield Check(f"package {requirement.name}", good, version or "not installed", advice, needed=core)
 
 
@@ -104,7 +104,7 @@ def machine() -> Iterator[Check]:
 
     yield Check("cores", CPU_COUNT >= 2, str(CPU_COUNT), "it works on one core, but slowly", needed=False)
     memory = min(psutil.virtual_memory().available, MEMORY_LIMIT - (container_memory() or 0))
-    yield Check("free memory", memory >= 2**30, size(memory), "end other programs, or start fewer nodes")
+    yield Check("free memory", memory >= 2**30, size(memory), "close other programs, or start fewer nodes")
 
 
 def disks() -> Iterator[Check]:
@@ -114,14 +114,16 @@ def disks() -> Iterator[Check]:
         # The runtime directory, often in memory, holds one small file.
         enough = free >= (FULL if name == "runtime directory" else ROOM)
         if not os.access(path, os.W_OK | os.X_OK):
-            yield Check(name, ok=False, found=f"{path} cannot be written", advice="let this user write there")
-        yield Check(f"free disk of the {name}", enough, f"{size(free)} in {path}", "make room there")
+            yield Check(name, ok=False, found=f"{path} is not writable", advice="give this user write access")
+        yield Check(
+            f"free disk space for the {name}", enough, f"{size(free)} in {path}", "free up disk space"
+        )
 
 
 def kernel() -> Iterator[Check]:
     """Look for what keeps sandboxes from outliving their node: /proc and prctl."""
     proc = Path("/proc/self/stat").exists()
-    yield Check("/proc", proc, "readable" if proc else "not there", "run on Linux, with /proc mounted")
+    yield Check("/proc", proc, "readable" if proc else "not available", "run on Linux, with /proc mounted")
     try:
         flag = ctypes.c_int()
         works = ctypes.CDLL(None).prctl(PR_GET_CHILD_SUBREAPER, ctypes.byref(flag), 0, 0, 0) == 0
@@ -140,7 +142,7 @@ def runtime() -> Iterator[Check]:
     from superlearner._util.paths import runtime_dir
     from superlearner.errors import SuperlearnerError
 
-    advice = "set SUPERLEARNER_RUNTIME_DIR to a directory of your own"
+    advice = "set SUPERLEARNER_RUNTIME_DIR to a directory that you own"
     try:
         path = runtime_dir()
         mode = stat.S_IMODE(path.stat().st_mode)
@@ -187,7 +189,7 @@ def examine() -> list[Check]:
 @click.command()
 @json_option
 def doctor(*, as_json: bool) -> None:
-    """Tell what is missing on this machine; the exit code is 1 if something needed is."""
+    """Check this machine for missing requirements; exits with code 1 if a required one is missing."""
     checks = examine()
     healthy = all(check.ok for check in checks if check.needed)
     if as_json:

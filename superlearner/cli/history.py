@@ -16,24 +16,24 @@ from superlearner.views.text.sentences import told
 
 
 @click.command()
-@click.option("--sandbox", help="Only what happened to this sandbox.")
-@click.option("--kind", help="Only events of this kind, such as process_exited.")
-@click.option("--since", default=0, show_default=True, help="Only events after this number.")
+@click.option("--sandbox", help="Show only events for this sandbox.")
+@click.option("--kind", help="Show only events of this kind, such as process_exited.")
+@click.option("--since", default=0, show_default=True, help="Show only events after this sequence number.")
 @page_options
 @json_option
 def history(
     sandbox: str | None, kind: str | None, since: int, *, show: bool, save: Path | None, as_json: bool
 ) -> None:
-    """Print the event log of the local cluster, oldest first; also when the cluster has ended.
+    """Print the event log of the local cluster, oldest first. Works after the cluster has stopped, too.
 
-    With --open or --save it is a web page that shows the cluster at every moment.
+    With --open or --save, the log becomes a web page that replays the run.
     """
     if show or save is not None:
         from superlearner.cluster.client.history import open_history
         from superlearner.views.stage.playback import record_of
 
         page = write_page(record_of(open_history()), real=True, title="A recorded run", save=save, show=show)
-        print_json({"written": str(page)}) if as_json else click.echo(f"Written: {page}")
+        print_json({"written": str(page)}) if as_json else click.echo(f"Wrote {page}")
         return
     from superlearner.cluster.client.history import History
     from superlearner.cluster.storage.connection_file import journal_path
@@ -48,9 +48,9 @@ def history(
         return
     known = {event.sandbox for event in log.events() if event.sandbox}
     if sandbox is None or sandbox in known:
-        click.echo("No such event yet.")
+        click.echo("No matching events yet.")
         return
-    click.echo(f"No event names a sandbox {sandbox!r}. {did_you_mean(sandbox, known)}".rstrip())
+    click.echo(f"No event mentions the sandbox {sandbox!r}. {did_you_mean(sandbox, known)}".rstrip())
 
 
 def event_table(events: list[Event]) -> str:

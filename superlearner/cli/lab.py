@@ -1,4 +1,4 @@
-"""``lab``: JupyterLab on copies of the lessons, with a running cluster behind it."""
+"""``lab``: run JupyterLab on copies of the lessons, backed by a local cluster."""
 
 from __future__ import annotations
 
@@ -35,12 +35,12 @@ class LabFailed(SuperlearnerError):
     """JupyterLab could not be started."""
 
     code = "lab_failed"
-    advice = "`superlearner doctor` tells what this machine lacks."
+    advice = "Run `superlearner doctor` to check for missing requirements."
 
 
 @click.command()
 @click.argument("folder", metavar="[DIR]", required=False, type=click.Path(file_okay=False, path_type=Path))
-@click.option("--no-browser", is_flag=True, help="Print the address, and open no browser.")
+@click.option("--no-browser", is_flag=True, help="Print the URL without opening a browser.")
 @click.option(
     "--port", type=click.IntRange(1, 65535), default=8888, show_default=True, help="The first port to try."
 )
@@ -48,11 +48,11 @@ class LabFailed(SuperlearnerError):
 def lab(folder: Path | None, port: int, nodes: list[str] | None, *, no_browser: bool) -> None:
     """Open JupyterLab on your own copies of the notebooks, with a running cluster.
 
-    They lie in ~/superlearner. What is there is never overwritten; a notebook that is missing is copied anew.
-    With DIR, JupyterLab opens there: on what it holds, or on new copies if it does not exist yet.
+    The copies are in ~/superlearner. Existing files are never overwritten; missing notebooks are copied again. With
+    DIR, JupyterLab opens that directory, which is filled with fresh copies if it does not exist yet.
 
-    A cluster that runs already is used and stays when you leave; else one is started, and stopped at the end.
-    Its sandboxes are kept on disk, and the next start brings them back. Ctrl-C stops everything.
+    If a cluster is already running, it is used and left running. Otherwise one is started, and stopped on exit; its
+    sandboxes are kept on disk and restored on the next start. Ctrl-C stops everything.
     """
     if importlib.util.find_spec("jupyterlab") is None:
         raise LabFailed(f"JupyterLab is not installed: run `{install_command('lab')}`.")
@@ -66,7 +66,7 @@ def lab(folder: Path | None, port: int, nodes: list[str] | None, *, no_browser: 
         ):
             serve(server, root)
     except KeyboardInterrupt:
-        click.echo("JupyterLab is stopped.", err=True)
+        click.echo("JupyterLab has stopped.", err=True)
 
 
 def notebooks(folder: Path | None) -> Path:
@@ -90,7 +90,7 @@ def local_cluster(nodes: list[str] | None, *, quiet: bool = False) -> Iterator[N
     running = find_connection()
     if running is not None:
         if not quiet:
-            click.echo(f"Using the cluster that runs already: nodes {', '.join(running.nodes)}.")
+            click.echo(f"Using the running cluster: nodes {', '.join(running.nodes)}.")
         say_other_size(nodes)
         yield
         return
@@ -100,7 +100,7 @@ def local_cluster(nodes: list[str] | None, *, quiet: bool = False) -> Iterator[N
         if not quiet:
             click.echo(
                 f"The cluster is ready: nodes {', '.join(started.nodes)}.\n"
-                "It ends with this command. Its sandboxes are kept, and the next start brings them back."
+                "It stops when this command exits. Its sandboxes are kept, and the next start restores them."
             )
             report.collect(cluster.look)
             report.show()
@@ -185,7 +185,7 @@ def serve(server: JupyterLab, root: Path) -> None:
     listened = follow(server.process, f"{first_page(root)}?token={server.token}")
     code = server.process.wait()
     if code != 0 or not listened:
-        raise LabFailed(f"JupyterLab ended with exit code {code}.")
+        raise LabFailed(f"JupyterLab exited with code {code}.")
 
 
 def follow(server: subprocess.Popen[str], page: str) -> bool:
@@ -201,9 +201,9 @@ def follow(server: subprocess.Popen[str], page: str) -> bool:
             address = line.removeprefix(LISTENS).strip().rstrip("/")
             click.echo(
                 f"JupyterLab: {address}{page}\n"
-                "In a browser that has opened it:\n"
-                f"  the dashboard alone: {address}/{PREFIX}/dashboard\n"
-                f"  the operations: {address}/{PREFIX}/\n"
+                "After opening that URL:\n"
+                f"  standalone dashboard: {address}/{PREFIX}/dashboard\n"
+                f"  operations: {address}/{PREFIX}/\n"
                 "Press Ctrl-C to stop."
             )
         elif not listens:

@@ -1,4 +1,4 @@
-"""``nemesis``: real faults on a schedule while clients work; then everything is healed, awaited and checked."""
+"""``nemesis``: inject real faults under client load, then heal the cluster and check the history."""
 
 from __future__ import annotations
 
@@ -65,7 +65,7 @@ def _faults(_ctx: click.Context, _param: click.Parameter, value: str | None) -> 
     names = tuple(filter(None, (value or "").split(",")))
     for name in names:
         if name not in FAULTS:
-            raise click.BadParameter(f"{name!r} is none of: {', '.join(FAULTS)}.")
+            raise click.BadParameter(f"{name!r} is not one of: {', '.join(FAULTS)}.")
     return names or FAULTS
 
 
@@ -73,38 +73,38 @@ def _small(_ctx: click.Context, _param: click.Parameter, value: Path | None) -> 
     """Refuse a disk that others need, too."""
     if value is not None and shutil.disk_usage(value).total > MOST_DISK:
         raise click.BadParameter(
-            f"{value} is on a disk of more than {MOST_DISK // 2**30} GiB, which would be filled. Make a small one: "
-            "`mkdir /tmp/small && sudo mount -t tmpfs -o size=512m tmpfs /tmp/small`."
+            f"{value} is on a disk larger than {MOST_DISK // 2**30} GiB, which would be filled up. Create a small "
+            "one: `mkdir /tmp/small && sudo mount -t tmpfs -o size=512m tmpfs /tmp/small`."
         )
     return value
 
 
 @click.command()
-@click.option("--seeds", default=5, show_default=True, type=click.IntRange(1), help="How many seeds to play.")
-@click.option("--seed", type=int, help="Play only this seed, and print its report.")
-@click.option("--first", default=0, show_default=True, help="The first of the seeds.")
+@click.option("--seeds", default=5, show_default=True, type=click.IntRange(1), help="Number of seeds to run.")
+@click.option("--seed", type=int, help="Run only this seed and print its report.")
+@click.option("--first", default=0, show_default=True, help="The first seed.")
 @click.option(
     "--seconds",
     default=5.0,
     show_default=True,
     type=click.FloatRange(1.0, 3600.0),
-    help="How long each seed breaks things.",
+    help="How long to inject faults for each seed.",
 )
 @click.option(
-    "--faults", metavar="NAME,NAME,...", callback=_faults, help="Only these faults; all by default."
+    "--faults", metavar="NAME,NAME,...", callback=_faults, help="Inject only these faults; all by default."
 )
 @click.option(
     "--state",
     metavar="MIB",
     type=click.IntRange(1),
-    help="Add a sandbox with a state of that size, which changes.",
+    help="Add a sandbox with a changing state of this size.",
 )
 @click.option(
     "--disk",
     metavar="DIR",
     type=click.Path(exists=True, file_okay=False, writable=True, path_type=Path),
     callback=_small,
-    help="Keep the cluster's files there, and fill that disk, too. Give it a small one of its own.",
+    help="Store the cluster's files here and inject disk-full faults. Use a small, dedicated file system.",
 )
 @json_option
 def nemesis(
@@ -118,12 +118,12 @@ def nemesis(
     disk: Path | None,
     as_json: bool,
 ) -> None:
-    """Break a real local cluster by a seeded schedule while clients work, and check its promises.
+    """Inject seeded faults into a real local cluster under client load, and check its guarantees.
 
-    Each seed has a cluster of its own. Its schedule follows from the seed; how faults and calls meet does not,
-    so a seed that broke a promise may keep it the next time: its history is written to a file.
+    Each seed runs on its own cluster. The seed fixes the fault schedule but not how faults and calls interleave, so a
+    failure may not reproduce; its history is saved to a file.
 
-    The exit code is 0 when every promise was kept, 1 when one was broken, and 3 when that is not known.
+    The exit code is 0 if all guarantees held, 1 if one was violated, and 3 if the result is inconclusive.
     """
     plan = Plan(seconds, faults, state, disk)
     chosen = range(first, first + seeds) if seed is None else range(seed, seed + 1)
@@ -153,7 +153,7 @@ def _history(trial: NemesisReport) -> Path:
 
 
 def _told(trial: NemesisReport, plan: Plan) -> str:
-    return f"{trial}\nHistory: {_history(trial)}\nRun it again: {plan.command(trial.schedule.seed)}"
+    return f"{trial}\nHistory: {_history(trial)}\nReproduce: {plan.command(trial.schedule.seed)}"
 
 
 def _figures(trials: list[NemesisReport]) -> dict[str, Any]:
@@ -196,17 +196,14 @@ def _summary(trials: list[NemesisReport], plan: Plan) -> dict[str, Any]:
 def _sentence(trials: list[NemesisReport]) -> str:
     figures = _figures(trials)
     words = {
-        True: "every promise was kept",
-        False: "a promise was broken",
-        None: "not everything could be judged",
+        True: "all guarantees held",
+        False: "a guarantee was violated",
+        None: "some checks were inconclusive",
     }
     typical, worst = figures["recovery_median"], figures["recovery_worst"]
-    recovered = (
-        "" if typical is None else f" Answers after a fault: {typical:.2f} s median, {worst:.2f} s worst."
-    )
+    recovered = "" if typical is None else f" Recovery time: {typical:.2f} s median, {worst:.2f} s worst."
     return (
-        f"{fmt.count(figures['seeds'], 'seed')}, {fmt.count(figures['faults'], 'fault')}, "
-        f"{figures['operations']:,} operations (real): {words[_verdict(trials)]}. "
-        f"Runs with lost writes: {figures['lost']}, with two owners: {figures['two_owners']}, "
-        f"with doubled effects: {figures['doubled']}.{recovered}"
+        f"{fmt.count(figures['seeds'], 'seed')}, {fmt.count(figures['faults'], 'fault')}, {figures['operations']:,} "
+        f"operations (real): {words[_verdict(trials)]}. Runs with lost writes: {figures['lost']}, with two owners: "
+        f"{figures['two_owners']}, with duplicated effects: {figures['doubled']}.{recovered}"
     )

@@ -1,4 +1,4 @@
-"""``op`` and ``openapi``: every operation as a command, made from its declaration."""
+"""``op`` and ``openapi``: every operation as a command, generated from its declaration."""
 
 from __future__ import annotations
 
@@ -67,9 +67,9 @@ class OperationCommands(click.Group):
 @click.option("--json", "as_json", is_flag=True, help="List them as one JSON document.")
 @click.pass_context
 def op(ctx: click.Context, *, list_them: bool, as_json: bool) -> None:
-    """Run an operation on the local cluster, or through a server. `op NAME --help` tells what it takes.
+    """Run an operation on the local cluster, or through a server. See `op NAME --help` for its parameters.
 
-    The result is one JSON document. `op new NAME` writes the module of an operation of your own, with its test.
+    The result is one JSON document. `op new NAME` generates a module and a test for your own operation.
     """
     if ctx.invoked_subcommand is not None:
         return
@@ -105,8 +105,8 @@ async def _learned() -> Registry:
             async with asyncio.timeout(OFFERS_TIMEOUT), await connect() as cluster:
                 await table.learn(cluster)
     except (SuperlearnerError, TimeoutError, OSError) as error:
-        why = str(error) or f"It has not answered within {OFFERS_TIMEOUT:g} s."
-        click.echo(f"What others have registered in the local cluster is not known. {why}", err=True)
+        why = str(error) or f"It did not respond within {OFFERS_TIMEOUT:g} s."
+        click.echo(f"Could not list the custom operations registered in the local cluster. {why}", err=True)
     return table.all
 
 
@@ -121,7 +121,11 @@ def listed() -> list[str]:
             mark = "!" if one.dangerous else " "
             what = re.split("[;:] ", one.summary)[0].removesuffix(".")
             lines.append(fmt.shorten(f"  {one.name:<22} {one.access:<7} {mark} {what}", WIDTH))
-    return [*lines, "", 'Those with "!" ask for --confirm. `superlearner op NAME --help` tells the rest.']
+    return [
+        *lines,
+        "",
+        '"!" requires --confirm. Use `superlearner op NAME --help` for details.',
+    ]
 
 
 def described(operation: Operation) -> dict[str, Any]:
@@ -157,15 +161,16 @@ def command_of(operation: Operation) -> click.Command:
         )
     parameters += [
         click.Option(
-            ["--url"], help="Ask a server there (as `superlearner serve` prints it), not the local cluster."
+            ["--url"],
+            help="Use the server at this URL (printed by `superlearner serve`) instead of the local cluster.",
         ),
         click.Option(
             ["--token-file"],
             type=click.Path(path_type=Path),
-            help="With --url: its token file, or one with a token.",
+            help="With --url: the server's token file, or a file containing one token.",
         ),
         click.Option(
-            ["--json", "as_json"], is_flag=True, help="Print a failure as JSON, too, as the result is anyway."
+            ["--json", "as_json"], is_flag=True, help="Print errors as JSON too; results are always JSON."
         ),
     ]
 
@@ -173,13 +178,13 @@ def command_of(operation: Operation) -> click.Command:
         url: str | None, token_file: Path | None, *, confirm: bool = False, as_json: bool, **words: Any
     ) -> None:
         if token_file is not None and url is None:
-            raise click.UsageError("--token-file is for a server: give its --url, too.")
+            raise click.UsageError("--token-file requires --url.")
         body = run_operation(operation, words, confirm=confirm, url=url, token_file=token_file)
         if body:
             click.echo(json.dumps(json.loads(body), indent=2))
 
     notes = [operation.summary, operation.description]
-    notes.append(f"Access: {operation.access}. Time limit: {operation.timeout:g} s.")
+    notes.append(f"Access: {operation.access}. Timeout: {operation.timeout:g} s.")
     notes.append(f"{operation.method} {operation.route.path}")
     fields = operation.params.model_fields
     notes += [f"{name.upper()}: {fields[name].description or ''}" for name in operation.in_path]

@@ -1,4 +1,4 @@
-"""``op new NAME``: write the module of an operation, and its test."""
+"""``op new NAME``: generate a module and a test for a new operation."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import click
 from superlearner.cli.output import json_option, print_json
 from superlearner.errors import SuperlearnerError
 
-_MODULE = '''"""An operation of our own: {name}."""
+_MODULE = '''"""The custom operation {name}."""
 
 from __future__ import annotations
 
@@ -17,25 +17,25 @@ from superlearner.arsenal import AwaitedCluster, Field, Params, Result, operatio
 
 
 class {title}Params(Params):
-    """What {name} takes."""
+    """The parameters of {name}."""
 
     node: str | None = Field(None, description="Only the sandboxes on this node.")
 
 
 class {title}Result(Result):
-    """What {name} tells."""
+    """The result of {name}."""
 
-    sandboxes: int = Field(description="How many there are.")
+    sandboxes: int = Field(description="The number of sandboxes.")
 
 
 @operation("GET", "/{path}", access="read", timeout=5.0)
 async def {name}(cluster: AwaitedCluster, params: {title}Params) -> {title}Result:
-    """Say in one sentence what it does."""
+    """Describe what it does in one sentence."""
     found = await cluster.sandboxes(node=params.node)
     return {title}Result(sandboxes=len(found))
 '''
 
-_TEST = '''"""{name} does what it says, on a real cluster."""
+_TEST = '''"""Test {name} on a real cluster."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ import superlearner as sl
 
 @pytest.fixture
 def cluster():
-    """A cluster of one node."""
+    """A one-node cluster."""
     with sl.Cluster(nodes=1) as running:
         yield running
 
@@ -75,20 +75,18 @@ class NotWritten(SuperlearnerError):
     "--folder",
     type=click.Path(exists=True, file_okay=False, path_type=Path),
     default=Path(),
-    help="Where the two files go; here by default.",
+    help="The directory for the two files; the current directory by default.",
 )
 @json_option
 def new(name: str, folder: Path, *, as_json: bool) -> None:
-    """Write a module with an operation called NAME, and its test; both work as they are."""
+    """Generate a module with an operation called NAME, and its test; both run unmodified."""
     if not (name.isidentifier() and name.islower() and not name.startswith("_")):
-        raise NotWritten(f"{name!r} is no name for an operation: write small letters, digits and _.")
+        raise NotWritten(f"{name!r} is not a valid operation name: use lowercase letters, digits and _.")
     module = folder / f"{name}_operation.py"
     test = folder / f"test_{name}_operation.py"
     for path in (module, test):
         if path.exists():
-            raise NotWritten(
-                f"{path} is there already; nothing was written. Choose another name or --folder."
-            )
+            raise NotWritten(f"{path} already exists; nothing was written. Choose another name or --folder.")
     title = "".join(word.capitalize() for word in name.split("_"))
     words = {"name": name, "title": title, "path": name.replace("_", "-"), "module": module.stem}
     module.write_text(_MODULE.format(**words), encoding="utf-8")
@@ -96,11 +94,9 @@ def new(name: str, folder: Path, *, as_json: bool) -> None:
     if as_json:
         print_json({"module": str(module), "test": str(test)})
         return
-    click.echo(f"Written: {module} and {test}. Try it with `pytest {test}`.")
-    click.echo(f"From a notebook, for the whole cluster: `cluster.ops.register({module.stem}.{name})`.")
+    click.echo(f"Wrote {module} and {test}. Try it with `pytest {test}`.")
+    click.echo(f"To register it cluster-wide from a notebook: `cluster.ops.register({module.stem}.{name})`.")
     click.echo(
-        f"To have it in one server: `superlearner serve --operations {module.stem}`, from that folder."
+        f"To load it in one server: `superlearner serve --operations {module.stem}`, from that directory."
     )
-    click.echo(
-        f"To have it everywhere, name it in the pyproject.toml of your package:\n{_POINT.format(**words)}"
-    )
+    click.echo(f"To load it everywhere, add it to your package's pyproject.toml:\n{_POINT.format(**words)}")

@@ -1,4 +1,4 @@
-"""How commands print for programs: one JSON document; and write a file. (For people, the views write text.)"""
+"""JSON and file output for commands. Human-readable text comes from the views."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""``--save`` and ``--open``: a run as a web page that plays by itself."""
+"""``--save`` and ``--open``: export a run as a self-contained replay page."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def page_options(command: F) -> F:
     """Add ``--open`` and ``--save`` to a command; it gets `show` and `save`."""
     file = click.Path(dir_okay=False, writable=True, path_type=Path)
     save = click.option(
-        "--save", type=file, help="Write the run to this file, as a web page that plays by itself."
+        "--save", type=file, help="Save the run to this file as a self-contained replay page."
     )
     return click.option("--open", "show", is_flag=True, help="Show the run in your browser.")(save(command))
 

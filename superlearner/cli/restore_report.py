@@ -1,4 +1,4 @@
-"""What a start of the local cluster has restored, according to the cluster and not to the files that it found."""
+"""Report what a start of the local cluster restored, according to the cluster rather than the files on disk."""
 
 from __future__ import annotations
 
@@ -66,12 +66,12 @@ class RestoreReport:
         for id, why in self.state_lost.items():
             if (at := stored.get(id)) is not None:
                 self.state_lost[id] = (
-                    f"{why}; it runs with its state of {time.strftime('%F %T', time.localtime(at))}"
+                    f"{why}; it resumed with its state from {time.strftime('%F %T', time.localtime(at))}"
                 )
             elif id in stored:
                 self.restored.remove(id)
                 self.before_crash.pop(id, None)
-                self.state_lost[id] = f"{why}; it runs with its initial state"
+                self.state_lost[id] = f"{why}; it started with its initial state"
 
     def as_json(self) -> dict[str, Any]:
         """Return the report for programs."""
@@ -90,20 +90,20 @@ class RestoreReport:
             from superlearner.views.text import numbers as fmt
 
             click.echo(
-                f"Brought back {fmt.count(len(self.restored), 'sandbox', 'sandboxes')} of the run before."
+                f"Restored {fmt.count(len(self.restored), 'sandbox', 'sandboxes')} from the previous run."
             )
         for line in state_ages(self.before_crash):
             click.echo(f"  {line}")
         for id, why in self.state_lost.items():
             click.echo(f"Lost state: {id} ({why}).", err=True)
         for name, why in self.not_restored.items():
-            click.echo(f"Not brought back: {name} ({why}). Its other files are kept.", err=True)
+            click.echo(f"Not restored: {name} ({why}). Its other files are kept.", err=True)
         if self.starting:
             click.echo(f"Still starting: {', '.join(self.starting)}. `superlearner ls` shows the outcome.")
         for path in self.damaged_journals:
             click.echo(
-                f"The journal was damaged, so a new one has begun; the old one is kept as {path}. "
-                "When the last run ended is not known."
+                f"The journal was corrupt, so a new one was started; the old one is kept as {path}. The end time of "
+                "the last run is unknown."
             )
 
 
@@ -157,15 +157,15 @@ def state_ages(before_end: dict[str, float | None], end: str = "crash") -> list[
     """Say how old each restored state is: first those without one, then the oldest.
 
     >>> state_ages({"hall": 0.0, "shop": 4.2, "till": None})
-    ['till: no state was stored; it begins anew', 'shop: state stored 4.2 s before the crash', \
-'hall: state stored at the last sign of life before the crash']
+    ['till: no state was stored; it starts from scratch', 'shop: state stored 4.2 s before the crash', \
+'hall: state stored at the last heartbeat before the crash']
     """
     from superlearner.views.text import numbers as fmt
 
     def said(id: str, age: float | None) -> str:
         if age is None:
-            return f"{id}: no state was stored; it begins anew"
-        before = f"{fmt.seconds(age)} before" if age else "at the last sign of life before"
+            return f"{id}: no state was stored; it starts from scratch"
+        before = f"{fmt.seconds(age)} before" if age else "at the last heartbeat before"
         return f"{id}: state stored {before} the {end}"
 
     oldest = sorted(before_end.items(), key=lambda one: (one[1] is not None, -(one[1] or 0.0), one[0]))

@@ -25,23 +25,32 @@ class NotServed(SuperlearnerError):
     """The server could not be started."""
 
     code = "not_served"
-    advice = "`superlearner serve --help` tells the options."
+    advice = "See `superlearner serve --help` for the options."
 
 
 @click.command()
 @click.option("--host", default="127.0.0.1", show_default=True, help="The address to listen on.")
 @click.option(
-    "--port", type=click.IntRange(0, 65535), default=0, show_default=True, help="0: the system chooses one."
+    "--port",
+    type=click.IntRange(0, 65535),
+    default=0,
+    show_default=True,
+    help="The port to listen on; 0 picks a free one.",
 )
 @click.option(
     "--token-file",
     type=click.Path(dir_okay=False, path_type=Path),
-    help="Who may do what; made where there is none. By default tokens.json in the state directory.",
+    help="The token file; created if missing. By default tokens.json in the state directory.",
 )
-@click.option("--name", "names", multiple=True, help="Another host name by which this server may be asked.")
-@click.option("--operations", "modules", multiple=True, help="Import path of a module with more operations.")
+@click.option("--name", "names", multiple=True, help="An additional host name that this server accepts.")
 @click.option(
-    "--json", "as_json", is_flag=True, help="Print one JSON document instead of text, once it serves."
+    "--operations", "modules", multiple=True, help="Import path of a module with additional operations."
+)
+@click.option(
+    "--json",
+    "as_json",
+    is_flag=True,
+    help="Print one JSON document instead of text, once the server is ready.",
 )
 @nodes_option
 def serve(
@@ -54,10 +63,10 @@ def serve(
     *,
     as_json: bool,
 ) -> None:
-    """Serve every operation and the dashboard over HTTP, to callers that show a token. Ctrl-C stops it.
+    """Serve every operation and the dashboard over HTTP, with token authentication. Ctrl-C stops it.
 
-    A cluster that runs already is used and stays; else one is started, and stopped at the end. Its sandboxes are
-    kept on disk, and the next start brings them back.
+    If a cluster is already running, it is used and left running. Otherwise one is started, and stopped on exit; its
+    sandboxes are kept on disk and restored on the next start.
     """
     from superlearner.arsenal.registry import add, shared
 
@@ -70,11 +79,12 @@ def serve(
             if error.name != module:
                 raise
             raise NotServed(
-                f"There is no module {module!r} here or among what is installed; nothing was served."
+                f"The module {module!r} was not found here or among the installed packages; the server was not "
+                "started."
             ) from None
     with suppress(KeyboardInterrupt), stops_cleanly(), local_cluster(nodes, quiet=as_json):
         asyncio.run(_serve(host, port, token_file, names, None, as_json=as_json))
-    click.echo("The server is stopped.", err=True)
+    click.echo("The server has stopped.", err=True)
 
 
 async def _serve(
@@ -95,7 +105,7 @@ async def _serve(
         served = Server(connect, token_file or token_path(), host=host, port=port, names=names, limits=limits)
     except OSError as error:
         raise NotServed(
-            f"Nothing can listen at {host}, port {port}: {error.strerror}. Nothing was served."
+            f"Cannot listen on {host}, port {port}: {error.strerror}. The server was not started."
         ) from None
     try:
         served.announce()
@@ -104,11 +114,12 @@ async def _serve(
             print_json(info)
         else:
             click.echo(
-                f"The dashboard: {served.url}/dashboard\n"
-                f"The operations: {info['url']}/\n"
-                "A browser asks for a name and a password: any name, and what\n"
+                f"Dashboard: {served.url}/dashboard\n"
+                f"Operations: {info['url']}/\n"
+                "When the browser asks you to log in, use any user name and the password that\n"
                 "`superlearner token show read` prints.\n"
-                f"The tokens: {info['token_file']}\nPress Ctrl-C to stop."
+                f"Tokens: {info['token_file']}\n"
+                "Press Ctrl-C to stop."
             )
         await asked_to_stop()
     finally:

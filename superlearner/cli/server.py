@@ -1,4 +1,4 @@
-"""The JupyterLab process that ``superlearner lab`` looks after: it stops when the command does, however that ends."""
+"""The JupyterLab child process of ``superlearner lab``; it stops whenever the command exits."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Ctrl-C, SIGTERM and a closed terminal all mean the same to a command: clean up, then end."""
+"""Handle Ctrl-C, SIGTERM and a closed terminal alike: clean up, then exit."""
 
 from __future__ import annotations
 

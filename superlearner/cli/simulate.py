@@ -1,4 +1,4 @@
-"""``simulate``: the control plane against seeded faults in virtual time; what breaks is shrunk and can be replayed."""
+"""``simulate``: test the control plane against seeded faults in virtual time; shrink failures for replay."""
 
 from __future__ import annotations
 
@@ -22,23 +22,25 @@ def _numbers(_ctx: click.Context, _param: click.Parameter, value: str | None) ->
     try:
         return None if value is None else tuple(map(int, filter(None, value.split(","))))
     except ValueError:
-        raise click.BadParameter(f"{value!r} must be numbers with commas between, such as 0,3,7.") from None
+        raise click.BadParameter(f"{value!r} must be comma-separated numbers, such as 0,3,7.") from None
 
 
 @click.command()
 @click.option(
-    "--seeds", default=100, show_default=True, type=click.IntRange(1), help="How many seeds to play."
+    "--seeds", default=100, show_default=True, type=click.IntRange(1), help="Number of seeds to run."
 )
-@click.option("--seed", type=int, help="Play only this seed, and print its schedule.")
-@click.option("--first", default=0, show_default=True, help="The first of the seeds.")
+@click.option("--seed", type=int, help="Run only this seed and print its schedule.")
+@click.option("--first", default=0, show_default=True, help="The first seed.")
 @click.option(
-    "--steps", metavar="N,N,...", callback=_numbers, help="With --seed: only these steps of its schedule."
+    "--steps", metavar="N,N,...", callback=_numbers, help="With --seed: run only these steps of its schedule."
 )
-@click.option("--nodes", type=click.IntRange(1), help="How many nodes.  [default: 3 to 5, by the seed]")
 @click.option(
-    "--sandboxes", type=click.IntRange(1), help="How many sandboxes.  [default: 1 to 3, by the seed]"
+    "--nodes", type=click.IntRange(1), help="Number of nodes.  [default: 3 to 5, chosen by the seed]"
 )
-@click.option("--trace", is_flag=True, help="With --seed: print what the control plane was told and said.")
+@click.option(
+    "--sandboxes", type=click.IntRange(1), help="Number of sandboxes.  [default: 1 to 3, chosen by the seed]"
+)
+@click.option("--trace", is_flag=True, help="With --seed: print the control plane's events and instructions.")
 @page_options
 @json_option
 def simulate(
@@ -54,13 +56,13 @@ def simulate(
     save: Path | None,
     as_json: bool,
 ) -> None:
-    """Play the control plane in virtual time against seeded faults, and check its promises after every step.
+    """Run the control plane in virtual time against seeded faults, and check its guarantees after every step.
 
-    Nothing real is started. The exit code is 1 if a promise was broken; the seed is printed with the shortest
-    schedule that still breaks it, and the command that replays it.
+    No real cluster is started. The exit code is 1 if a guarantee was violated; the seed is printed with the shortest
+    schedule that still fails, and the command that replays it.
     """
     if seed is None and (steps is not None or trace or show or save is not None):
-        raise click.UsageError("--steps, --trace, --open and --save go with --seed.")
+        raise click.UsageError("--steps, --trace, --open and --save require --seed.")
     size = Size(nodes, sandboxes)
     if seed is None:
         _play_many(range(first, first + seeds), size, as_json=as_json)
@@ -71,7 +73,7 @@ def simulate(
 
             record = record_from(told_by(report.recorded))
             page = write_page(record, real=False, title=f"Simulated run {seed}", save=save, show=show)
-            click.echo(f"Written: {page}", err=True)
+            click.echo(f"Wrote {page}", err=True)
         raise SystemExit(0 if report.ok else 1)
 
 
@@ -93,7 +95,7 @@ def _play_one(seed: int, size: Size, steps: tuple[int, ...] | None, *, trace: bo
     if steps is not None:
         if not set(steps) <= set(range(len(schedule.steps))):
             raise click.UsageError(
-                f"The steps of seed {seed} are numbered 0 to {len(schedule.steps) - 1}: --steps names others."
+                f"The steps of seed {seed} are numbered 0 to {len(schedule.steps) - 1}: --steps is out of range."
             )
         schedule = schedule.only(steps)
     report = play(schedule, trace=trace)
@@ -135,11 +137,13 @@ def _play_many(seeds: range, size: Size, *, as_json: bool) -> None:
         for report in failed:
             click.echo(f"{report}\nReplay: {_command(report.schedule, size)}\n")
         verdict = (
-            "every promise was kept" if not reports else f"{fmt.count(len(reports), 'seed')} broke a promise"
+            "all guarantees held"
+            if not reports
+            else f"{fmt.count(len(reports), 'seed')} violated a guarantee"
         )
         click.echo(f"{fmt.count(len(seeds), 'seed')}, {steps:,} steps (simulated): {verdict}.")
         common = ", ".join(f"{count:,} {kind}" for kind, count in events.most_common(8))
-        click.echo(f"Among what happened: {common}.")
+        click.echo(f"Events included: {common}.")
     raise SystemExit(0 if not reports else 1)
 
 
@@ -150,7 +154,9 @@ def _shrunk(report: Report) -> Report:
 
     if len(report.schedule.steps) > MAX_SHOWN:
         return report  # each try would take long, and thousands would be needed
-    click.echo(f"Seed {report.schedule.seed} broke a promise; looking for a shorter schedule ...", err=True)
+    click.echo(
+        f"Seed {report.schedule.seed} violated a guarantee; looking for a shorter schedule ...", err=True
+    )
     return play(shrink(report.schedule))
 
 

@@ -1,4 +1,4 @@
-"""``token``: who may ask the server of ``superlearner serve``, and for what."""
+"""``token``: manage the access tokens for ``superlearner serve``."""
 
 from __future__ import annotations
 
@@ -18,20 +18,20 @@ if TYPE_CHECKING:
 _file = click.option(
     "--token-file",
     type=click.Path(dir_okay=False, path_type=Path),
-    help="Another file than tokens.json in the state directory.",
+    help="The token file; by default tokens.json in the state directory.",
 )
 
 
 class NoToken(SuperlearnerError):
-    """There is no token of that name, or one already; nothing was changed."""
+    """There is no token of that name, or one already exists; nothing was changed."""
 
     code = "no_token"
-    advice = "`superlearner token list` names those there are."
+    advice = "Use `superlearner token list` to list the tokens."
 
 
 @click.group()
 def token() -> None:
-    """List, show, add or remove tokens of `superlearner serve`; a running server takes note at once."""
+    """List, show, add or remove tokens of `superlearner serve`; changes apply to a running server immediately."""
 
 
 def _read(path: Path | None) -> tuple[Path, list[Token]]:
@@ -76,19 +76,24 @@ def show(name: str, token_file: Path | None) -> None:
 @token.command()
 @click.argument("name")
 @click.option(
-    "--access", type=click.Choice(["read", "operate", "admin"]), required=True, help="What it lets one do."
+    "--access",
+    type=click.Choice(["read", "operate", "admin"]),
+    required=True,
+    help="The access level that it grants.",
 )
 @click.option(
-    "--hours", type=click.FloatRange(min=0, min_open=True), help="How long it is good; for ever by default."
+    "--hours",
+    type=click.FloatRange(min=0, min_open=True),
+    help="How long it is valid; by default it never expires.",
 )
 @_file
 def add(name: str, access: str, hours: float | None, token_file: Path | None) -> None:
-    """Make the token NAME and print its secret."""
+    """Create the token NAME and print its secret."""
     from superlearner.arsenal.http.tokens import new_token, write
 
     where, tokens = _read(token_file)
     if any(one.name == name for one in tokens):
-        raise NoToken(f"There is a token {name!r} already; nothing was changed.")
+        raise NoToken(f"A token {name!r} already exists; nothing was changed.")
     made = new_token(name, access, None if hours is None else time.time() + hours * 3600)
     write(where, [*tokens, made])
     click.echo(made.secret)
@@ -98,7 +103,7 @@ def add(name: str, access: str, hours: float | None, token_file: Path | None) ->
 @click.argument("name")
 @_file
 def remove(name: str, token_file: Path | None) -> None:
-    """Remove the token NAME: it is refused from the next request on."""
+    """Remove the token NAME: it is rejected from the next request onwards."""
     from superlearner.arsenal.http.tokens import write
 
     where, tokens = _read(token_file)
@@ -106,4 +111,4 @@ def remove(name: str, token_file: Path | None) -> None:
     if len(kept) == len(tokens):
         raise NoToken(f"There is no token {name!r}; nothing was changed.")
     write(where, kept)
-    click.echo(f"The token {name} is removed.")
+    click.echo(f"The token {name} was removed.")

@@ -1,9 +1,9 @@
-"""Child and supervisor specs: what is to be kept running, and how; refused at construction when they cannot be.
+"""Child and supervisor specs: what to keep running, and how. Validated at construction.
 
 >>> ChildSpec(id="counter", start=int, restart="permanant")
 Traceback (most recent call last):
     ...
-superlearner.errors.InvalidSpec: restart='permanant' is not known: did you mean 'permanent'? ...
+superlearner.errors.InvalidSpec: restart='permanant' is not valid: did you mean 'permanent'? ...
 """
 
 from __future__ import annotations
@@ -67,16 +67,16 @@ def choice(value: Any, option: str, allowed: tuple[str, ...]) -> None:
     """Refuse a `value` that is none of `allowed`, naming the option and the nearest right spelling."""
     if value not in allowed:
         listed = ", ".join(repr(name) for name in allowed)
-        raise InvalidSpec(f"{option}={value!r} is not known: {nearest(value, allowed)}Write one of {listed}.")
+        raise InvalidSpec(f"{option}={value!r} is not valid: {nearest(value, allowed)}Use one of {listed}.")
 
 
 def _validate_child(spec: ChildSpec | SupervisorSpec) -> None:
     try:
         hash(spec.id)
     except TypeError:
-        raise InvalidSpec(f"id={spec.id!r} must be hashable: write a text such as 'counter'.") from None
+        raise InvalidSpec(f"id={spec.id!r} must be hashable: use a string such as 'counter'.") from None
     if spec.id is None:
-        raise InvalidSpec("id=None names nobody: write a text such as 'counter'.")
+        raise InvalidSpec("id=None is not a valid id: use a string such as 'counter'.")
     if spec.name is not None:
         validate_name(spec.name)
     choice(spec.restart, "restart", get_args(Restart))
@@ -87,14 +87,14 @@ def _validate_child(spec: ChildSpec | SupervisorSpec) -> None:
     ):
         hint = nearest(spec.shutdown, ("brutal_kill", "infinity")) if isinstance(spec.shutdown, str) else ""
         raise InvalidSpec(
-            f"shutdown={spec.shutdown!r} is not known: {hint}Write 'brutal_kill', 'infinity' or seconds, 0 or more."
+            f"shutdown={spec.shutdown!r} is not valid: {hint}Use 'brutal_kill', 'infinity' or seconds, 0 or more."
         )
     if not isinstance(spec.significant, bool):
         raise InvalidSpec(f"significant={spec.significant!r} must be True or False.")
     if spec.significant and spec.restart == "permanent":
         raise InvalidSpec(
-            f"significant=True with restart='permanent' (child {spec.id!r}) can never end by itself: "
-            "write restart='transient' or restart='temporary'."
+            f"significant=True conflicts with restart='permanent' (child {spec.id!r}), which is always restarted: "
+            "use restart='transient' or restart='temporary'."
         )
 
 
@@ -108,7 +108,7 @@ def validate_name(name: Any) -> str:
     'counter'
     """
     if not isinstance(name, str) or not name or name.startswith("<") or "/" in name:
-        raise InvalidSpec(f"name={name!r} cannot be registered: write a text such as 'counter', without '/'.")
+        raise InvalidSpec(f"name={name!r} cannot be registered: use a string such as 'counter', without '/'.")
     return name
 
 
@@ -134,7 +134,9 @@ class ChildSpec:
 
     def __post_init__(self) -> None:
         if not callable(self.start):
-            raise InvalidSpec(f"start={self.start!r} cannot run: write a GenServer class or a function.")
+            raise InvalidSpec(
+                f"start={self.start!r} cannot be started: pass a GenServer class or a function."
+            )
         choice(self.type, "type", get_args(ChildType))
         _validate_child(self)
         if not isinstance(self.recover, bool):
@@ -142,7 +144,7 @@ class ChildSpec:
         if self.recover and self.restart == "temporary":
             raise InvalidSpec(
                 f"recover=True conflicts with restart='temporary' (child {self.id!r}), which is never restarted: "
-                "write restart='transient' or restart='permanent'."
+                "use restart='transient' or restart='permanent'."
             )
 
     def __setstate__(self, state: list[Any]) -> None:
@@ -181,20 +183,22 @@ class SupervisorSpec:
         _validate_child(self)
         if str(self.strategy) == "simple_one_for_one":
             raise InvalidSpec(
-                "strategy='simple_one_for_one' is Erlang's: write kind='dynamic', and add children with start_child()."
+                "strategy='simple_one_for_one' is Erlang only: use kind='dynamic', and add children with "
+                "start_child()."
             )
         choice(self.strategy, "strategy", get_args(Strategy))
         choice(self.auto_shutdown, "auto_shutdown", get_args(AutoShutdown))
         choice(self.kind, "kind", get_args(SupervisorKind))
         _whole(self.max_restarts, "max_restarts", least=0)
         if not is_seconds(self.max_seconds):
-            raise InvalidSpec(f"max_seconds={self.max_seconds!r} must be a number of seconds above 0.")
+            raise InvalidSpec(f"max_seconds={self.max_seconds!r} must be a positive number of seconds.")
         self._validate_kind()
         seen: set[Hashable] = set()
         for child in self.children:
             if child.id in seen:
                 raise InvalidSpec(
-                    f"Two children have the id {child.id!r}: give one of them another, such as id='{child.id}2'."
+                    f"Two children have the id {child.id!r}: give one of them a different one, such as "
+                    f"id='{child.id}2'."
                 )
             seen.add(child.id)
             validate_significant(child, self.auto_shutdown)
@@ -206,15 +210,17 @@ class SupervisorSpec:
             if self.max_children is not None:
                 _whole(self.max_children, "max_children", least=0)
         elif self.max_children is not None:
-            raise InvalidSpec("max_children is an option of kind='dynamic' alone.")
+            raise InvalidSpec("max_children applies only to kind='dynamic'.")
         if self.kind == "dynamic" and self.strategy != "one_for_one":
-            raise InvalidSpec("kind='dynamic' knows strategy='one_for_one' alone.")
+            raise InvalidSpec("kind='dynamic' supports only strategy='one_for_one'.")
         if self.kind == "dynamic" and self.auto_shutdown != "never":
-            raise InvalidSpec("kind='dynamic' knows auto_shutdown='never' alone: its children come and go.")
+            raise InvalidSpec(
+                "kind='dynamic' supports only auto_shutdown='never': its children are added and removed at runtime."
+            )
         if self.kind == "partition":
             self._validate_partitions()
         elif self.partitions is not None:
-            raise InvalidSpec("partitions is an option of kind='partition' alone.")
+            raise InvalidSpec("partitions applies only to kind='partition'.")
 
     def _validate_partitions(self) -> None:
         if len(self.children) != 1:
@@ -222,9 +228,7 @@ class SupervisorSpec:
                 "A partition supervisor takes exactly one child, which it runs `partitions` times."
             )
         if self.children[0].name is not None:
-            raise InvalidSpec(
-                "The child of a partition supervisor has no name of its own: address it by key."
-            )
+            raise InvalidSpec("The child of a partition supervisor cannot have a name: address it by key.")
         _whole(self.partitions, "partitions", least=1)
 
 
@@ -239,7 +243,7 @@ def _children(children: Any) -> tuple[ChildSpec | SupervisorSpec, ...]:
         if not isinstance(item, ChildSpec | SupervisorSpec):
             if isinstance(item, str):
                 raise InvalidSpec(
-                    f"{item!r} is a text, not a child spec: write what makes it, such as child(Counter, id={item!r})."
+                    f"{item!r} is a string, not a child spec: pass a spec, such as child(Counter, id={item!r})."
                 )
             shown = getattr(item, "__name__", repr(item))
             raise InvalidSpec(f"{shown} is not a child spec: write child({shown}).")
@@ -248,13 +252,13 @@ def _children(children: Any) -> tuple[ChildSpec | SupervisorSpec, ...]:
 
 def _whole(value: Any, option: str, *, least: int) -> None:
     if isinstance(value, bool) or not isinstance(value, int) or value < least:
-        raise InvalidSpec(f"{option}={value!r} must be a whole number, {least} or more.")
+        raise InvalidSpec(f"{option}={value!r} must be an integer, {least} or more.")
 
 
 def validate_significant(child: ChildSpec | SupervisorSpec, auto_shutdown: AutoShutdown) -> None:
     """Refuse a significant child under a supervisor that would never look at it."""
     if child.significant and auto_shutdown == "never":
         raise InvalidSpec(
-            f"significant=True (child {child.id!r}) has no effect with auto_shutdown='never': "
-            "write auto_shutdown='any_significant' or 'all_significant'."
+            f"significant=True (child {child.id!r}) has no effect with auto_shutdown='never': use "
+            "auto_shutdown='any_significant' or 'all_significant'."
         )

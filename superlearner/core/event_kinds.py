@@ -1,4 +1,4 @@
-"""The kinds of events, and the filters of a log: a misspelt kind is refused, as nothing would ever match it."""
+"""Event kinds and log filters. An unknown kind is rejected, because it would never match."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def validate_kind(kind: Any, others: Container[Any] = ()) -> None:
     >>> validate_kind("node_lsot")
     Traceback (most recent call last):
         ...
-    superlearner.errors.InvalidSpec: There is no kind of event 'node_lsot'; nothing was done. Did you mean 'node_lost'?
+    superlearner.errors.InvalidSpec: There is no event kind 'node_lsot'; nothing was done. Did you mean 'node_lost'?
     """
     if kind is None or (isinstance(kind, str) and (kind in KINDS or kind in others)):
         return
@@ -58,8 +58,8 @@ def validate_kind(kind: Any, others: Container[Any] = ()) -> None:
     elif parts := sorted(name for name in KINDS if word in name):
         hint = f"Did you mean one of {', '.join(parts)}?"
     else:
-        hint = 'Give one name, such as "node_lost", or None for every kind.'
-    raise InvalidSpec(f"There is no kind of event {kind!r}; nothing was done. {hint}")
+        hint = 'Pass one name, such as "node_lost", or None for all kinds.'
+    raise InvalidSpec(f"There is no event kind {kind!r}; nothing was done. {hint}")
 
 
 def validate_filter(since: Any, kind: Any, limit: Any = None) -> None:
@@ -68,14 +68,14 @@ def validate_filter(since: Any, kind: Any, limit: Any = None) -> None:
     >>> validate_filter("yesterday", None)
     Traceback (most recent call last):
         ...
-    superlearner.errors.InvalidSpec: since='yesterday' must be the seq of an event, a whole number.
+    superlearner.errors.InvalidSpec: since='yesterday' must be the seq of an event, an integer.
     >>> validate_filter(0, None, limit=-1)
     Traceback (most recent call last):
         ...
-    superlearner.errors.InvalidSpec: limit=-1 must be a whole number, 0 or more, or None for all events.
+    superlearner.errors.InvalidSpec: limit=-1 must be an integer, 0 or more, or None for all events.
     """
     if not isinstance(since, int):
-        raise InvalidSpec(f"since={since!r} must be the seq of an event, a whole number.")
+        raise InvalidSpec(f"since={since!r} must be the seq of an event, an integer.")
     if limit is not None and (not isinstance(limit, int) or limit < 0):
-        raise InvalidSpec(f"limit={limit!r} must be a whole number, 0 or more, or None for all events.")
+        raise InvalidSpec(f"limit={limit!r} must be an integer, 0 or more, or None for all events.")
     validate_kind(kind)

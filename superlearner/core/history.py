@@ -114,7 +114,7 @@ class Story(list[Event]):
     """
 
     def __str__(self) -> str:
-        return "\n".join(self._line(event) for event in self) or "No events are recorded of it."
+        return "\n".join(self._line(event) for event in self) or "No events have been recorded for it."
 
     def _line(self, event: Event) -> str:
         where = f"{event.node or '-'}:{event.epoch if event.epoch is not None else '-'}"

@@ -1,4 +1,4 @@
-"""Faults of links: what is asked for, what it means for each link, and when a message may pass.
+"""Link faults: their specs, their effect on each link, and when a message is delivered.
 
 A *link* is an ordered pair of endpoints ``(source, target)``: messages that `source` sends to `target`.
 An endpoint is a node, the ``"scheduler"``, or ``"client"``, which is every client together. Rules of several
@@ -28,7 +28,7 @@ def number(name: str, value: Any, wanted: str, *, low: float, high: float = floa
     """Refuse what is not a finite number between `low` and `high`."""
     fits = isinstance(value, int | float) and not isinstance(value, bool) and low <= value <= high
     if not fits or value == float("inf"):
-        raise InvalidSpec(f"{name}={value!r} must be {wanted}; nothing was broken.")
+        raise InvalidSpec(f"{name}={value!r} must be {wanted}; no fault was injected.")
 
 
 def check_seed(seed: Any) -> None:
@@ -37,10 +37,10 @@ def check_seed(seed: Any) -> None:
     >>> check_seed("lucky")
     Traceback (most recent call last):
         ...
-    superlearner.errors.InvalidSpec: seed='lucky' must be a whole number; nothing was broken.
+    superlearner.errors.InvalidSpec: seed='lucky' must be an integer; no fault was injected.
     """
     if not isinstance(seed, int):
-        raise InvalidSpec(f"seed={seed!r} must be a whole number; nothing was broken.")
+        raise InvalidSpec(f"seed={seed!r} must be an integer; no fault was injected.")
 
 
 @immutable
@@ -124,7 +124,7 @@ def partition_links(groups: Sequence[Sequence[str]], nodes: Iterable[str]) -> tu
     named = [name for side in sides for name in side]
     for name in named:
         if named.count(name) > 1:
-            raise InvalidSpec(f"partition: {name!r} is named twice; nothing was broken.")
+            raise InvalidSpec(f"partition: {name!r} is listed twice; no fault was injected.")
     if rest := [name for name in nodes if name not in named]:
         sides.append(rest)
     if SCHEDULER not in named:
@@ -134,7 +134,8 @@ def partition_links(groups: Sequence[Sequence[str]], nodes: Iterable[str]) -> tu
         home.append(CLIENT)
     if len([side for side in sides if side]) < 2:
         raise InvalidSpec(
-            f'partition({groups!r}) leaves all on one side; nothing was broken. Write [["alpha"], ["beta", "gamma"]].'
+            f'partition({groups!r}) puts all nodes on one side; no fault was injected. Write [["alpha"], ["beta", '
+            '"gamma"]].'
         )
     return tuple(
         sorted((a, b) for here in sides for there in sides if here is not there for a in here for b in there)
@@ -169,11 +170,11 @@ def link_fault(
             rule = LinkRule(drop=detail["probability"], seed=seed)
         case _:
             raise InvalidSpec(
-                f"There is no fault {kind!r}; nothing was broken. There are: {', '.join(LINK_FAULTS)}."
+                f"There is no fault {kind!r}; no fault was injected. Available: {', '.join(LINK_FAULTS)}."
             )
     if kind == "flap":
         for name in ("cut_for", "open_for"):
-            number(name, detail[name], "seconds above 0", low=1e-3)
+            number(name, detail[name], "a positive number of seconds", low=1e-3)
     return between(detail["a"], detail["b"], nodes, one_way=detail.get("one_way", False)), rule
 
 
@@ -185,7 +186,9 @@ def between(a: str, b: str, nodes: Sequence[str], *, one_way: bool = False) -> t
     """
     _known([name for name in (a, b) if name != "*"], nodes)
     if a == b != "*":
-        raise InvalidSpec(f"There is no link from {a!r} to itself; nothing was broken. Name two ends.")
+        raise InvalidSpec(
+            f"There is no link from {a!r} to itself; no fault was injected. Pass two different endpoints."
+        )
     ends = sorted({*nodes, *RESERVED})
     pairs = [(x, y) for x in (ends if a == "*" else [a]) for y in (ends if b == "*" else [b]) if x != y]
     return tuple(pairs if one_way else dict.fromkeys(way for x, y in pairs for way in ((x, y), (y, x))))

@@ -1,4 +1,4 @@
-"""What a client does about a request that was not simply answered: one table, for real and simulated links."""
+"""The retry policy of a client: one table, for real and simulated links."""
 
 from __future__ import annotations
 
@@ -67,4 +67,4 @@ def doubted(error: SuperlearnerError, target: str) -> NoConnection:
     >>> refusal.definite, doubted(refusal, "shop/counter").definite
     (True, False)
     """
-    return NoConnection(target, f"it was made again, and then: {error.what()}")
+    return NoConnection(target, f"it was retried, and then: {error.what()}")

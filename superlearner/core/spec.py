@@ -1,4 +1,4 @@
-"""What is asked for: specs, validated once, at construction, with messages that say what to write instead."""
+"""Sandbox and group specs, validated once at construction."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ def parse_bytes(text: int | str, option: str = "memory") -> int:
     unit = _UNITS.get(match.group(2).upper()) if match else None
     if match is None or unit is None or float(match.group(1)) <= 0:
         raise InvalidSpec(
-            f'{option}={text!r} is not an amount of {option}: write a number of bytes or e.g. "64 MiB".'
+            f'{option}={text!r} is not an amount of {option}: use a number of bytes or e.g. "64 MiB".'
         )
     return int(float(match.group(1)) * unit)
 
@@ -77,7 +77,7 @@ def parse_bytes(text: int | str, option: str = "memory") -> int:
 def _seconds(value: Any, option: str, *, none_means: str) -> None:
     if value is not None and not is_seconds(value):
         raise InvalidSpec(
-            f"{option}={value!r} must be a number of seconds above 0, or None for {none_means}."
+            f"{option}={value!r} must be a positive number of seconds, or None for {none_means}."
         )
 
 
@@ -86,7 +86,7 @@ def _count(value: Any, option: str, *, least: int = 1, none_means: str | None = 
         return
     if isinstance(value, bool) or not isinstance(value, int) or value < least:
         instead = f", or None for {none_means}" if none_means else ""
-        raise InvalidSpec(f"{option}={value!r} must be a whole number, {least} or more{instead}.")
+        raise InvalidSpec(f"{option}={value!r} must be an integer, {least} or more{instead}.")
 
 
 def _made_of(value: Any, option: str, wanted: type, example: str) -> None:
@@ -132,7 +132,7 @@ class Resources:
         if self.disk is not None:
             object.__setattr__(self, "disk", parse_bytes(self.disk, "disk"))
         if self.cpu != 0 and not is_seconds(self.cpu):  # a number as seconds are: finite, and none below 0
-            raise InvalidSpec(f"cpu={self.cpu!r} must be a share of one core, such as 0.5.")
+            raise InvalidSpec(f"cpu={self.cpu!r} must be a fraction of one core, such as 0.5.")
         _seconds(self.cpu_time, "cpu_time", none_means="no limit")
         _seconds(self.wall_clock, "wall_clock", none_means="no limit")
         _count(self.open_files, "open_files", least=32)
@@ -205,22 +205,22 @@ class Checkpoint:
         return None if isinstance(self.durability, _Default) else self.durability
 
     def __post_init__(self) -> None:
-        _seconds(self.every, "every", none_means="no checkpoints by time")
+        _seconds(self.every, "every", none_means="no time-based checkpoints")
         if self.durability not in get_args(Durability):
             raise InvalidSpec(
-                f'durability={self.durability!r} must be "interval" (answers leave at once; what came after the newest '
-                'checkpoint may be lost) or "reply" (an answer leaves when its effect is stored).'
+                f'durability={self.durability!r} must be "interval" (replies are sent immediately; changes since '
+                'the latest checkpoint may be lost) or "reply" (a reply is sent once its effect is stored).'
             )
         if not isinstance(self.fsync, bool):
             raise InvalidSpec(f"fsync={self.fsync!r} must be True or False.")
         if self.fsync:
             if self.chosen_durability == "interval":
                 raise InvalidSpec(
-                    'fsync=True makes replies wait for the disk, but with durability="interval" they wait for nothing: '
-                    'write durability="reply", or leave out fsync.'
+                    'fsync=True makes replies wait for the disk, but with durability="interval" they wait for '
+                    'nothing: use durability="reply", or omit fsync.'
                 )
             object.__setattr__(self, "durability", "reply")
-        _count(self.messages, "messages", none_means="no checkpoints by count")
+        _count(self.messages, "messages", none_means="no count-based checkpoints")
         _count(self.copies, "copies", least=0)
         _count(self.keep, "keep", least=1)
 
@@ -234,7 +234,7 @@ def validate_labels(labels: Any, option: str) -> dict[str, str]:
     if not isinstance(labels, Mapping) or not all(
         isinstance(text, str) and text for pair in labels.items() for text in pair
     ):
-        raise InvalidSpec(f'{option}={labels!r} must map texts to texts, such as {{"zone": "a"}}.')
+        raise InvalidSpec(f'{option}={labels!r} must map strings to strings, such as {{"zone": "a"}}.')
     return dict(labels)
 
 
@@ -285,7 +285,7 @@ class SandboxSpec:
     def __post_init__(self) -> None:
         validate_id(self.id, "sandbox id")
         if self.node is None:
-            raise InvalidSpec("node=None names no node: write node='auto', or the name of a node.")
+            raise InvalidSpec("node=None is not valid: use node='auto', or the name of a node.")
         if self.group is not None:
             validate_id(self.group, "group id")
         for option in ("labels", "node_selector", "anti_affinity"):
@@ -299,7 +299,7 @@ class SandboxSpec:
         for option in ("max_seconds", "start_timeout", "shutdown"):
             value = getattr(self, option)
             if not is_seconds(value):
-                raise InvalidSpec(f"{option}={value!r} must be a number of seconds above 0.")
+                raise InvalidSpec(f"{option}={value!r} must be a positive number of seconds.")
         silence = self.unresponsive_after
         if not is_seconds(silence) or silence < SHORTEST_SILENCE:
             raise InvalidSpec(

@@ -1,4 +1,4 @@
-"""What counts as a time: one NaN in the heap of an event loop would stop all its timers."""
+"""Validate timeouts: one NaN in an event loop's heap would stall all its timers."""
 
 from __future__ import annotations
 

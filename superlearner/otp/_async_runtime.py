@@ -1,4 +1,4 @@
-"""The asyncio part of `Runtime`: starts and stops the root supervisor, and carries out requests from outside."""
+"""The asyncio part of `Runtime`: starts and stops the root supervisor, and executes requests from outside."""
 
 from __future__ import annotations
 

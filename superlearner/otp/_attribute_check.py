@@ -17,8 +17,8 @@ if TYPE_CHECKING:
 logger = logging.getLogger(__name__)
 
 _WARNING = (
-    "%s keeps %s outside of its state%s. That begins anew where the state comes from a checkpoint, as after a move. "
-    "Return it in the state."
+    "%s keeps %s outside of its state%s. That data is reset when the state is restored from a checkpoint, such as "
+    "after a migration. Keep it in the state."
 )
 #: Built-in containers: a changed length shows a change in place.
 _CONTAINERS = (list, dict, set, deque, bytearray)
@@ -65,6 +65,6 @@ class AttributeCheck:
         process.kernel.record("state_on_self", process, detail=detail)
         if process.behaviour not in process.kernel.warned_classes:  # warn once for each class
             process.kernel.warned_classes.add(process.behaviour)
-            after = "" if handler is None else f", as was seen after {handler}"
+            after = "" if handler is None else f", as detected after {handler}"
             attributes = ", ".join(f"self.{name}" for name in names)
             logger.warning(_WARNING, process.behaviour, attributes, after)

@@ -40,7 +40,7 @@ class Interrupted(BaseException):
     """
 
     def __str__(self) -> str:
-        return "It blocked the event loop, so that no other process could run. Return sooner, or await what takes long."
+        return "It blocked the event loop, so no other process could run. Return sooner, or await long operations."
 
     def __del__(self) -> None:
         caught = None if self.__traceback__ is None else self.__traceback__.tb_frame
@@ -99,7 +99,7 @@ class Blocking:
         return "".join(traceback.StackSummary.extract(iter(reversed(frames))).format())
 
     def __str__(self) -> str:
-        name = "code that is not Python" if self.code is None else self.code.f_code.co_qualname
+        name = "native code" if self.code is None else self.code.f_code.co_qualname
         return name if self.process is None else f"{label(self.process)!r} ({name})"
 
 

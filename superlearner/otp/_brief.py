@@ -1,4 +1,4 @@
-"""Short texts for the states of processes; computing them is cheap for any state."""
+"""Short summaries of process states, cheap to compute for any state."""
 
 from __future__ import annotations
 

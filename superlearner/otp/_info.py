@@ -1,4 +1,4 @@
-"""Descriptions of processes and their supervision tree, also after their end."""
+"""Descriptions of processes and their supervision tree, including processes that have exited."""
 
 from __future__ import annotations
 

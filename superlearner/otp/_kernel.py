@@ -314,8 +314,8 @@ class Kernel:
         address = self.remote_address(target)
         if address is None:
             raise InvalidSpec(
-                f"request_id= is for calls to another sandbox, and {str(target)!r} is in this one; nothing was sent. "
-                "Leave it out: within a sandbox a call is never sent twice."
+                f"request_id= is for calls to another sandbox, and {str(target)!r} is in this one; nothing was "
+                "sent. Omit it: within a sandbox a call is never sent twice."
             )
         if timeout is not None:
             seconds(timeout)
@@ -474,7 +474,7 @@ class Kernel:
 def _refuse_sender(target: Any) -> None:
     """Refuse the `sender` of a call as an address: no process would ever be found there."""
     if isinstance(target, Sender):
-        raise InvalidSpec("A sender is the caller of a call, not an address. Write sender.pid.")
+        raise InvalidSpec("A sender is the caller of a call, not an address. Use sender.pid.")
 
 
 def _ignore() -> None:

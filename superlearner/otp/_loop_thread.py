@@ -30,8 +30,7 @@ INTERRUPT_TIME = 1.0
 _INTERRUPT_LIMIT = 1.0
 _ALREADY_LOGGED = -math.inf
 _ABANDONED = (
-    "%s blocks the event loop and cannot be interrupted. "
-    "Its thread is left behind until it returns from here:\n%s"
+    "%s blocks the event loop and cannot be interrupted. Its thread is abandoned until this returns:\n%s"
 )
 
 
@@ -116,7 +115,7 @@ class LoopThread:
     def _loop_for(self, what: str) -> Iterator[asyncio.AbstractEventLoop]:
         if threading.current_thread() is self._thread:
             raise NotInProcess(
-                f"rt.{what}() inside a process would wait for itself: use the verbs of superlearner.otp."
+                f"rt.{what}() inside a process would deadlock: use the functions of superlearner.otp."
             )
         with self._lock:
             if not self._open or self._loop is None:

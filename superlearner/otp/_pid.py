@@ -35,7 +35,7 @@ class Pid(Awaitable, str):
 
     def __new__(cls, text: str) -> Self:
         if not _PID.fullmatch(text):
-            raise InvalidSpec(f"{text!r} is not a pid: a pid reads <node.sandbox.serial>.")
+            raise InvalidSpec(f"{text!r} is not a valid pid: the format is <node.sandbox.serial>.")
         return super().__new__(cls, text)
 
     @classmethod

@@ -441,7 +441,7 @@ def this_process(verb: str) -> Process:
     """Return the process whose code is running; raise `NotInProcess` for `verb` if there is none."""
     process = current.get(None)
     if process is None:
-        raise NotInProcess(f"{verb}() works inside a process.")
+        raise NotInProcess(f"{verb}() works only inside a process.")
     if process.dead:
         raise Exit(process.reason)  # the process has ended: stop its remaining code
     return process

@@ -1,4 +1,4 @@
-"""Hot reload: replaces the code of a running application, completely or not at all.
+"""Hot reload: replaces the code of a running application, atomically.
 
 First, every server with new code is suspended between two messages, and its `code_change` is called. Then the code is
 replaced, and new children start. Children that were dropped are stopped only after all this has worked. After any
@@ -55,7 +55,11 @@ async def reload(
     converted = await _find_converted(root, crossed)
     _check_returns(plan, converted)
     ended = ", ".join(label(process) for process in plan.ending if isinstance(process, ServerProcess))
-    reason = f"ended {ended}, which it lacks; a roll-back starts them with their states" if ended else None
+    reason = (
+        f"stopped {ended}, which it does not contain; a rollback restarts them with their states"
+        if ended
+        else None
+    )
     changed: list[str] = [str(process.id) for process, _ in plan.servers]
     async with _suspended([process for process, _ in plan.servers], timeout):
         adopted = [
@@ -94,7 +98,7 @@ async def _plan_changes(
         elif isinstance(process, ServerProcess):
             if isinstance(new, SupervisorSpec) or not _is_server(new.start):
                 raise InvalidSpec(
-                    f"The child {key!r} is a GenServer and cannot become something else: give it another id."
+                    f"The child {key!r} is a GenServer and cannot become something else: give it a different id."
                 )
             plan.servers.append((process, new))
 
@@ -144,7 +148,7 @@ def _check_host(process: ServerProcess, new: AnySpec | None) -> None:
     if not isinstance(new, ChildSpec) or new.start is not type(process.server):
         raise InvalidSpec(
             f"{process.behaviour} is an actor, made from a plain class, and cannot become a GenServer or another "
-            "application; nothing was changed. Give reload() the new plain class."
+            "application; nothing was changed. Pass the new plain class to reload()."
         )
 
 
@@ -185,7 +189,7 @@ async def _supervisor_spec(spec: AnySpec) -> SupervisorSpec | None:
         if isinstance(found, SupervisorSpec):
             return found
     raise InvalidSpec(
-        f"The child {spec.id!r} is a supervisor and cannot become something else: give it another id."
+        f"The child {spec.id!r} is a supervisor and cannot become something else: give it a different id."
     )
 
 
@@ -287,7 +291,7 @@ async def _apply(root: SupervisorProcess, plan: _ReloadPlan, undo: list[Callable
 def _check_alive(servers: list[tuple[ServerProcess, Any]]) -> None:
     for process, _ in servers:
         if process.dead:
-            raise ReloadFailed(process.id, f"it ended meanwhile: {one_line(process.reason)}")
+            raise ReloadFailed(process.id, f"it exited in the meantime: {one_line(process.reason)}")
 
 
 async def _ask(supervisor: SupervisorProcess, verb: SupervisorRequest) -> Any:

@@ -40,8 +40,11 @@ from superlearner.otp.messages import (
 _TURN = 500
 
 _NEW_STATE = "the new state (a state of None is NoReply(None)), NoReply(state) or Stop(reason)"
-_ANSWER = "Reply(value, state), NoReply(state) or Stop(reason, reply=...); a request that no case matches ends here too"
-_FIRST = "the first state (a state of None is NoReply(None)), NoReply(state), Ignore() or Stop(reason)"
+_ANSWER = (
+    "Reply(value, state), NoReply(state) or Stop(reason, reply=...); a request that no case matches also causes "
+    "this error"
+)
+_FIRST = "the initial state (a state of None is NoReply(None)), NoReply(state), Ignore() or Stop(reason)"
 #: Types that can only be a new state, which needs no further checks.
 _PLAIN_STATES = frozenset({bool, bytes, dict, float, frozenset, int, list, set, str, tuple})
 #: Types that are no state; neither is the class itself, returned without parentheses.
@@ -297,7 +300,7 @@ class ServerProcess(Process):
     def _next_state(self, message: Any, result: Any) -> bool:
         if result.__class__ is Stop:
             if result.reply is not ABSENT:
-                allowed = f"{_NEW_STATE}: nobody waits for a reply"
+                allowed = f"{_NEW_STATE}: no caller is waiting for a reply"
                 self._bad_return(self.current or "a handler", result, allowed, message)
                 return False
             if result.state is not ABSENT:

@@ -122,7 +122,7 @@ def take(kernel: Kernel, *, in_place: bool = False) -> dict[str, Any]:
     if kernel.in_place:
         raise CheckpointFailed(kernel.sandbox, "a method of an actor is running")
     if falling(kernel) or ended(kernel):
-        raise CheckpointFailed(kernel.sandbox, "its application is coming down")
+        raise CheckpointFailed(kernel.sandbox, "its application is shutting down")
     found = _collect(kernel.processes.values(), in_place=in_place)
     snapshot = {"version": _VERSION, "next_serial": kernel.next_serial, **found}
     return snapshot | ({"ended": kernel.ended} if any(kernel.ended.values()) else {})
@@ -186,7 +186,7 @@ def prepare(kernel: Kernel, snapshot: dict[str, Any] | None) -> None:
         return
     if snapshot.get("version") != _VERSION:
         raise StartFailed(
-            f"the snapshot has version {snapshot.get('version')!r}, and only {_VERSION} can be read"
+            f"the snapshot has version {snapshot.get('version')!r}, but only {_VERSION} can be read"
         )
     kernel.saved_states = {path: _reader(state) for path, state in snapshot["states"].items()}
     kernel.saved_children = dict(snapshot["children"])

@@ -1,4 +1,4 @@
-"""The process of a supervisor: carries out the instructions of `superlearner.core.supervision.strategy`."""
+"""The process of a supervisor: executes the instructions of `superlearner.core.supervision.strategy`."""
 
 from __future__ import annotations
 
@@ -378,7 +378,7 @@ class SupervisorProcess(Process):
             case SupervisorRequest("count_children", ()):
                 return self._count()
             case _:
-                raise Unsupported(f"A supervisor does not know the request {verb!r}.")
+                raise Unsupported(f"A supervisor does not support the request {verb!r}.")
         return None
 
     async def _start_child(self, spec: AnySpec) -> Pid | None:

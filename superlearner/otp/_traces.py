@@ -29,10 +29,12 @@ class Traces:
     def start(self, duration: float, limit: int, only: Iterable[Any] | None) -> str:
         """Start a trace and return its id."""
         if not seconds(duration, "duration") <= MAX_DURATION:
-            raise InvalidSpec(f"duration={duration!r} must be {MAX_DURATION:g} s at most: nothing is traced.")
+            raise InvalidSpec(
+                f"duration={duration!r} must be at most {MAX_DURATION:g} s; no trace was started."
+            )
         if isinstance(limit, bool) or not isinstance(limit, int) or not 0 < limit <= MAX_EVENTS:
             raise InvalidSpec(
-                f"limit={limit!r} must be a whole number from 1 to {MAX_EVENTS}: nothing is traced."
+                f"limit={limit!r} must be an integer from 1 to {MAX_EVENTS}; no trace was started."
             )
         pids = None if only is None else frozenset(str(self._kernel.find(target).pid) for target in only)
         self._drop_oldest()

@@ -45,7 +45,7 @@ class ByPath:
             return as_application(found)
         if not is_behaviour(found):
             raise InvalidSpec(
-                f"{self.path!r} takes no arguments; nothing was started. Name a GenServer or Supervisor class."
+                f"{self.path!r} takes no arguments; nothing was started. Use a GenServer or Supervisor class."
             )
         return supervisor([child(found, *self.args, name=found.__name__)], id="root")
 
@@ -72,7 +72,8 @@ class ChildByPath:
         found = _import_path(self.path)
         if not is_behaviour(found) and not isinstance(found, ChildSpec | SupervisorSpec):
             raise InvalidSpec(
-                f"{self.path!r} is no child; nothing was started. Name a GenServer or Supervisor class, or a spec."
+                f"{self.path!r} cannot be a child; nothing was started. Use a GenServer or Supervisor class, or a "
+                "spec."
             )
         described: ChildSpec | SupervisorSpec = child(found, *self.args, **self.options)
         return described
@@ -175,7 +176,7 @@ def _not_imported(what: str, error: BaseException) -> InvalidSpec:
     place = _failed_line(error)
     refused = InvalidSpec(f"{what} cannot be imported: {reason}{place}; nothing was changed.")
     refused.advice = (
-        "Mend that line, then try again."
+        "Fix that line, then try again."
         if place
         else "Correct the name, or install the module where the application runs."
     )

@@ -48,12 +48,14 @@ class GenServer:
     def handle_call(self, request: Any, sender: Sender, state: Any) -> Any:
         """Return ``Reply(value, state)``, ``NoReply(state)`` or ``Stop(reason, reply=..., state=...)``."""
         raise NotImplementedError(
-            f"{type(self).__name__} has no handle_call, and was called with {request!r}"
+            f"{type(self).__name__} has no handle_call, but was called with {request!r}"
         )
 
     def handle_cast(self, message: Any, state: Any) -> Any:
         """Return the new state, ``NoReply(state)`` or ``Stop(reason, state=...)``."""
-        raise NotImplementedError(f"{type(self).__name__} has no handle_cast, and was cast {message!r}")
+        raise NotImplementedError(
+            f"{type(self).__name__} has no handle_cast, but received the cast {message!r}"
+        )
 
     def handle_info(self, message: Any, state: Any) -> Any:
         """Handle any other message: from `send`, or a `Down`, `ExitSignal` or `Timeout`; return as from `handle_cast`.
@@ -65,7 +67,7 @@ class GenServer:
     def handle_continue(self, value: Any, state: Any) -> Any:
         """Handle ``continue_=value``, before any other message; return as from `handle_cast`."""
         raise NotImplementedError(
-            f"{type(self).__name__} has no handle_continue, and was continued with {value!r}"
+            f"{type(self).__name__} has no handle_continue, but was continued with {value!r}"
         )
 
     def terminate(self, reason: Any, state: Any) -> Any:

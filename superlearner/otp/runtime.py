@@ -112,7 +112,7 @@ class Runtime:
         if self.asynchronous:
             return asyncio.wait_for(self._started.wait(), timeout)
         if self._thread is not None and not self._thread.wait(timeout):
-            raise TimeoutError(f"The runtime still runs after {timeout} s.")
+            raise TimeoutError(f"The runtime is still running after {timeout} s.")
         return self._started.reason
 
     @property
@@ -211,7 +211,7 @@ class Runtime:
 
     def __enter__(self) -> Self:
         if self.asynchronous:
-            raise TypeError("An asynchronous runtime is entered with `async with`.")
+            raise TypeError("An asynchronous runtime must be entered with `async with`.")
         self.start()
         return self
 

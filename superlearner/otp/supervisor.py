@@ -85,7 +85,7 @@ def child(target: Any, *args: Any, **options: Any) -> ChildSpec | SupervisorSpec
     if isinstance(target, ChildSpec | SupervisorSpec):
         if args:
             raise InvalidSpec(
-                "A spec has its arguments already: write child(spec, id=...) to change options."
+                "A spec already has its arguments: write child(spec, id=...) to change options."
             )
         return replace(target, **options)
     defaults: dict[str, Any] = {"id": getattr(target, "__name__", type(target).__name__)}
@@ -94,12 +94,13 @@ def child(target: Any, *args: Any, **options: Any) -> ChildSpec | SupervisorSpec
     elif target is Task:
         defaults |= {"restart": "temporary"}
         if not args or not callable(args[0]):
-            raise InvalidSpec("A Task needs the function that it runs: write child(Task, fn, *args).")
+            raise InvalidSpec("A Task needs a function to run: write child(Task, fn, *args).")
     elif not (isinstance(target, type) and issubclass(target, GenServer)) and (
         isinstance(target, type) or not callable(target)
     ):
         raise InvalidSpec(
-            f"{target!r} cannot be a child: write a GenServer or Supervisor class, Task and a function, or a function."
+            f"{target!r} cannot be a child: pass a GenServer or Supervisor class, Task and a function, or a "
+            "function."
         )
     return ChildSpec(start=target, args=args, **(defaults | options))
 
@@ -138,7 +139,7 @@ def _warn_about_milliseconds(shutdown: Any) -> None:
     """Warn if a long `shutdown` may have been meant in milliseconds, the unit of Erlang and Elixir."""
     if isinstance(shutdown, int | float) and _SUSPICIOUS <= shutdown < math.inf:
         question = (
-            "shutdown=%g counts seconds, not milliseconds as in Erlang and Elixir: is shutdown=%g meant?"
+            "shutdown=%g is in seconds, not milliseconds as in Erlang and Elixir: did you mean shutdown=%g?"
         )
         logger.warning(question, shutdown, shutdown / 1000)
 

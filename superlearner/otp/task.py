@@ -76,7 +76,7 @@ class FunctionProcess(Process):
     def deliver(self, entry: Entry) -> None:
         """Put an entry into the mailbox; refuse system requests, as no server loop would handle them."""
         if entry[0] == SYSTEM:
-            what = "A function keeps no state to look at"
+            what = "A function has no state to inspect"
             entry[1][1].set_exception(Unsupported(f"{what}: {self.behaviour!r} is not a GenServer."))
             return
         super().deliver(entry)

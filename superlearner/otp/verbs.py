@@ -185,8 +185,8 @@ def _refuse_remote(process: Process, verb: str, target: Any) -> None:
     """Raise `Unsupported` if `target` is in another sandbox."""
     if process.kernel.remote_address(target) is not None:
         raise Unsupported(
-            f"{verb}() does not reach into another sandbox, as to {str(target)!r}; nothing was done. "
-            "Use monitor() to learn of an end there, and send() to ask for one."
+            f"{verb}() cannot reach {str(target)!r} in another sandbox; nothing was done. Use monitor() to detect "
+            "its exit, and send() to ask it to exit."
         )
 
 

@@ -1,4 +1,4 @@
-"""Settings, in Dask's way: defaults in ``superlearner.yaml``, a schema beside it, one reader here.
+"""Settings in Dask's configuration system: defaults in ``superlearner.yaml``, a schema, and one reader.
 
 Never read from ``core``: decisions get their settings as arguments. Where Dask is not installed, the defaults apply.
 
@@ -72,7 +72,7 @@ def malformed_file(error: ValueError) -> InvalidSpec | None:
         return None
     path, why = found[1], " ".join(found[2].split())
     return InvalidSpec(
-        f"The file of settings {path} cannot be read; nothing was done: {why}. Correct or delete it."
+        f"The settings file {path} cannot be read; nothing was done: {why}. Correct or delete it."
     )
 
 
@@ -166,7 +166,8 @@ def _seconds(key: str, text: str) -> float:
         return in_seconds(text, key, "nothing was done")
     except InvalidSpec:
         raise InvalidSpec(
-            f"The setting superlearner.{key} is {text!r}, which is no duration. Write seconds, or a text such as '5s'."
+            f"The setting superlearner.{key} is {text!r}, which is not a valid duration. Use seconds, or a string "
+            "such as '5s'."
         ) from None
 
 
@@ -211,7 +212,7 @@ def warn_unknown(names: Iterable[str], where: str = "") -> None:
 def refuse_wrong(sentences: Iterable[str], where: str = "") -> None:
     """Raise `InvalidSpec` if there is a sentence about a wrong value."""
     if problems := " ".join(sentences):
-        raise InvalidSpec(f"A setting{where} is wrong; nothing was started. {problems}")
+        raise InvalidSpec(f"A setting{where} is invalid; nothing was started. {problems}")
 
 
 def _names(settings: Mapping[str, Any], prefix: str) -> Iterator[str]:

@@ -1,4 +1,4 @@
-"""Checks settings against their schema: the few words of JSON Schema that it uses, in sentences for people."""
+"""Validate settings against the subset of JSON Schema that their schema uses, with readable messages."""
 
 from __future__ import annotations
 
@@ -26,19 +26,19 @@ def wrong(value: Any, schema: Mapping[str, Any], name: str) -> Iterator[str]:
 
     >>> schema = {"type": "object", "properties": {"nodes": {"type": "integer", "minimum": 1}}}
     >>> list(wrong({"nodes": 0}, schema, "superlearner"))
-    ['superlearner.nodes is 0, and must be at least 1.']
+    ['superlearner.nodes is 0, but must be at least 1.']
     """
     types = schema.get("type", ())
     types = [types] if isinstance(types, str) else types
     if types and not any(_TYPES[one](value) for one in types):
-        yield f"{name} is {value!r}, and must be of the type {' or '.join(types)}."
+        yield f"{name} is {value!r}, but must be of type {' or '.join(types)}."
         return
     if "enum" in schema and value not in schema["enum"]:
-        yield f"{name} is {value!r}, and must be one of {', '.join(map(str, schema['enum']))}."
+        yield f"{name} is {value!r}, but must be one of {', '.join(map(str, schema['enum']))}."
     if _TYPES["number"](value):
         for word, (words, holds) in _LIMITS.items():
             if word in schema and not holds(value, schema[word]):
-                yield f"{name} is {value!r}, and must be {words} {schema[word]}."
+                yield f"{name} is {value!r}, but must be {words} {schema[word]}."
     if isinstance(value, Mapping):
         properties, others = schema.get("properties", {}), schema.get("additionalProperties")
         for key, inner in value.items():

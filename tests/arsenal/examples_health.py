@@ -70,7 +70,7 @@ def of_that_sandbox(world: World):
 
 def lists_it(world: World, result, given) -> None:
     (alert,) = result["alerts"]
-    assert alert["summary"] == f"Sandbox {world.stored.id} was given up (killed (SIGKILL))."
+    assert alert["summary"] == f"Sandbox {world.stored.id} has failed permanently (killed (SIGKILL))."
     assert (result["total"], result["next"]) == (1, None)
     assert result["firing"] >= 1
 

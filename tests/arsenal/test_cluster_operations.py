@@ -209,7 +209,7 @@ def test_a_cluster_without_a_quorum_scores_nothing_and_says_what_to_do(world: Wo
     assert (quorum["quorum"], quorum["reachable"], quorum["unreachable"]) == (False, 1, ["beta", "gamma"])
     health = ask("cluster_health").json
     assert (health["health"], health["score"], health["why"]) == ("critical", 0, "There is no quorum.")
-    assert "Half of the nodes" in health["advice"][0]
+    assert "At least half of the nodes" in health["advice"][0]
     world.cluster.chaos.heal()
 
 

@@ -69,7 +69,7 @@ def test_the_help_of_each_operation_fits_a_terminal(run, operation):
 
 def test_a_token_file_without_a_server_is_refused(run, tmp_path):
     done = run("op", "list_sandboxes", "--token-file", str(tmp_path / "token"))
-    assert (done.exit_code, "give its --url" in done.stderr) == (2, True)
+    assert (done.exit_code, "--token-file requires --url" in done.stderr) == (2, True)
 
 
 def test_op_without_a_cluster_says_so_and_starts_none(run, tmp_path, monkeypatch):
@@ -132,7 +132,9 @@ def test_tokens_are_listed_without_their_secrets_added_shown_and_removed(run, tm
     assert secret not in listed
     assert [row["name"] for row in json.loads(listed)] == ["read", "operate", "admin", "ci"]
     assert "never" in run("token", "list", *file).stdout
-    assert "already; nothing was changed" in run("token", "add", "ci", "--access", "read", *file).stderr
+    assert (
+        "already exists; nothing was changed" in run("token", "add", "ci", "--access", "read", *file).stderr
+    )
     assert run("token", "remove", "ci", *file).exit_code == 0
     for words in (["show", "ci"], ["remove", "ci"]):
         done = run("token", *words, *file)
@@ -161,7 +163,7 @@ def test_new_writes_a_module_that_works(run, cluster, tmp_path, monkeypatch):
         cluster.ops.remove("count_all")
     again = run("op", "new", "count_all", "--folder", str(tmp_path))
     assert (again.exit_code, "nothing was written" in again.stderr) == (1, True)
-    assert "is no name" in run("op", "new", "Count", "--folder", str(tmp_path)).stderr
+    assert "is not a valid operation name" in run("op", "new", "Count", "--folder", str(tmp_path)).stderr
 
 
 @pytest.mark.slow

@@ -45,7 +45,7 @@ def serves_until_it_is_stopped(number, tmp_path):
         family = psutil.Process(server.pid).children(recursive=True)
         server.send_signal(number)
         assert server.wait(timeout=30) == 0
-        assert server.stderr.read() == "The server is stopped.\n"
+        assert server.stderr.read() == "The server has stopped.\n"
     assert not serve_path().exists()
     assert find_connection() is None
     assert not psutil.wait_procs(family, timeout=10)[1]
@@ -62,9 +62,9 @@ def test_what_cannot_be_served_is_said_in_one_sentence(cluster):
         port = taken.getsockname()[1]
         done = CliRunner().invoke(main, ["serve", "--port", str(port)])
     assert done.exit_code == 1
-    assert f"Nothing can listen at 127.0.0.1, port {port}: Address already in use." in done.stderr
+    assert f"Cannot listen on 127.0.0.1, port {port}: Address already in use." in done.stderr
     done = CliRunner().invoke(main, ["serve", "--operations", "no_such_module"])
-    assert (done.exit_code, done.stderr.startswith("There is no module 'no_such_module' here")) == (1, True)
+    assert (done.exit_code, done.stderr.startswith("The module 'no_such_module' was not found")) == (1, True)
     del done
     gc.collect()
 

@@ -382,7 +382,7 @@ def test_what_an_actor_is_asked_for_must_go_together(cluster, fresh, tmp_path):
     counter = cluster.actor(Counter, name=fresh, durable=True, checkpoint=sl.Checkpoint(copies=1))
     os.mkfifo(tmp_path / "pipe")
     value = counter.reads(str(tmp_path / "pipe"))
-    with pytest.raises(sl.InvalidSpec, match="timeout='soon' is no duration; the call goes on"):
+    with pytest.raises(sl.InvalidSpec, match="timeout='soon' is not a valid duration; the call goes on"):
         value.result(timeout="soon")
     with pytest.raises(TimeoutError, match="has not ended within 10 ms; it goes on"):
         value.result(timeout="10 ms")

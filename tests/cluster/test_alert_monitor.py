@@ -25,7 +25,7 @@ def test_a_sandbox_that_is_given_up_fires_until_it_is_restarted(cluster, fresh):
         cluster.chaos.kill_sandbox(fresh)
         event = fired()
     assert (event.detail["rule"], event.detail["severity"]) == ("sandbox_failure", "critical")
-    assert event.reason == f"Sandbox {fresh} was given up (killed (SIGKILL))."
+    assert event.reason == f"Sandbox {fresh} has failed permanently (killed (SIGKILL))."
     with awaiting(cluster, "alert_acknowledged", sandbox=fresh) as known:
         cluster.acknowledge_alert(event.detail["id"], "ann", "I restart it.")
         assert known().detail["by"] == "ann"

@@ -149,7 +149,7 @@ FAILED_STARTS = {
     "an init that raises": (Raises, "its child 'Raises' did not start: ValueError: no stock today"),
     "an init that returns nothing": (
         ReturnsNothing,
-        "ReturnsNothing.init returned None: return the first state",
+        "ReturnsNothing.init returned None: return the initial state",
     ),
     "an init that calls sys.exit": (Leaves, "SystemExit: bye"),
     "an init that ends its OS process": (Dies, "exit code 7"),
@@ -180,7 +180,7 @@ def test_a_start_that_fails_says_why_and_leaves_nothing(cluster, fresh, case):
     [
         ({"resorces": 1}, "Did you mean 'resources'"),
         ({"node": "alhpa"}, "Did you mean 'alpha'"),
-        ({"node": None}, "write node='auto'"),
+        ({"node": None}, "use node='auto'"),
         ({"resources": {"memory": "64 MiB"}}, r"write resources=Resources\(memory='64 MiB'\)"),
         ({"checkpoint": 2.0}, r"write checkpoint=Checkpoint\(every=2.0\)"),
         ({"restart": "permanant"}, "did you mean 'permanent'"),
@@ -242,7 +242,7 @@ LOOKS = {
     "two kinds of event": (
         lambda s: s.cluster.subscribe(print, ["node_lost", "node_joined"]),
         sl.InvalidSpec,
-        "There is no kind of event.*Give one name",
+        "There is no event kind.*Pass one name",
     ),
     "a kind that is nearly right": (
         lambda s: s.cluster.events(kind="node_lsot"),
@@ -259,7 +259,7 @@ LOOKS = {
     "a fault without a seed": (
         lambda s: s.cluster.chaos.delay("alpha", "beta", 0.1, seed="x"),
         sl.InvalidSpec,
-        "seed='x' must be a whole number; nothing was broken",
+        "seed='x' must be an integer; no fault was injected",
     ),
     "groups that are none": (
         lambda s: s.cluster.chaos.partition(5),
@@ -375,7 +375,8 @@ def test_a_state_that_cannot_be_saved_is_named_and_keeps_the_sandbox_where_it_is
     sandbox = cluster.create_sandbox(fresh, child(Locks, name="locks"))
     why = "cannot pickle '_thread.lock' object"
     with pytest.raises(
-        NotSerializable, match=rf"Could not serialise the state: .*{why}.*It stays as it is"
+        NotSerializable,
+        match=rf"Could not serialise the state: .*{why}.*The state in the sandbox is unchanged",
     ) as caught:
         sandbox.get_state("locks")
     assert caught.value.definite
@@ -456,7 +457,7 @@ def test_lambdas_closures_dataclasses_and_enums_travel(cluster, fresh):
 def test_a_message_above_the_limit_is_refused_before_it_is_sent(answers, huge):
     before = answers.call("answers", "handled")
     with pytest.raises(
-        MessageTooLarge, match=r"65\.0 MiB is above the limit of 64\.0 MiB.*nothing was done"
+        MessageTooLarge, match=r"65\.0 MiB exceeds the limit of 64\.0 MiB.*nothing was done"
     ) as e:
         answers.call("answers", huge, timeout=60)
     assert e.value.definite

@@ -143,7 +143,7 @@ def test_a_dask_cluster_is_taken_as_it_is_unless_a_setting_is_wrong():
                 sandbox = await cluster.create_sandbox("shop", Counter)
                 assert await sandbox.call("Counter", "increment") == 1
                 with pytest.raises(
-                    sl.InvalidSpec, match="interval='often' is no duration; nothing was changed"
+                    sl.InvalidSpec, match="interval='often' is not a valid duration; nothing was changed"
                 ):
                     cluster.adapt(interval="often")
                 with pytest.raises(sl.InvalidSpec, match="n='two' must be a whole number"):

@@ -54,9 +54,9 @@ def test_an_os_process_that_always_dies_is_tried_on_each_node_then_given_up_unti
         sandbox = cluster.create_sandbox(fresh, doomed(), max_restarts=1, max_seconds=60.0)
         failed()
     assert cluster.sandbox(fresh).info().status == "failed"
-    with pytest.raises(sl.SandboxFailed, match="was given up: killed"):
+    with pytest.raises(sl.SandboxFailed, match="will not be restarted: killed"):
         sandbox.call("counter", "value")
-    with pytest.raises(SandboxDown, match="no OS process now: it is failed"):
+    with pytest.raises(SandboxDown, match="no OS process: it is failed"):
         cluster.chaos.kill_sandbox(fresh)
     told = cluster.story(fresh)
     ended = [event for event in told if event.kind == "sandbox_exited"]

@@ -111,7 +111,7 @@ def test_misuse_of_groups_is_refused_with_sentences(cluster, group):
     with pytest.raises(NoGroup, match="create_group"):
         cluster.create_sandbox("lonely", shop(), group=group)
     cluster.create_group(group)
-    with pytest.raises(GroupExists, match="exists already"):
+    with pytest.raises(GroupExists, match="already exists"):
         cluster.create_group(group)
     for verb in (cluster.restart_group, cluster.destroy_group):
         with pytest.raises(NoGroup):
@@ -161,7 +161,7 @@ def test_nodes_show_their_labels_and_sandboxes_select_them(cluster, fresh):
         cluster.migrate_sandbox(fresh, "alpha")
     with pytest.raises(NoPlacement, match="it has no gpu, and gpu='yes' is selected"):
         cluster.create_sandbox(f"{fresh}-2", shop(), node_selector={"gpu": "yes"})
-    with pytest.raises(sl.InvalidSpec, match="node_selector='b' must map texts to texts"):
+    with pytest.raises(sl.InvalidSpec, match="node_selector='b' must map strings to strings"):
         cluster.create_sandbox(f"{fresh}-2", shop(), node_selector="b")
     rows = cluster.explain_placement(node_selector={"zone": "a"})
     assert [row.node for row in rows if row.total or row.chosen] == ["alpha"]

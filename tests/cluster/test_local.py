@@ -256,7 +256,7 @@ def test_a_file_system_without_locks_is_named(tmp_path, monkeypatch):
 
 @pytest.mark.parametrize(
     ("number", "advice"),
-    [(errno.EROFS, "See that {} may be written, or set SUPERLEARNER_STATE_DIR"), (errno.ENOSPC, "Free")],
+    [(errno.EROFS, "Make sure that {} is writable, or set SUPERLEARNER_STATE_DIR"), (errno.ENOSPC, "Free")],
 )
 def test_a_lock_that_cannot_be_written_is_named_with_the_way_out(tmp_path, monkeypatch, number, advice):
     def refuse(*_):
@@ -306,6 +306,6 @@ def test_a_directory_that_cannot_be_made_is_named_with_the_way_out(
     (tmp_path / "file").write_text("")
     monkeypatch.setenv(variable, str(tmp_path / "file" / "below"))
     with pytest.raises(
-        SuperlearnerError, match=f"cannot be made .* Set {variable} to a directory of your own"
+        SuperlearnerError, match=f"cannot be created .* Set {variable} to a directory that you own"
     ):
         directory()

@@ -238,7 +238,7 @@ class TestAStateDirectory:
                 if not manager.alerts("firing"):
                     firing()
             assert manager.call("shop/counter", "value", timeout=10) == 1
-            assert "before the last reload" in manager.alerts("firing")[0].summary
+            assert "before its last reload" in manager.alerts("firing")[0].summary
         assert [path.name for path in spec.parent.glob("spec*")] == ["spec"]
 
     def test_raises_an_alert_if_all_checkpoints_of_a_sandbox_are_gone(self, tmp_path):
@@ -347,7 +347,7 @@ class TestAStateDirectory:
                     disk.setattr(StateDirectory, save, full)
                 manager.create_group("site")
                 manager.create_sandbox("shop", shop(), group="site").call("counter", "increment")
-                assert "Sandbox shop would not come back as it is" in firing().reason
+                assert "Sandbox shop would not be fully restored" in firing().reason
             assert {alert.rule for alert in manager.alerts("firing")} >= {"unsaved_state"}
         with sl.LocalSandboxManager(tmp_path) as manager:
             assert manager.call("shop/counter", "value", timeout=10) == 1

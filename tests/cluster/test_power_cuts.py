@@ -262,9 +262,9 @@ def test_start_reports_what_it_really_restored(own_cluster):
         for path in sorted(own_cluster.glob(f"sandboxes/{id}/*.checkpoint"), reverse=True)[:damaged]:
             path.write_bytes(b"damaged")
     started = cli("start", "--nodes", "1")
-    assert "Brought back 2 sandboxes" in started.stdout
+    assert "Restored 2 sandboxes" in started.stdout
     lines = {line.partition(" (")[0]: line for line in started.stderr.splitlines() if " (" in line}
-    assert lines.keys() == {"Lost state: older", "Lost state: empty", "Not brought back: durable"}
+    assert lines.keys() == {"Lost state: older", "Lost state: empty", "Not restored: durable"}
     assert "initial state" in lines["Lost state: empty"]
 
 

@@ -122,7 +122,7 @@ def test_a_request_that_may_have_happened_is_never_said_not_to_have_happened(at_
 
     async def work():
         client = Client("tcp://127.0.0.1:1", {})
-        with pytest.raises(NoConnection, match="it was made again, and then: ") as told:
+        with pytest.raises(NoConnection, match="it was retried, and then: ") as told:
             await client.request("once", "shop", "it", b"", timeout=5.0, idempotent=True)
         assert not told.value.definite
         assert client.times == 2
@@ -162,7 +162,7 @@ def test_a_request_whose_connection_breaks_says_what_is_known_of_the_loss(event,
 @pytest.mark.parametrize(
     ("status", "error", "says"),
     [
-        ("starting", SandboxDown, "'shop' has no OS process now: it is starting"),
+        ("starting", SandboxDown, "'shop' currently has no OS process: it is starting"),
         (
             "running",
             NoConnection,

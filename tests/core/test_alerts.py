@@ -43,26 +43,26 @@ LIMITS = Thresholds(processes=10, memory=100)
 @pytest.mark.parametrize(
     ("facts", "rule", "severity", "says"),
     [
-        (NodeFacts("a", reachable=False), "node_failure", "critical", "cannot be reached."),
+        (NodeFacts("a", reachable=False), "node_failure", "critical", "is unreachable."),
         (
             NodeFacts("a", reachable=False, reason="it has left.", memory=999),
             "node_failure",
             "critical",
-            "reached (it has left).",
+            "unreachable (it has left).",
         ),
-        (NodeFacts("a", suspected=True), "node_failure", "warning", "silent for half"),
+        (NodeFacts("a", suspected=True), "node_failure", "warning", "no heartbeat for half"),
         (NodeFacts("a", processes=11), "resource_exhaustion", "warning", "11 processes, more than 10"),
         (NodeFacts("a", memory=101), "resource_exhaustion", "warning", "101 bytes, more than 100"),
         (NodeFacts("a", limit=1.22), "resource_exhaustion", "warning", "its own limit (122%)"),
-        (NodeFacts("a", machine=0.96), "resource_exhaustion", "critical", "has 96% of its memory"),
+        (NodeFacts("a", machine=0.96), "resource_exhaustion", "critical", "is using 96% of its memory"),
         (
             SandboxFacts("s", "failed", reason="it crashed"),
             "sandbox_failure",
             "critical",
-            "given up (it crashed)",
+            "failed permanently (it crashed)",
         ),
         (SandboxFacts("s", "lost"), "sandbox_failure", "critical", "No node can take sandbox s."),
-        (SandboxFacts("s", "running", responsive=False), "sandbox_failure", "warning", "does not answer"),
+        (SandboxFacts("s", "running", responsive=False), "sandbox_failure", "warning", "is not responding"),
         (
             SandboxFacts("s", "running", memory=0.91),
             "resource_exhaustion",
@@ -194,8 +194,8 @@ def test_what_follows_from_a_plan_alarms_only_if_it_takes_too_long():
     ("disk", "severity", "says", "score"),
     [
         (DiskFacts("/state", ROOM // 2), "warning", "Free space on the disk of /state.", 25),
-        (DiskFacts("/state", 0), "critical", "what is new is lost if the cluster ends. Free space", 0),
-        (DiskFacts("/state", ROOM, "read-only"), "critical", "written (read-only): what is new is lost", 0),
+        (DiskFacts("/state", 0), "critical", "new changes are lost if the cluster stops. Free space", 0),
+        (DiskFacts("/state", ROOM, "read-only"), "critical", "written (read-only): new changes are lost", 0),
     ],
 )
 def test_a_disk_without_room_is_a_condition_and_the_score_shows_it(disk, severity, says, score):
@@ -443,14 +443,14 @@ def test_too_few_samples_are_no_figure():
 def test_a_node_above_its_own_limit_is_not_well_though_its_machine_is():
     score = node_score(NodeFacts("a", limit=1.5, machine=0.1), [], LIMITS)
     assert (score.score, len(score.advice)) == (25, 1)
-    assert "uses all the memory of its limit" in score.advice[0]
+    assert "has reached its memory limit" in score.advice[0]
 
 
 def test_a_node_is_as_well_as_its_worst_figure():
     score = node_score(NodeFacts("a", memory=10, processes=1, machine=0.1, suspected=True), [], LIMITS)
     assert score.score == 50
     assert [one.score for one in score.checks] == [100, 100, 100, None, 50]
-    assert "silent" in score.advice[0]
+    assert "not sending heartbeats" in score.advice[0]
 
 
 @pytest.mark.parametrize(

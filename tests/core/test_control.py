@@ -694,7 +694,7 @@ def test_a_node_that_is_down_is_told_from_one_that_never_was():
     refused = sim.values[sim.asked[-1]]
     assert type(refused) is NodeDown
     assert str(refused).startswith(
-        "Node 'beta' is down; nothing was changed. There are: alpha, gamma. Name ano"
+        "Node 'beta' is down; nothing was changed. There are: alpha, gamma. Choose ano"
     )
 
 
@@ -727,7 +727,7 @@ def test_a_move_that_fails_is_rolled_back_and_the_old_instance_serves_on(until, 
     assert effects(out) == [ResumeInstance.match(node="alpha", epoch=1), Refuse.match(cause="move")]
     assert isinstance(sim.values["move"], MoveFailed)
     assert "and was rolled back" in str(sim.values["move"])
-    assert "still runs where it was" in str(sim.values["move"])
+    assert "still running on its original node" in str(sim.values["move"])
     assert (shop(sim).status, shop(sim).node, shop(sim).epoch) == ("running", "alpha", 1)
 
 
@@ -743,7 +743,7 @@ def test_a_move_whose_source_is_lost_at_rest_becomes_a_fail_over():
     sim = moving(until="rest")
     sim.lose("alpha")
     assert isinstance(sim.values["move"], MoveFailed)
-    assert "still runs" not in str(sim.values["move"])
+    assert "still running" not in str(sim.values["move"])
     assert "rolled back" not in str(sim.values["move"])
     sim.rest()
     assert (shop(sim).status, shop(sim).node) == ("running", "beta")

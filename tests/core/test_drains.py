@@ -98,7 +98,7 @@ def test_a_node_that_is_lost_meanwhile_ends_the_drain():
     cause = sim.drain("alpha")
     sim.lose("alpha")
     assert str(sim.values[cause]).endswith(
-        "it was lost meanwhile. Its sandboxes go on elsewhere, from their newest checkpoints."
+        "it was lost meanwhile. Its sandboxes fail over to other nodes and resume from their latest checkpoints."
     )
     assert "lost" in sim.values[cause].what()
     sim.rest()

@@ -53,8 +53,8 @@ def test_each_kind_that_happens_is_known():
         ("node_lsot", "Did you mean 'node_lost'?"),
         ("healed_", "Did you mean 'healed'?"),
         ("host", "Did you mean one of host_exited?"),
-        ("", "Give one name"),
-        (["node_lost"], "Give one name"),
+        ("", "Pass one name"),
+        (["node_lost"], "Pass one name"),
     ],
 )
 def test_an_unknown_kind_is_told_what_to_write(kind, says):

@@ -48,7 +48,7 @@ def test_the_scheduler_and_the_clients_are_on_the_larger_side_unless_they_are_na
 
 @pytest.mark.parametrize("groups", [[], [["alpha", "beta", "gamma"]], [["alpha"], ["alpha", "beta"]]])
 def test_what_is_no_partition_is_refused(groups):
-    with pytest.raises(InvalidSpec, match="nothing was broken"):
+    with pytest.raises(InvalidSpec, match="no fault was injected"):
         partition_links(groups, NODES)
 
 

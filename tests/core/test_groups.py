@@ -628,7 +628,7 @@ def test_nothing_of_a_group_that_was_destroyed_is_kept():
 
 
 def test_labels_must_be_texts():
-    with pytest.raises(InvalidSpec, match="must map texts to texts"):
+    with pytest.raises(InvalidSpec, match="must map strings to strings"):
         SandboxSpec("shop", anti_affinity={"app": 1})
 
 

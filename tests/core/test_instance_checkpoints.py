@@ -170,7 +170,7 @@ def test_durable_answers_are_refused_when_the_node_refuses_the_checkpoint():
     node = running(checkpoint=DURABLE)
     node.store.put(version(3, 1))
     save(node)
-    assert all("is over" in settled.trouble for settled in node.of(to_do.SettleAnswers))
+    assert all("is stale" in settled.trouble for settled in node.of(to_do.SettleAnswers))
     assert node.of(to_do.AllowCheckpoint) == [to_do.AllowCheckpoint()]
 
 

@@ -278,7 +278,7 @@ def test_a_fenced_instance_is_killed_before_anything_else():
 def test_a_checkpoint_that_the_node_refuses_has_failed():
     node = running()
     node.outcomes[to_do.SaveState] = [StaleEpoch("shop", 2, 3), CheckpointFailed(None, "the disk is full")]
-    with pytest.raises(CheckpointFailed, match="Epoch 2 of sandbox 'shop' is over"):
+    with pytest.raises(CheckpointFailed, match="Epoch 2 of sandbox 'shop' is stale"):
         node.run(node.state.checkpoint())
     with pytest.raises(CheckpointFailed, match="the disk is full") as failed:
         node.run(node.state.checkpoint())

@@ -39,8 +39,8 @@ def test_a_lost_write_is_refused_and_named():
     history = one_after_the_other(("write", 1, None), ("write", 2, None), ("read", None, 1))
     verdict = linearizable(history, Register())
     assert str(verdict) == (
-        "FALSE    operations take effect one after the other, each between its beginning and its end: no order has "
-        "a place for ann: read() -> 1, 4.000 s to 5.000 s: by then the state can be 2"
+        "FALSE    operations take effect one at a time, each between its start and its end: no valid order "
+        "includes ann: read() -> 1, 4.000 s to 5.000 s: at that point the state can be 2"
     )
 
 

@@ -109,7 +109,7 @@ class TestAPicture:
         assert picture.after(JOINED) is picture
 
     def test_is_not_continued_over_a_gap(self):
-        with pytest.raises(MissedEvents, match="Event 3 does not continue the picture after event 1"):
+        with pytest.raises(MissedEvents, match="Event 3 cannot be applied to the snapshot at event 1"):
             folded(BEGAN, CREATED)
 
     def test_is_not_continued_by_an_event_without_rows(self):

@@ -13,7 +13,7 @@ from superlearner.otp.application import as_application
     [
         (
             "x = 1\ndef f(:",
-            r"SyntaxError: .* \(shop_of_{n}\.py, line 2\); nothing was changed\. Mend that line",
+            r"SyntaxError: .* \(shop_of_{n}\.py, line 2\); nothing was changed\. Fix that line",
         ),
         ("x = 1\n1 / 0", r"ZeroDivisionError: division by zero \(shop_of_{n}\.py, line 2\); nothing"),
         ("import sys\nsys.exit(3)", r"SystemExit: 3 \(shop_of_{n}\.py, line 2\); nothing"),

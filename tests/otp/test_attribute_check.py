@@ -73,7 +73,7 @@ class TestTold:
         assert [pid for _, pid, *_ in told(rt)] == [first, str(rt.whereis("it"))]
         [warning] = [record for record in caplog.records if record.levelno == logging.WARNING]
         assert (
-            "Total keeps self.total, self.seen outside of its state, as was seen after handle_call."
+            "Total keeps self.total, self.seen outside of its state, as detected after handle_call."
             in warning.getMessage()
         )
 

@@ -148,7 +148,7 @@ class TestStop:
         async with running(child(flavour(Noting), log, id="it", name="it", restart="temporary")) as rt:
             await deliver(rt, handler, Stop("normal", reply=1))
             (exited,) = await until(rt, "process_exited", name="it")
-            assert "nobody waits for a reply" in exited.reason
+            assert "no caller is waiting for a reply" in exited.reason
             assert isinstance(log[0][0].reason, BadReturn)
 
     @each_handler

@@ -247,7 +247,7 @@ class TestCodeChange:
                 return state
 
         async with running(old("a", 1), old("b", 2)) as rt:
-            with pytest.raises(ReloadFailed, match="ended meanwhile") as failed:
+            with pytest.raises(ReloadFailed, match="exited in the meantime") as failed:
                 await rt.reload(supervisor([old("a", cls=New), old("b", cls=Killing), old("c")]))
             assert failed.value.id == "a"
             assert [await rt.call(n, "who") for n in "ab"] == [("Old", [1]), ("Old", [2])]

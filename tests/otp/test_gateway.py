@@ -208,9 +208,7 @@ async def test_a_watcher_that_dies_ends_its_watches(gateway):
 @through
 async def test_links_and_exit_signals_do_not_reach_elsewhere_and_say_what_does(gateway):
     for verb, refused in (("link", link), ("exit_", exit_)):
-        with pytest.raises(
-            Unsupported, match=rf"{verb}\(\) does not reach .* nothing was done\. Use monitor"
-        ):
+        with pytest.raises(Unsupported, match=rf"{verb}\(\) cannot reach .* nothing was done\. Use monitor"):
             refused("shop/counter")
     unlink("shop/counter")
 

@@ -234,7 +234,7 @@ class TestMonitors:
     async def test_the_caller_of_a_call_is_no_address_but_its_pid_is(self):
         sender = Sender(self_())
         for use in (monitor, link, partial(cast, message="hello"), partial(send, message="hello")):
-            with pytest.raises(InvalidSpec, match=r"Write sender\.pid"):
+            with pytest.raises(InvalidSpec, match=r"Use sender\.pid"):
                 use(sender)
 
     @as_process

@@ -227,7 +227,7 @@ class TestApplication:
             (lambda: child(3), "cannot be a child"),
             (lambda: child(int), "cannot be a child"),
             (lambda: child(Task), "child(Task, fn"),
-            (lambda: child(counter, 1), "has its arguments already"),
+            (lambda: child(counter, 1), "already has its arguments"),
             (lambda: child(Counter, restrat="x"), "did you mean 'restart'"),
             (lambda: supervisor([], strategie="x"), "did you mean 'strategy'"),
             (lambda: supervisor([3]), "write child(3)"),
@@ -280,7 +280,7 @@ class TestSnapshot:
                 for _ in range(3):
                     await asyncio.sleep(0)
                     seen.append(rt.falling)
-                    with pytest.raises(CheckpointFailed, match="coming down"):
+                    with pytest.raises(CheckpointFailed, match="shutting down"):
                         rt.snapshot()
 
         app = supervisor([child(Slow, id="slow"), counter], max_restarts=0)

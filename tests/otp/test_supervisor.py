@@ -507,4 +507,4 @@ class TestTask:
 def test_a_shutdown_that_may_be_meant_in_milliseconds_is_doubted(caplog, shutdown, doubted):
     assert child(GenServer, shutdown=shutdown).shutdown == shutdown
     assert supervisor([], shutdown=shutdown).shutdown == shutdown
-    assert caplog.text.count("is shutdown=5 meant?") == 2 * doubted
+    assert caplog.text.count("did you mean shutdown=5?") == 2 * doubted

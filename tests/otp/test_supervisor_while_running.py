@@ -140,7 +140,7 @@ class TestTerminate:
             trap_exit = True
 
         async with running(child(Stubborn, name="it", restart="temporary")) as rt:
-            with pytest.raises(NotEnded, match="still lives") as caught:
+            with pytest.raises(NotEnded, match="still alive") as caught:
                 await rt.terminate("it", "please", timeout=0.01)
             assert not caught.value.definite
             assert await rt.terminate("it", "kill") == "killed"

@@ -386,7 +386,7 @@ class TestReload:
             await rt.start_child("pool", child(V1, 7, id="job", name="job"))
             await rt.reload(new)
             (reloaded,) = await rt.events(kind="application_reloaded")
-            assert "ended a, job, empty, which it lacks" in reloaded.reason
+            assert "stopped a, job, empty, which it does not contain" in reloaded.reason
             assert await rt.whereis("a") is None
             saved = pickle.loads(pickle.dumps(rt.snapshot()))
             await rt.reload(old, crossed=[new])
@@ -418,7 +418,7 @@ class TestReload:
                 supervisor([child(V1, id="a"), child(V1, id="pool")]),
                 supervisor([supervisor([], id="a"), pool]),
             ):
-                with pytest.raises(InvalidSpec, match="give it another id"):
+                with pytest.raises(InvalidSpec, match="give it a different id"):
                     await rt.reload(app)
             assert await rt.call("a", "x") == ("v1", 0)
 

@@ -126,9 +126,9 @@ def test_a_run_without_a_stop_was_last_heard_of_as_the_next_one_says(journal):
 @pytest.mark.parametrize(
     ("options", "said"),
     [
-        ("--sandbox shpo", "No event names a sandbox 'shpo'. Did you mean 'shop'?\n"),
-        ("--sandbox zzz", "No event names a sandbox 'zzz'.\n"),
-        ("--sandbox shop --since 1", "No such event yet.\n"),
+        ("--sandbox shpo", "No event mentions the sandbox 'shpo'. Did you mean 'shop'?\n"),
+        ("--sandbox zzz", "No event mentions the sandbox 'zzz'.\n"),
+        ("--sandbox shop --since 1", "No matching events yet.\n"),
     ],
 )
 def test_a_history_without_events_says_why(options: str, said: str, run, journal):
@@ -228,10 +228,10 @@ def test_a_cluster_that_cannot_save_a_state_is_not_stopped_to_go_on_later(own_fo
         ConnectionInfo("tls://x", cluster.pid, began, ("beta",), {}, path=str(path), state=state).save(path)
         refused = asyncio.run(stop("--keep"))
         ran = cluster.poll() is None
-        assert "is stopped" in asyncio.run(stop("--keep", "--yes")).output
+        assert "has stopped" in asyncio.run(stop("--keep", "--yes")).output
     assert ran
     assert refused.exit_code == 1
-    assert "Nothing was stopped, as states would be lost. No room for shop." in refused.output
+    assert "Nothing was stopped, because state would be lost. No room for shop." in refused.output
 
 
 def test_a_stop_tells_the_ages_of_the_states_of_its_own_cluster(own_folders, tmp_path):
@@ -244,7 +244,7 @@ def test_a_stop_tells_the_ages_of_the_states_of_its_own_cluster(own_folders, tmp
         path, state = connection_path(), str(tmp_path / "cluster")
         ConnectionInfo("tls://x", cluster.pid, began, ("beta",), {}, path=str(path), state=state).save(path)
         said = CliRunner().invoke(main, ["stop", "--keep"]).output
-    assert "shop: no state was stored; it begins anew" in said
+    assert "shop: no state was stored; it starts from scratch" in said
     assert "another" not in said
 
 
@@ -278,14 +278,14 @@ def test_a_cluster_that_ends_with_its_command_keeps_its_sandboxes(own_folders, m
         command()
     assert [kept.spec.id for kept in directory.load_sandboxes()] == ["shop"]
     said = capsys.readouterr()
-    assert "Its sandboxes are kept, and the next start brings them back." in said.out
+    assert "Its sandboxes are kept, and the next start restores them." in said.out
     missing = f"the file {directory.folder('hall') / 'spec'} is missing"
     assert said.err.splitlines() == [
-        f"Not brought back: hall ({missing}). Its other files are kept.",
-        f"hall: cannot be brought back: {missing}.",
-        "1 sandbox (shop): kept; the next start brings them back.",
-        "  shop: no state was stored; it begins anew",
-        "  shop: not saved whole: Till: a lock",
+        f"Not restored: hall ({missing}). Its other files are kept.",
+        f"hall: cannot be restored: {missing}.",
+        "1 sandbox (shop): kept; the next start restores them.",
+        "  shop: no state was stored; it starts from scratch",
+        "  shop: not fully saved: Till: a lock",
     ]
 
 
@@ -307,7 +307,7 @@ def broken(monkeypatch):
 def test_an_error_of_superlearner_is_its_own_text_and_exit_code_1(broken):
     done = broken(NoSandbox("shop"))
     assert (done.exit_code, done.stdout) == (1, "")
-    assert done.stderr == "There is no sandbox 'shop'. Look at the list of sandboxes.\n"
+    assert done.stderr == "There is no sandbox 'shop'. Check the list of sandboxes.\n"
 
 
 @pytest.mark.parametrize(
@@ -375,7 +375,7 @@ def test_start_uses_a_cluster_that_another_process_has_started_meanwhile(run, mo
     monkeypatch.setattr("superlearner.cluster.local.launch.start_daemon", refused)
     done = run("start")
     assert done.exit_code == 0, done.output
-    assert done.output.startswith("A cluster runs already: nodes alpha")
+    assert done.output.startswith("A cluster is already running: nodes alpha")
 
 
 def test_start_says_that_a_running_cluster_has_another_number_of_nodes(run, monkeypatch):
@@ -448,7 +448,7 @@ def test_doctor_measures_the_disk_of_each_directory_that_a_cluster_uses(monkeypa
     monkeypatch.setattr(doctor.shutil, "disk_usage", lambda path: SimpleNamespace(free=free[path]))
     found = {name: check for name, check in findings().items() if name.startswith("free disk")}
     assert [check.ok for check in found.values()] == [False, True, True]
-    assert found["free disk of the state directory"].found == f"0 B in {state_dir()}"
+    assert found["free disk space for the state directory"].found == f"0 B in {state_dir()}"
     with pytest.raises(OSError, match="No space") as refused:
         raise OSError(errno.ENOSPC, "No space left on device")
     assert full_disk(refused.value) == f"no space is left on the disk of the state directory {state_dir()}"
@@ -574,7 +574,7 @@ def test_simulate_plays_seeds_and_says_that_every_promise_was_kept(run):
     done = run("simulate", "--seeds", "5")
     assert done.exit_code == 0, done.output
     assert "5 seeds" in done.stdout
-    assert "every promise was kept" in done.stdout
+    assert "all guarantees held" in done.stdout
     told = json.loads(run("simulate", "--seeds", "2", "--first", "7", "--json").stdout)
     assert (told["ok"], told["seeds"], told["broken"]) == (True, 2, [])
 
@@ -631,7 +631,7 @@ def test_lab_says_which_browser_opens_its_other_pages(capsys):
     assert follow(Server, "/lab?token=secret")
     first, then, *others, _ = capsys.readouterr().out.splitlines()
     assert first == "JupyterLab: http://127.0.0.1:8888/lab?token=secret"
-    assert then == "In a browser that has opened it:"
+    assert then == "After opening that URL:"
     assert [line.partition("http")[2] for line in others] == [
         "://127.0.0.1:8888/superlearner/dashboard",
         "://127.0.0.1:8888/superlearner/",

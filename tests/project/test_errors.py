@@ -22,7 +22,7 @@ ERRORS = [
         "invalid_transition",
         True,
         "What happened.",
-        "This is a bug of superlearner: please report it with the story above.",
+        "This is a bug in superlearner: please report it and include the event history above.",
     ),
     (
         errors.NoProcess("shop/countr", ("shop/counter",)),
@@ -36,73 +36,73 @@ ERRORS = [
         "no_process",
         True,
         "There is no process 'shop/countr'.",
-        "Look at the names in tree() or processes().",
+        "Check the names in tree() or processes().",
     ),
     (
         errors.ProcessNotFound("<alpha.shop.7>", "alpha", ("<alpha.shop.8>",)),
         "process_not_found",
         True,
-        "No process '<alpha.shop.7>' lives on node 'alpha'; nothing was done.",
+        "There is no process '<alpha.shop.7>' on node 'alpha'; nothing was done.",
         "Did you mean '<alpha.shop.8>'?",
     ),
     (
         errors.CallTimeout("shop/countr", 2.5),
         "call_timeout",
         False,
-        "'shop/countr' did not answer within 2.5 s.",
-        "It may still take effect. Give a longer timeout=, or look at the mailbox in processes().",
+        "'shop/countr' did not reply within 2.5 s.",
+        "It may still take effect. Pass a longer timeout=, or check the mailbox in processes().",
     ),
     (
         errors.NoTrace("t3", ("t1", "t2")),
         "no_trace",
         True,
-        "There is no trace 't3' (there are: t1, t2).",
-        "It was stopped, has made room for newer ones, or has ended with the OS process of its sandbox.",
+        "There is no trace 't3' (available: t1, t2).",
+        "It was stopped, evicted by newer traces, or lost when its sandbox's OS process exited.",
     ),
     (
         errors.NoTrace("t3"),
         "no_trace",
         True,
-        "There is no trace 't3' (there are: none).",
-        "It was stopped, has made room for newer ones, or has ended with the OS process of its sandbox.",
+        "There is no trace 't3' (available: none).",
+        "It was stopped, evicted by newer traces, or lost when its sandbox's OS process exited.",
     ),
     (
         errors.TooManyTraces(3),
         "too_many_traces",
         True,
-        "3 traces are being taken here already; no other was begun.",
-        "Stop one, or wait until one has ended.",
+        "3 traces are already running here; no new trace was started.",
+        "Stop one, or wait for one to finish.",
     ),
     (
         errors.NotEnded("shop/countr", 2.5, "no money"),
         "not_ended",
         False,
-        "'shop/countr' still lives 2.5 s after it was told to end (no money).",
+        "'shop/countr' is still alive 2.5 s after receiving an exit signal (no money).",
         (
-            "It may still end. One that traps exits decides itself, and 'normal' ends nobody else: the reason"
-            " 'kill' ends it surely."
+            "It may still exit. A process that traps exits can ignore the signal, and 'normal' does not terminate "
+            "other processes: use the reason 'kill' to force it."
         ),
     ),
     (
         errors.ProcessDied("no money", "shop/countr"),
         "process_died",
         False,
-        "'shop/countr' died before it answered: no money.",
-        "The request may have taken effect in part; its supervisor decides what is started again.",
+        "'shop/countr' died before replying: no money.",
+        "The request may have partly taken effect; the supervisor decides what is restarted.",
     ),
     (
         errors.ProcessDied(("shutdown", ("failed_to_start_child", "counter", "no money"))),
         "process_died",
         False,
-        "The process died before it answered: its child 'counter' did not start: no money.",
-        "The request may have taken effect in part; its supervisor decides what is started again.",
+        "The process died before replying: its child 'counter' did not start: no money.",
+        "The request may have partly taken effect; the supervisor decides what is restarted.",
     ),
     (
         errors.CallsItself("no money", "shop/countr"),
         "calls_itself",
         True,
-        "'shop/countr' called itself and would wait for ever.",
-        "Call a function of your own, or cast() to yourself.",
+        "'shop/countr' called itself and would deadlock.",
+        "Call the function directly, or use cast() instead.",
     ),
     (
         errors.NotInProcess("What happened."),
@@ -110,7 +110,7 @@ ERRORS = [
         True,
         "What happened.",
         (
-            "Inside a process write `async def` handlers to wait; outside use the runtime's methods, e.g. "
+            "Inside a process, use an `async def` handler to wait; outside, use the runtime's methods, e.g. "
             "rt.call()."
         ),
     ),
@@ -125,36 +125,36 @@ ERRORS = [
         errors.NameTaken("<alpha.shop.7>", "counter"),
         "name_taken",
         True,
-        "The name 'counter' belongs to <alpha.shop.7>.",
-        "Choose another name, or end its owner first.",
+        "The name 'counter' is already registered to <alpha.shop.7>.",
+        "Choose another name, or stop its owner first.",
     ),
     (
         errors.StartFailed("no money", "counter"),
         "start_failed",
         True,
         "The start of 'counter' failed: no money.",
-        "Mend what the reason names, then start it again.",
+        "Fix the cause, then start it again.",
     ),
     (
         errors.StartFailed("no money"),
         "start_failed",
         True,
         "The start failed: no money.",
-        "Mend what the reason names, then start it again.",
+        "Fix the cause, then start it again.",
     ),
     (
         errors.AlreadyStarted("<alpha.shop.7>"),
         "already_started",
         True,
-        "It runs already as <alpha.shop.7>.",
+        "It is already running as <alpha.shop.7>.",
         "Use it, or terminate it first.",
     ),
     (
         errors.AlreadyPresent("counter"),
         "already_present",
         True,
-        "The supervisor has a child 'counter' already; it is not running.",
-        "Use restart_child(), or delete_child() before you start another.",
+        "The supervisor already has a child 'counter', which is not running.",
+        "Use restart_child(), or delete_child() before starting another.",
     ),
     (
         errors.ChildRunning("counter"),
@@ -168,14 +168,14 @@ ERRORS = [
         "child_not_found",
         True,
         "The supervisor has no child 'counter'.",
-        "which_children() lists those it has.",
+        "Use which_children() to list its children.",
     ),
     (
         errors.MaxChildren(3),
         "max_children",
         True,
-        "The supervisor has reached its 3 children.",
-        "End a child, or give the supervisor a larger max_children.",
+        "The supervisor has reached its limit of 3 children.",
+        "Terminate a child, or increase max_children.",
     ),
     (
         errors.NoSandbox("shpo", ("shop",)),
@@ -188,14 +188,14 @@ ERRORS = [
         errors.SandboxExists("shop", "alpha"),
         "sandbox_exists",
         True,
-        "A sandbox 'shop' exists already on node 'alpha'; nothing was created.",
+        "A sandbox 'shop' already exists on node 'alpha'; nothing was created.",
         "Choose another id, or destroy_sandbox() the old one first.",
     ),
     (
         errors.SandboxExists("shop"),
         "sandbox_exists",
         True,
-        "A sandbox 'shop' exists already; nothing was created.",
+        "A sandbox 'shop' already exists; nothing was created.",
         "Choose another id, or destroy_sandbox() the old one first.",
     ),
     (
@@ -212,42 +212,42 @@ ERRORS = [
         errors.SandboxFailed("shop", "no money"),
         "sandbox_failed",
         True,
-        "The sandbox 'shop' has failed and was given up: no money.",
-        "cluster.story(id) tells how; restart() tries again.",
+        "The sandbox 'shop' has failed and will not be restarted: no money.",
+        "See cluster.story(id) for the cause; call restart() to try again.",
     ),
     (
         errors.SandboxDown("shop", "moving"),
         "sandbox_down",
         True,
-        "The sandbox 'shop' has no OS process now: it is moving.",
-        "Nothing was done to it. info().status tells when it runs.",
+        "The sandbox 'shop' currently has no OS process: it is moving.",
+        "Nothing was done to it. Wait until info().status is 'running'.",
     ),
     (
         errors.NoGroup("tier"),
         "no_group",
         True,
         "There is no group 'tier'; nothing was changed.",
-        "groups() lists those there are; create_group() makes one.",
+        "Use groups() to list them, or create_group() to create one.",
     ),
     (
         errors.NoFault("f1"),
         "no_fault",
         True,
-        "No fault 'f1' acts now, so nothing was changed: it has ended, or never was.",
-        "chaos.faults() lists those that act.",
+        "No fault 'f1' is active, so nothing was changed: it has ended or never existed.",
+        "Use chaos.faults() to list the active faults.",
     ),
     (
         errors.NoAlert("a1", ("a2",)),
         "no_alert",
         True,
-        "No alert 'a1' is active, so nothing was changed: it was resolved, or never was.",
-        "alerts() lists them.",
+        "No alert 'a1' is active, so nothing was changed: it was resolved or never existed.",
+        "Use alerts() to list them.",
     ),
     (
         errors.GroupExists("tier"),
         "group_exists",
         True,
-        "A group 'tier' exists already; nothing was created.",
+        "A group 'tier' already exists; nothing was created.",
         "Choose another id, or destroy_group() the old one first.",
     ),
     (
@@ -255,7 +255,7 @@ ERRORS = [
         "group_failed",
         True,
         "The group 'tier' has failed and its members are down: no money.",
-        "cluster.restart_group(id) starts all its members again.",
+        "Call cluster.restart_group(id) to restart all its members.",
     ),
     (
         errors.UnknownNode("alhpa", ("alpha", "beta")),
@@ -269,14 +269,14 @@ ERRORS = [
         "unknown_node",
         True,
         "There is no node 'alhpa'; nothing was changed.",
-        "cluster.nodes() lists the nodes.",
+        "Use cluster.nodes() to list the nodes.",
     ),
     (
         errors.NodeDown("alhpa", ("alpha", "beta")),
         "node_down",
         True,
         "Node 'alhpa' is down; nothing was changed. There are: alpha, beta.",
-        "Name another node, or wait until cluster.nodes() shows that it is up.",
+        "Choose another node, or wait until cluster.nodes() shows that it is up.",
     ),
     (
         errors.NodeNotAvailable("alpha", "no money"),
@@ -284,8 +284,7 @@ ERRORS = [
         True,
         "The node 'alpha' is not available: no money.",
         (
-            "Nothing was done. cluster.nodes() tells when it is up; its sandboxes go on elsewhere if it stays"
-            " away."
+            "Nothing was done. Check cluster.nodes() to see when it is up; if it stays down, its sandboxes fail over."
         ),
     ),
     (
@@ -293,54 +292,54 @@ ERRORS = [
         "no_placement",
         True,
         "No node can take the sandbox 'shop' (alpha: full; beta: down).",
-        "explain_placement() shows the whole table.",
+        "Use explain_placement() to see the result for each node.",
     ),
     (
         errors.NoPlacement("shop"),
         "no_placement",
         True,
         "No node can take the sandbox 'shop' (the cluster has no node).",
-        "explain_placement() shows the whole table.",
+        "Use explain_placement() to see the result for each node.",
     ),
     (
         errors.MissedEvents(3, 5),
         "missed_events",
         True,
-        "Event 5 does not continue the picture after event 3, or has no rows.",
-        "Take a new one: cluster.snapshot().",
+        "Event 5 cannot be applied to the snapshot at event 3: events are missing, or it has no rows.",
+        "Take a new snapshot with cluster.snapshot().",
     ),
     (
         errors.StaleEpoch("shop", 3, 4),
         "stale_epoch",
         True,
-        "Epoch 3 of sandbox 'shop' is over (now 4).",
-        "Ask again: the registry knows the new owner.",
+        "Epoch 3 of sandbox 'shop' is stale (now 4).",
+        "Retry: the registry has the new owner.",
     ),
     (
         errors.StaleEpoch("shop"),
         "stale_epoch",
         True,
-        "Epoch None of sandbox 'shop' is over.",
-        "Ask again: the registry knows the new owner.",
+        "Epoch None of sandbox 'shop' is stale.",
+        "Retry: the registry has the new owner.",
     ),
     (
         errors.NoConnection("shop/countr", "no money."),
         "no_connection",
         False,
-        "The connection to 'shop/countr' was lost before it answered: no money.",
+        "The connection to 'shop/countr' was lost before it replied: no money.",
         (
-            "It may have taken effect. Ask for the state. Calls of durable actors, and those that are idempotent or "
-            "have a request_id, are sent again."
+            "It may have taken effect: check the state. Calls to durable actors, idempotent calls and calls with a "
+            "request_id are retried."
         ),
     ),
     (
         errors.NoConnection("shop/countr"),
         "no_connection",
         False,
-        "The connection to 'shop/countr' was lost before it answered.",
+        "The connection to 'shop/countr' was lost before it replied.",
         (
-            "It may have taken effect. Ask for the state. Calls of durable actors, and those that are idempotent or "
-            "have a request_id, are sent again."
+            "It may have taken effect: check the state. Calls to durable actors, idempotent calls and calls with a "
+            "request_id are retried."
         ),
     ),
     (
@@ -348,35 +347,35 @@ ERRORS = [
         "no_quorum",
         True,
         "Only 1 of 3 nodes can be reached: no quorum.",
-        "It works again when more than half of the nodes are back.",
+        "Retry when more than half of the nodes are reachable.",
     ),
     (
         errors.MoveFailed("shop", "no money", True),
         "move_failed",
         True,
-        "The move of sandbox 'shop' failed and was rolled back: no money.",
-        "The sandbox still runs where it was; cluster.story(id) tells each phase.",
+        "The migration of sandbox 'shop' failed and was rolled back: no money.",
+        "The sandbox is still running on its original node; see cluster.story(id) for each phase.",
     ),
     (
         errors.MoveFailed("shop", "no money", False),
         "move_failed",
         True,
-        "The move of sandbox 'shop' failed: no money.",
-        "info() shows what has become of it; cluster.story(id) tells each phase.",
+        "The migration of sandbox 'shop' failed: no money.",
+        "See info() for its current status and cluster.story(id) for each phase.",
     ),
     (
         errors.DrainFailed("alpha", "no money", True),
         "drain_failed",
         True,
         "Node 'alpha' could not be drained: no money.",
-        "It goes on serving; cluster.story(id) tells why a sandbox could not be moved.",
+        "It keeps serving; see cluster.story(id) for why a sandbox could not be migrated.",
     ),
     (
         errors.DrainFailed("alpha", "no money", False),
         "drain_failed",
         True,
         "Node 'alpha' could not be drained: no money.",
-        "Its sandboxes go on elsewhere, from their newest checkpoints.",
+        "Its sandboxes fail over to other nodes and resume from their latest checkpoints.",
     ),
     (
         errors.CheckpointFailed("shop", "no money"),
@@ -389,20 +388,19 @@ ERRORS = [
         errors.NotDurable("shop/countr", "no money"),
         "not_durable",
         False,
-        "The answer of 'shop/countr' is not durable: no money.",
+        "The reply from 'shop/countr' is not durable: no money.",
         (
-            "It was carried out, and is lost if its sandbox's node is lost before the next checkpoint. Ask "
-            "for the state, or repeat the call with the same request_id, if it had one."
+            "The request was executed, but its effect is lost if the sandbox's node fails before the next "
+            "checkpoint. Check the state, or retry the call with the same request_id, if it had one."
         ),
     ),
     (
         errors.RequestIdTaken("r1", "shop/countr"),
         "request_id_taken",
         True,
-        "The request id 'r1' is that of another request to this sandbox; nothing was done.",
+        "The request id 'r1' was already used for another request to this sandbox; nothing was done.",
         (
-            "Give each request an id of its own, such as str(uuid.uuid4()), and repeat it only with the same "
-            "request."
+            "Use a unique id for each request, such as str(uuid.uuid4()), and reuse it only to retry that request."
         ),
     ),
     (
@@ -410,21 +408,21 @@ ERRORS = [
         "reload_failed",
         True,
         "The reload failed at 'counter' and was rolled back: no money.",
-        "The application runs on as before.",
+        "The application keeps running as before.",
     ),
     (
         errors.NotSerializable("the request", "no money"),
         "not_serializable",
         True,
         "Could not serialise the request: no money; nothing was done.",
-        "Send plain values: numbers, texts, tuples, lists, dicts, dataclasses.",
+        "Send plain values: numbers, strings, tuples, lists, dicts, dataclasses.",
     ),
     (
         errors.NotSerializable("the reply", "no money"),
         "not_serializable",
         False,
         "Could not serialise the reply: no money; the request was handled, and the new state is kept.",
-        "Send plain values: numbers, texts, tuples, lists, dicts, dataclasses.",
+        "Send plain values: numbers, strings, tuples, lists, dicts, dataclasses.",
     ),
     (
         errors.NotSerializable("the application", "no money"),
@@ -432,7 +430,7 @@ ERRORS = [
         True,
         "Could not serialise the application: no money; nothing was done.",
         (
-            "Make locks, sockets and open files in the sandbox: in a GenServer's init(), or in the __init__ of an "
+            "Create locks, sockets and open files in the sandbox: in a GenServer's init(), or in the __init__ of an "
             "actor's class."
         ),
     ),
@@ -441,27 +439,27 @@ ERRORS = [
         "not_serializable",
         True,
         "Could not serialise the state: no money.",
-        "It stays as it is in the sandbox; keep locks, sockets and open files out of states.",
+        "The state in the sandbox is unchanged; keep locks, sockets and open files out of it.",
     ),
     (
         errors.MessageTooLarge("the request", 5242880, 1048576),
         "message_too_large",
         True,
         (
-            "The request of 5.0 MiB is above the limit of 1.0 MiB (the setting superlearner.message-limit); "
-            "nothing was done."
+            "The request of 5.0 MiB exceeds the limit of 1.0 MiB (the setting superlearner.message-limit); nothing "
+            "was done."
         ),
-        "Put large data into a file and send its path, or send it in parts.",
+        "Write large data to a file and send its path, or send it in chunks.",
     ),
     (
         errors.MessageTooLarge("the reply", 5242880, 1048576),
         "message_too_large",
         False,
         (
-            "The reply of 5.0 MiB is above the limit of 1.0 MiB (the setting superlearner.message-limit); the"
-            " request was handled, and the new state is kept."
+            "The reply of 5.0 MiB exceeds the limit of 1.0 MiB (the setting superlearner.message-limit); the request "
+            "was handled, and the new state is kept."
         ),
-        "Put large data into a file and send its path, or send it in parts.",
+        "Write large data to a file and send its path, or send it in chunks.",
     ),
     (
         errors.ClusterNotFound("What happened."),
@@ -475,7 +473,7 @@ ERRORS = [
         "cluster_silent",
         True,
         "What happened.",
-        "Try again, or end it with `superlearner stop`.",
+        "Try again, or stop it with `superlearner stop`.",
     ),
     (
         errors.ClusterClosed("What happened."),
@@ -483,8 +481,8 @@ ERRORS = [
         True,
         "What happened.",
         (
-            "Connect again: with superlearner.connect() to the local cluster, with superlearner.connect(client) or "
-            "connect(address) to another one."
+            "Reconnect with superlearner.connect() for the local cluster, or with superlearner.connect(client) or "
+            "connect(address) for another one."
         ),
     ),
     (errors.Unsupported("What happened."), "unsupported", True, "What happened.", ""),

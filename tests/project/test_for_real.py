@@ -98,7 +98,7 @@ def test_the_chaos_demo_verifies_every_step_and_what_clients_were_told():
     [
         ("demo", "the nodes are ready"),
         ("demo", "a checkpoint is taken"),
-        ("demo --chaos", "without a rest"),
+        ("demo --chaos", "continuously"),
         ("demo --chaos", "is frozen"),
         ("demo --chaos", "killing the scheduler"),
     ],
@@ -153,15 +153,15 @@ def test_after_the_end_of_everything_the_commands_say_what_waits_and_what_comes_
                 process.kill()
         psutil.wait_procs(family, timeout=10)
         for command in ("status", "ls"):
-            assert f"1 sandbox waits in {tmp_path / 'cluster'} to be started again" in run(command).stderr
+            assert f"1 sandbox is kept in {tmp_path / 'cluster'} for the next start" in run(command).stderr
         back = run("start", "--nodes", "1").stdout
         assert re.search(
-            r"Brought back 1 sandbox of the run before.\n  shop: state stored .* the crash\n", back
+            r"Restored 1 sandbox from the previous run.\n  shop: state stored .* the crash\n", back
         )
         with sl.connect() as cluster:
             assert cluster.call("shop/counter", "increment") == 1
         assert "1 sandbox (shop): kept" in run("stop", "--keep").stdout
-        assert run("start", "--nodes", "1").stdout.endswith("Brought back 1 sandbox of the run before.\n")
+        assert run("start", "--nodes", "1").stdout.endswith("Restored 1 sandbox from the previous run.\n")
         with sl.connect() as cluster:
             assert cluster.call("shop/counter", "increment") == 2, "the last checkpoint is taken at the stop"
         kinds = [event["kind"] for event in json.loads(run("history", "--json").stdout)]
@@ -217,7 +217,7 @@ def test_lab_serves_behind_its_token_and_takes_its_cluster_along(
         lab.send_signal(number)
         _, errors = lab.communicate(timeout=30)
     assert lab.returncode == 0
-    assert errors == "JupyterLab is stopped.\n"
+    assert errors == "JupyterLab has stopped.\n"
     assert len(family) >= 2
     assert not [process for process in family if lives(process.pid)]
     assert run("status").returncode == 1
@@ -227,7 +227,7 @@ def test_lab_leaves_a_cluster_that_ran_before(notebooks: Path, unused_port):
     before = json.loads(run("start", "--nodes", "1", "--json").stdout)
     try:
         with started("lab", "--no-browser", "--port", str(unused_port), str(notebooks)) as lab:
-            assert "Using the cluster that runs already: nodes alpha." in line_with(lab, "cluster")
+            assert "Using the running cluster: nodes alpha." in line_with(lab, "cluster")
             line_with(lab, "http://")
             lab.send_signal(signal.SIGINT)
             lab.communicate(timeout=30)

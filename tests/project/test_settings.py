@@ -107,7 +107,7 @@ def test_a_value_in_the_place_of_a_section_is_refused(name):
         text=True,
         check=False,
     )
-    assert f"{name} is 5, and must be of the type object." in done.stderr
+    assert f"{name} is 5, but must be of type object." in done.stderr
 
 
 def test_a_section_that_has_only_comments_is_as_good_as_none():

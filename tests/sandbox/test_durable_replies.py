@@ -325,7 +325,7 @@ async def test_a_repeated_request_is_answered_from_memory(node):
     box = await node.start(tally(), checkpoint=BY_HAND)
     assert [await value(once(box, "a", "add")) for _ in range(3)] == [1, 1, 1]
     assert await value(once(box, "b", "add")) == 2
-    with pytest.raises(RequestIdTaken, match="'a' is that of another request"):
+    with pytest.raises(RequestIdTaken, match="'a' was already used for another request"):
         await value(once(box, "a", "count"))
 
 

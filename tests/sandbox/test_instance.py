@@ -417,7 +417,7 @@ async def test_an_instance_on_trial_stores_nothing_until_it_is_told_that_it_is_t
     assert node.checkpoints.epoch("shop") == 2
     assert node.copies[-1][0] == "gamma"
     assert node.copies[-1][1].epoch == 2
-    with pytest.raises(CheckpointFailed, match="is over"):
+    with pytest.raises(CheckpointFailed, match="is stale"):
         await owner.instance.checkpoint()
 
 

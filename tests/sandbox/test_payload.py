@@ -115,7 +115,7 @@ def test_a_long_error_keeps_its_class_and_says_once_that_somebody_died():
     error = ProcessDied(Exit(ValueError("x" * 10_000_000), "..."), "counter")
     error.__cause__ = error.reason.reason
     back = loads(dumps_error(error))
-    assert str(back).startswith("'counter' died before it answered: ValueError: xxx")
+    assert str(back).startswith("'counter' died before replying: ValueError: xxx")
     assert str(back).count("died before") == 1
     assert "more characters)" in str(back)
     assert type(back.__cause__) is ValueError

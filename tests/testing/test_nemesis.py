@@ -158,7 +158,7 @@ def test_state_goes_backwards_only_without_recover(recover: bool, monkeypatch):
 @pytest.mark.parametrize("seed", range(20))
 def test_no_promise_is_broken_whatever_breaks(seed: int):
     trial = play(FaultSchedule.generate(seed))
-    assert trial.verdict is True, f"{trial}\nRun it again: superlearner nemesis --seed {seed}"
+    assert trial.verdict is True, f"{trial}\nReproduce: superlearner nemesis --seed {seed}"
 
 
 @pytest.mark.slow
@@ -201,7 +201,7 @@ def test_a_broken_promise_is_told_with_its_schedule_its_history_and_how_to_run_i
     assert done.exit_code == 1
     assert f"FALSE    {NOTHING_LOST}: write(3) is gone" in done.stdout
     assert "seed 7: nodes alpha, beta, gamma; 5 s (real)" in done.stdout
-    assert "Run it again: superlearner nemesis --seed 7 --seconds 5 --faults kill_node,cut" in done.stdout
+    assert "Reproduce: superlearner nemesis --seed 7 --seconds 5 --faults kill_node,cut" in done.stdout
     (path,) = [
         line.removeprefix("History: ") for line in done.stdout.splitlines() if line.startswith("History: ")
     ]
@@ -221,14 +221,14 @@ def test_the_exit_code_tells_the_verdict(monkeypatch, runner):
 def test_a_fault_that_there_is_not_is_refused_by_the_command(runner):
     done = runner("nemesis", "--faults", "burn")
     assert done.exit_code == 2
-    assert "'burn' is none of: kill_process" in done.stderr
+    assert "'burn' is not one of: kill_process" in done.stderr
 
 
 def test_no_disk_is_filled_that_others_need(tmp_path: Path, monkeypatch, runner):
     monkeypatch.setattr(command, "MOST_DISK", 1)
     done = runner("nemesis", "--disk", str(tmp_path))
     assert done.exit_code == 2
-    assert "which would be filled. Make a small one" in done.output
+    assert "which would be filled up. Create a small one" in done.output
 
 
 @pytest.fixture

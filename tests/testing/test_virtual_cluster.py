@@ -86,8 +86,8 @@ def test_a_node_that_is_cut_off_for_long_is_lost_and_joins_once():
         assert told.count("node_lost") == 1
         assert told.count("node_joined") == 2
         assert [event.reason for event in cluster.events(kind="alert_firing")] == [
-            "Node beta has been silent for half of its lease.",
-            "Node beta cannot be reached (it was silent for 3.1 s, longer than its lease).",
+            "Node beta has sent no heartbeat for half of its lease.",
+            "Node beta is unreachable (it was silent for 3.1 s, longer than its lease).",
         ]
 
 

@@ -77,8 +77,7 @@ def test_every_colour_follows_the_theme(cls):
 
 def test_an_error_says_whether_it_took_effect_and_what_to_do():
     assert explain(NoQuorum(1, 3)) == (
-        "Only 1 of 3 nodes can be reached: no quorum. "
-        "It works again when more than half of the nodes are back."
+        "Only 1 of 3 nodes can be reached: no quorum. Retry when more than half of the nodes are reachable."
     )
     assert "It may have taken effect." in explain(ProcessDied("killed", "counter"))
     assert explain(ValueError("odd")) == "ValueError: odd"
@@ -86,8 +85,8 @@ def test_an_error_says_whether_it_took_effect_and_what_to_do():
 
 def test_a_failed_restart_does_not_claim_that_nothing_was_changed():
     assert explain(SandboxFailed("shop", "no money")) == (
-        "The sandbox 'shop' has failed and was given up: no money. "
-        "Its events tell why it ends: mend that, then restart it."
+        "The sandbox 'shop' has failed and will not be restarted: no money. "
+        "Check its event log and fix the cause, then restart it."
     )
 
 

@@ -1,4 +1,4 @@
-"""``demo --chaos``: a run of the nemesis with a fixed order of faults, told step by step.
+"""``demo --chaos``: a nemesis run with a fixed sequence of faults, reported step by step.
 
 A move under calls, a frozen node, a partition, a lost majority, a killed scheduler. The clients, the history and the
 checks are those of `superlearner.testing.nemesis.runner`. Every figure is measured by clients, from just before a fault
@@ -57,7 +57,7 @@ async def perform(tale: Tale, nodes: int) -> None:
         async with Cluster(nodes, asynchronous=True) as cluster:
             asked: Any = cluster  # its methods are typed as those of a cluster that is not awaited
             names = [node.name for node in await asked.nodes() if node.status == "up"]
-            got = f"{', '.join(names)}; a lease is {LEASE:g} s, the policy is quorum"
+            got = f"{', '.join(names)}; the lease is {LEASE:g} s, the policy is quorum"
             tale.verify(
                 "the nodes are ready", began, f"{nodes} nodes up", got, ok=len(names) == nodes, figure="start"
             )
@@ -92,12 +92,12 @@ class _Script:
                 self._tale.events = list(await self._cluster.events())
                 self._tale.story = story(await self._cluster.story(REGISTER), title=REGISTER, real=True)
             unsubscribe()
-        self.ended = self._tale.begin("checking what all clients were told")
+        self.ended = self._tale.begin("checking the client history")
 
     async def _move(self) -> None:
         """Move a sandbox while clients call it."""
         began = self._tale.begin(
-            f"clients call {REGISTER} and {COUNTER} without a rest, and {REGISTER} moves"
+            f"clients call {REGISTER} and {COUNTER} continuously while {REGISTER} migrates"
         )
         await self._answers(CALLS)
         asked = time.monotonic()
@@ -116,9 +116,9 @@ class _Script:
         )
         self._tale.counts["calls_during_the_move_and_around_it"] = len(calls)
         self._tale.verify(
-            "a sandbox moves under a stream of calls",
+            "a sandbox migrates under load",
             began,
-            "every call is answered",
+            "every call gets a reply",
             f"{moved.source} -> {moved.target}, {len(calls)} calls, {len(failed)} failed; "
             f"{fmt.size(moved.bytes)} of state, the longest call took {fmt.seconds(longest)}",
             ok=not failed and moved.source != moved.target,
@@ -142,8 +142,8 @@ class _Script:
         self._tale.verify(
             "a frozen node is replaced",
             began,
-            f"another node answers, in a higher epoch, not before the lease of {LEASE:g} s is over",
-            f"suspected after {suspected.detail['silent']:.1f} s of silence; {after.node} answers, epoch "
+            f"another node replies, in a higher epoch, only after the lease of {LEASE:g} s has expired",
+            f"suspected after {suspected.detail['silent']:.1f} s of silence; {after.node} replies, epoch "
             f"{after.epoch}; before: {home}, epoch {before.epoch}",
             ok=after.node != home and after.epoch > before.epoch and not early,
             figure="frozen_replaced",
@@ -158,8 +158,7 @@ class _Script:
             "it is fenced when it wakes",
             began,
             "the old instance is gone",
-            f"{home} stopped everything by itself and joined anew; OS process {process.pid} of epoch {before.epoch} "
-            f"has {_ends(gone)}",
+            f"{home} fenced itself and rejoined; OS process {process.pid} of epoch {before.epoch} has {_ends(gone)}",
             ok=gone,
             figure="fenced",
         )
@@ -181,9 +180,9 @@ class _Script:
         self._tale.verify(
             "a minority is cut off",
             began,
-            "the majority goes on, the minority stops",
-            f"{', '.join(others)} go on ({COUNTER} answers in {fmt.seconds(goes_on - began)}); {minority} has stopped "
-            f"{REGISTER} by itself (OS process {process.pid} has {_ends(gone)}), and {after.node} runs it",
+            "the majority keeps serving, the minority stops",
+            f"{', '.join(others)} keep serving ({COUNTER} replies in {fmt.seconds(goes_on - began)}); {minority} "
+            f"has fenced {REGISTER} (OS process {process.pid} has {_ends(gone)}), and {after.node} runs it",
             ok=after.node in others and gone,
             figure="minority_replaced",
             ended=answered,
@@ -211,10 +210,10 @@ class _Script:
         quorum = (await self._cluster.status()).quorum
         made = [info.id for info in await self._cluster.sandboxes() if info.id == "extra"]
         self._tale.verify(
-            "without a majority nothing is decided",
+            "without a majority nothing is scheduled",
             began,
             "NoQuorum for a new sandbox",
-            f"{refused or 'nothing was refused'} {COUNTER}, which holds its lease, answers",
+            f"{refused or 'nothing was rejected'} {COUNTER}, which holds its lease, still replies",
             ok=bool(refused) and not made and not quorum,
             figure="no_quorum_told",
         )
@@ -230,10 +229,10 @@ class _Script:
                 break
             await self._event(mark, ["node_joined", "node_recovered"])
         self._tale.verify(
-            "it is healed",
+            "the partition is healed",
             began,
-            "all nodes back, no fault in force",
-            f"{len(ended)} faults ended, {status.reachable_nodes} of {status.total_nodes} nodes reachable",
+            "all nodes back, no active faults",
+            f"{len(ended)} faults healed, {status.reachable_nodes} of {status.total_nodes} nodes reachable",
             ok=status.quorum and not await self._cluster.chaos.faults(),
             figure="healed",
         )
@@ -252,9 +251,9 @@ class _Script:
             f"{new.id} epoch {old.epoch} -> {new.epoch}" for old, new in zip(before, after, strict=True)
         ]
         self._tale.verify(
-            "a killed scheduler is replaced, with everything",
+            "a killed scheduler is replaced and its state restored",
             began,
-            "both sandboxes answer, in higher epochs",
+            "both sandboxes reply, in higher epochs",
             ", ".join(raised),
             ok=all(new.epoch > old.epoch for old, new in zip(before, after, strict=True)),
             figure="scheduler_back",
@@ -294,13 +293,13 @@ class _Script:
         def find() -> bool | None:
             return len([o for o in self._run.operations if _is_answer(o, REGISTER, after)]) >= number or None
 
-        await self._first(find, f"{REGISTER} has not answered {number} calls")
+        await self._first(find, f"{REGISTER} did not reply to {number} calls")
 
     async def _answer(self, id: str, after: float) -> float:
         """Return when the first call of a sandbox that began after a time was answered."""
         return await self._first(
             lambda: next((o.completed for o in self._run.operations if _is_answer(o, id, after)), None),
-            f"{id} has not answered",
+            f"{id} did not reply",
         )
 
     async def _answered_by_other(self, old: SandboxInfo, after: float) -> float:
@@ -311,7 +310,7 @@ class _Script:
             answers = (o for o in self._run.operations if _is_answer(o, REGISTER) and o.by != by)
             return next((o.completed for o in answers if o.completed and o.completed > after), None)
 
-        return await self._first(find, f"no other instance of {REGISTER} has answered")
+        return await self._first(find, f"no other instance of {REGISTER} replied")
 
 
 def judge(tale: Tale, trial: NemesisReport, began: float) -> None:
@@ -331,9 +330,9 @@ def judge(tale: Tale, trial: NemesisReport, began: float) -> None:
     counts = ", ".join(f"{number} {name.replace('_', ' ')}" for name, number in wrong.items())
     broken = "".join(f"; {verdict}" for verdict in trial.verdicts if not verdict.holds)
     tale.verify(
-        "what clients were told holds",
+        "the client history is consistent",
         began,
-        "every check of the history holds",
+        "all history checks pass",
         f"{len(trial.operations)} calls, {len(changes)} writes acknowledged as stored; {counts}{broken}",
         ok=trial.verdict is True,
         figure="compare",
@@ -358,7 +357,7 @@ async def _ended(process: psutil.Process) -> bool:
 
 
 def _ends(gone: bool) -> str:
-    return "ended" if gone else "not ended"
+    return "ended" if gone else "not exited"
 
 
 def show(tale: Tale) -> None:
@@ -371,12 +370,12 @@ def show(tale: Tale) -> None:
 
 #: What each figure means.
 FIGURES = {
-    "move_pause": "the longest call during the move",
-    "frozen_replaced": f"node frozen -> answered elsewhere (lease {LEASE:g} s)",
-    "fenced": "node woken -> fenced and joined anew",
-    "minority_replaced": f"node cut off -> answered elsewhere (lease {LEASE:g} s)",
-    "no_quorum_told": "majority cut off -> NoQuorum told",
+    "move_pause": "longest call during the migration",
+    "frozen_replaced": f"node frozen -> failed over (lease {LEASE:g} s)",
+    "fenced": "node woken -> fenced and rejoined",
+    "minority_replaced": f"node cut off -> failed over (lease {LEASE:g} s)",
+    "no_quorum_told": "majority cut off -> NoQuorum raised",
     "healed": "healed -> all nodes back",
-    "scheduler_back": "scheduler killed -> both sandboxes answer with state",
-    "total": "everything, from nothing to nothing left",
+    "scheduler_back": "scheduler killed -> both sandboxes reply with state",
+    "total": "total, including startup and shutdown",
 }

@@ -1,4 +1,4 @@
-"""``demo``: three nodes, a sandbox, three kills; every step is verified, every figure is measured.
+"""``demo``: three nodes, a sandbox, three kills; every step is verified, every recovery is timed.
 
 Each recovery is timed by the client, from the kill to the first correct answer. The answer itself carries the
 proof of who gave it: the value, the pid of the process and the pid of the OS process.
@@ -86,9 +86,9 @@ def create(tale: Tale, cluster: Cluster) -> Sandbox:
     sandbox = cluster.create_sandbox(SANDBOX, application())
     greeting = sandbox.call("greeter", "world")
     value = [sandbox.call("counter", "increment") for _ in range(3)][-1]
-    got = f"{greeting!r}, the counter stands at {value} on node {sandbox.info().node}"
+    got = f"{greeting!r}, the counter is at {value} on node {sandbox.info().node}"
     tale.verify(
-        "the sandbox answers",
+        "the sandbox replies",
         began,
         "'hello world', 3",
         got,
@@ -127,10 +127,10 @@ def count_and_checkpoint(tale: Tale, sandbox: Sandbox) -> None:
     sandbox.checkpoint()
     kept = sandbox.info().checkpoint
     holders = kept.nodes if kept else ()
-    got = f"the counter stands at {value}, copies on {', '.join(holders) or 'no node'}"
+    got = f"the counter is at {value}, replicas on {', '.join(holders) or 'no node'}"
     ok = value == 5 and len(set(holders)) >= 2
     tale.verify(
-        "a checkpoint is taken", began, "5, copies on 2 nodes or more", got, ok=ok, figure="checkpoint"
+        "a checkpoint is taken", began, "5, replicas on 2 nodes or more", got, ok=ok, figure="checkpoint"
     )
 
 
@@ -142,7 +142,7 @@ def kill_os_process(tale: Tale, sandbox: Sandbox) -> None:
     after = first_answer(sandbox, lambda report: report["os_pid"] != before["os_pid"])
     ok = after.get("value") == 5 and after.get("os_pid") not in {None, before["os_pid"]}
     tale.verify(
-        "a killed OS process comes back with its state",
+        "a killed OS process recovers with its state",
         began,
         "the value 5 from a new OS process",
         f"{told(after)}; before: {told(before)}",
@@ -182,24 +182,25 @@ def told(report: dict[str, Any]) -> str:
     'value 5 from <alpha.shop.7> in OS process 42'
     """
     if "error" in report or not report:
-        return f"no answer ({report.get('error', 'nothing')})"
+        return f"no reply ({report.get('error', 'nothing')})"
     return f"value {report['value']} from {report['pid']} in OS process {report['os_pid']}"
 
 
 @click.command()
 @click.option(
-    "--nodes", type=click.IntRange(min=3), default=3, show_default=True, help="How many nodes to start."
+    "--nodes", type=click.IntRange(min=3), default=3, show_default=True, help="Number of nodes to start."
 )
 @click.option(
     "--chaos",
     is_flag=True,
-    help="Move, freeze, cut off, and kill the scheduler instead, on three nodes; then check what clients were told.",
+    help="Instead, on three nodes: migrate, freeze, partition and kill the scheduler; then check the client "
+    "history.",
 )
 @json_option
 def demo(nodes: int, *, chaos: bool, as_json: bool) -> None:
-    """Start three nodes and a sandbox, kill a process, the OS process and the node: the state is back.
+    """Start three nodes and a sandbox, then kill a process, the OS process and the node: the state is recovered.
 
-    Nothing that it starts outlives it. The exit code is 0 only if every step was verified.
+    Everything it starts is stopped on exit. The exit code is 0 only if every step was verified.
     """
     from superlearner.cli.demo import chaos as demo_chaos
 
@@ -226,6 +227,6 @@ def demo(nodes: int, *, chaos: bool, as_json: bool) -> None:
 def show(tale: Tale) -> None:
     """Print the story and the figures."""
     click.echo(f"\n{tale.story or event_table(tale.events)}")
-    click.echo("\nMeasured by the client, from the kill to the first correct answer:")
+    click.echo("\nMeasured by the client, from the kill to the first correct reply:")
     for name in ("process_restart", "os_process_restart", "node_failover"):
         click.echo(f"  {name.replace('_', ' '):<20}{fmt.seconds(tale.figures.get(name))}")

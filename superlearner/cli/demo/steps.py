@@ -1,4 +1,4 @@
-"""What the demonstrations have in common: steps that are verified, and figures that are measured."""
+"""Shared by the demos: verified steps and measured timings."""
 
 from __future__ import annotations
 
@@ -97,8 +97,8 @@ class Tale:
     def nothing_left(self, family: list[psutil.Process], closing: float) -> None:
         """Verify that the processes of a cluster that was closed are gone."""
         left = [p.pid for p in family if p.is_running() and p.status() != psutil.STATUS_ZOMBIE]
-        got = f"{len(family)} processes ended, {len(left)} left"
-        self.verify("nothing is left", closing, "0 processes left", got, ok=not left, figure="stop")
+        got = f"{len(family)} processes exited, {len(left)} left"
+        self.verify("nothing is left running", closing, "0 processes left", got, ok=not left, figure="stop")
 
     def show_json(self, failure: SuperlearnerError | None) -> None:
         """Print the whole demonstration as one document."""

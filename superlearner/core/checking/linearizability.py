@@ -1,4 +1,4 @@
-"""Linearizability: is there one order of all operations, each at one moment between its beginning and its end?
+"""Linearizability: can all operations be ordered so that each takes effect between its start and its end?
 
 The search is Wing and Gong's (*Testing and Verifying Concurrent Objects*, 1993), with Lowe's memoisation of
 configurations (*Testing for Linearizability*, 2017), as in Porcupine and in Knossos' ``wgl``: place one
@@ -22,7 +22,7 @@ from superlearner._util.immutable import immutable
 from superlearner.core.checking.operations import Operation
 from superlearner.core.checking.verdicts import Verdict
 
-LINEARIZABLE = "operations take effect one after the other, each between its beginning and its end"
+LINEARIZABLE = "operations take effect one at a time, each between its start and its end"
 
 
 class Model(Protocol):
@@ -158,7 +158,7 @@ class _Search:
     def run(self, steps: int) -> Verdict:
         start = _Configuration(0, 0, 0, self.model.initial)
         if not self._answered:
-            return Verdict(LINEARIZABLE, holds=True, why="nothing was answered")
+            return Verdict(LINEARIZABLE, holds=True, why="no operation got a reply")
         self._is_new(start)
         stack = [self._next(start)]
         while stack:
@@ -166,13 +166,13 @@ class _Search:
                 steps -= 1
                 if steps < 0:
                     return Verdict(
-                        LINEARIZABLE, holds=None, why="the search was given up: it took too many steps"
+                        LINEARIZABLE, holds=None, why="the search was abandoned: it took too many steps"
                     )
                 if following is None:
                     continue
                 if following.low == len(self._answered):
                     return Verdict(
-                        LINEARIZABLE, holds=True, why=f"{len(self._answered)} operations have an order"
+                        LINEARIZABLE, holds=True, why=f"{len(self._answered)} operations are linearizable"
                     )
                 if self._is_new(following):
                     stack.append(self._next(following))
@@ -233,4 +233,4 @@ class _Search:
         _, operation, states = self._furthest
         told = sorted(map(repr, states))
         shown = ", ".join(told[:5]) + (", ..." if len(told) > 5 else "")
-        return f"no order has a place for {operation}: by then the state can be {shown}"
+        return f"no valid order includes {operation}: at that point the state can be {shown}"

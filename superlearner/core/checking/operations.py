@@ -1,4 +1,4 @@
-"""What clients did: operations with the times of their beginning and end. The record that checkers read."""
+"""The history that checkers read: client operations with their start and end times."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ class Operation:
     >>> print(Operation("ann", "write", 3, invoked=1.0, completed=1.25, subject="shop"))
     ann: write(3) on shop, 1.000 s to 1.250 s
     >>> print(Operation("bob", "read", value=3, invoked=1.0, outcome="unknown", reason="call_timeout"))
-    bob: read(), from 1.000 s on: unknown (call_timeout)
+    bob: read(), from 1.000 s onwards: unknown (call_timeout)
     """
 
     client: str
@@ -77,7 +77,7 @@ class Operation:
         if self.subject:
             told += f" on {self.subject}"
         if self.completed is None:
-            told += f", from {self.invoked:.3f} s on"
+            told += f", from {self.invoked:.3f} s onwards"
         else:
             told += f", {self.invoked:.3f} s to {self.completed:.3f} s"
         if self.outcome != "ok":

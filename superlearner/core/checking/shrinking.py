@@ -1,4 +1,4 @@
-"""Delta debugging: what can be left out of a list while it still does the same."""
+"""Delta debugging: shrink a list while it still reproduces a failure."""
 
 from __future__ import annotations
 

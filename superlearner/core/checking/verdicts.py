@@ -1,4 +1,4 @@
-"""Verdicts over what was recorded: true, false, or unknown, each with its reason as a sentence.
+"""Safety verdicts on a recorded history: true, false or unknown, each with a reason.
 
 The checkers are pure functions of histories (`superlearner.core.checking.operations`) and of events
 (`superlearner.core.history`); nothing here knows how a history was made.
@@ -16,11 +16,11 @@ from superlearner._util.immutable import immutable
 from superlearner.core.checking.operations import Operation
 from superlearner.core.history import Event
 
-ONE_OWNER = "a name has one owner at a time, and its epochs never go down"
+ONE_OWNER = "a name has one owner at a time, and its epochs never decrease"
 NOTHING_LOST = "no acknowledged write is lost"
 FORWARDS = "no caller sees durable state go backwards"
-ONCE = "no effect is doubled"
-DEFINITE = "what was said not to have happened did not happen"
+ONCE = "no effect is duplicated"
+DEFINITE = "a request reported as not executed had no effect"
 
 
 @immutable
@@ -89,7 +89,7 @@ def one_owner(operations: Iterable[Operation], events: Iterable[Event] = ()) -> 
         return Verdict(ONE_OWNER, holds=False, why=why)
     incarnations = sum(len({o.by for o in theirs}) for theirs in answered.values())
     return Verdict(
-        ONE_OWNER, holds=True, why=f"{incarnations} incarnations of {len(answered)} answered in turn"
+        ONE_OWNER, holds=True, why=f"{incarnations} incarnations of {len(answered)} replied in turn"
     )
 
 
@@ -107,7 +107,7 @@ def _two_owners(subject: str, operations: Sequence[Operation]) -> str | None:
             after = last[by]
             if by != o.by and _end(before) < o.invoked and _end(o) < after.invoked:
                 turns = f"{by} ({before}), then by {o.by} ({o}), then by {by} again ({after})"
-                return f"{subject} was answered for by {turns}"
+                return f"{subject} was served by {turns}"
     return None
 
 
@@ -125,11 +125,11 @@ def _epochs_go_down(events: Iterable[Event]) -> str | None:
     for event in sorted(events, key=lambda event: event.seq):
         if event.kind in _STARTS and event.sandbox is not None and event.epoch is not None:
             if event.epoch < (before := newest.get(event.sandbox, 0)):
-                return f"epoch {event.epoch} of {event.sandbox} began on {event.node} after epoch {before}"
+                return f"epoch {event.epoch} of {event.sandbox} started on {event.node} after epoch {before}"
             newest[event.sandbox] = event.epoch
             home = homes.setdefault((event.sandbox, event.epoch), event.node)
             if home != event.node:
-                return f"epoch {event.epoch} of {event.sandbox} began on {event.node} and on {home}"
+                return f"epoch {event.epoch} of {event.sandbox} started on {event.node} and on {home}"
     return None
 
 
@@ -176,7 +176,7 @@ def effects(
             NOTHING_LOST, acknowledged, [o for o in acknowledged if not times(o)], "is not in the final state"
         ),
         _none(ONCE, asked, [o for o in asked if times(o) > 1], "took effect more than once"),
-        _none(DEFINITE, refused, [o for o in refused if times(o)], "took effect all the same"),
+        _none(DEFINITE, refused, [o for o in refused if times(o)], "took effect anyway"),
     ]
 
 
@@ -195,7 +195,7 @@ def never_backwards(operations: Iterable[Operation]) -> Verdict:
             highest[seen.subject] = max(highest[seen.subject], seen.value)
         if o.value - (o.kind == "increment") < highest[o.subject]:
             behind.append(o)
-    return _none(FORWARDS, replies, behind, "is behind an earlier reply")
+    return _none(FORWARDS, replies, behind, "is older than an earlier reply")
 
 
 def _none(promise: str, judged: Sequence[Operation], broken: Sequence[Operation], what: str) -> Verdict:

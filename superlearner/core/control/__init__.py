@@ -1,1 +1,1 @@
-"""The cluster's state machine: events in, instructions out. ``machine`` is the way in."""
+"""The cluster's state machine: events in, instructions out. ``machine`` is the entry point."""

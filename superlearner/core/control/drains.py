@@ -1,4 +1,4 @@
-"""Drains: a node gives all its sandboxes away, a few at a time, before it is retired.
+"""Drains: a node migrates all its sandboxes away, a few at a time, before it is retired.
 
 A draining node gets no new sandboxes. Those that are starting or restarting are moved once they run. A sandbox
 that cannot be moved ends the drain: the node takes sandboxes again, and nothing was lost.

@@ -1,4 +1,4 @@
-"""Facts about one sandbox: what an event means for it. ``life`` says what each one changes, phase by phase.
+"""Facts about one sandbox: what an event means for it. ``transitions`` says what each one changes, phase by phase.
 
 An event is about the cluster, a node or an instance, may come late, and may concern many sandboxes or none.
 A fact is about one sandbox and is true when it is applied.

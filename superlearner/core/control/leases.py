@@ -1,4 +1,4 @@
-"""Leases: a node may answer while it is heard of; past its lease it has stopped by itself, and is replaced.
+"""Leases: a node serves while heartbeats renew its lease; on expiry it fences itself and is replaced.
 
 A node asks for its lease again and again; each answer extends it. The node counts from when it *asked*, the
 machine from when it heard. So the machine's count always ends last, however long a message was under way and

@@ -1,4 +1,4 @@
-"""Planned moves: quiesce the owner, start a new instance on the target, make it the owner, stop the old one.
+"""Migrations: quiesce the owner, start a new instance on the target, make it the owner, stop the old one.
 
 Until the new instance serves, the old one stays the owner, so every failure rolls back to it. When the owner
 is lost while the new instance starts, the new one is adopted: it starts from the owner's last checkpoint.

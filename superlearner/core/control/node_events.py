@@ -1,4 +1,4 @@
-"""Nodes that join, are heard of, or are lost, and what that means for the sandboxes on them."""
+"""Nodes that join, send heartbeats or are lost, and the effect on their sandboxes."""
 
 from __future__ import annotations
 

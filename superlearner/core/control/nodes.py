@@ -1,4 +1,4 @@
-"""The living nodes: what each one carries, where a sandbox fits, and whether enough of them are heard of."""
+"""The live nodes: their load, where a sandbox fits, and whether they form a quorum."""
 
 from __future__ import annotations
 

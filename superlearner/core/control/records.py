@@ -1,4 +1,4 @@
-"""The records of sandboxes and nodes, which are frozen, and `Work`: what is under way for a sandbox."""
+"""The records of sandboxes and nodes, which are frozen, and `Work`: what is in progress for a sandbox."""
 
 from __future__ import annotations
 
@@ -90,7 +90,7 @@ class NodeRecord:
 
     @property
     def suspected(self) -> bool:
-        """Whether it has been silent for half of its lease."""
+        """Whether it has sent no heartbeat for half of its lease."""
         return self.load.suspected
 
 

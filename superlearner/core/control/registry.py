@@ -1,4 +1,4 @@
-"""The registry: which instance owns which sandbox, with indexes, so that an event costs what it concerns.
+"""The registry of which instance owns which sandbox, indexed so that an event touches only what it affects.
 
 An event touches only the sandboxes on a node, or moving to it; never all. ``validate`` checks every index.
 """

@@ -1,4 +1,4 @@
-"""Copies of checkpoints: which nodes hold them, and which nodes (the peers) are to hold the next ones."""
+"""Checkpoint replicas: which nodes hold them, and which nodes (the peers) receive the next ones."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Requests for one sandbox: create, destroy, restart, reset or move it. Each is answered or refused once."""
+"""Requests for one sandbox: create, destroy, restart, reset or migrate it. Each gets exactly one reply."""
 
 from __future__ import annotations
 

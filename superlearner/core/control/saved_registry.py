@@ -1,4 +1,4 @@
-"""What the next run of the control plane gets of the registry: sandboxes and groups as they were."""
+"""The sandboxes and groups that are saved for the next run of the control plane."""
 
 from __future__ import annotations
 

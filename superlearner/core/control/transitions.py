@@ -1,4 +1,4 @@
-"""The life of a sandbox: the table at the end of this file says what each fact changes in each phase.
+"""The sandbox lifecycle: the table at the end of this file maps each phase and fact to a transition.
 
 ::
 

@@ -1,4 +1,4 @@
-"""Versions of a sandbox's state, and the store that keeps the newest few of them on a node."""
+"""Versions of a sandbox's state, and the store that keeps the latest few of them on a node."""
 
 from __future__ import annotations
 
@@ -169,7 +169,7 @@ class CheckpointStore:
             Its checksum is wrong; nothing was stored.
         """
         if keep < 1:
-            raise InvalidSpec(f"keep={keep!r} must be a whole number, 1 or more.")
+            raise InvalidSpec(f"keep={keep!r} must be an integer, 1 or more.")
         current = self.epoch(version.sandbox)
         if version.epoch < current:
             raise StaleEpoch(version.sandbox, version.epoch, current)

@@ -1,4 +1,4 @@
-"""When an answer may leave a sandbox with ``durability="reply"``: once a checkpoint with its effect is stored.
+"""When a sandbox with ``durability="reply"`` may send a reply: once a checkpoint with its effect is stored.
 
 Checkpoints are taken in groups, as a database commits its log (DeWitt et al., "Implementation techniques for main
 memory database systems", SIGMOD 1984): while one is on its way, answers gather, and they go with the next.

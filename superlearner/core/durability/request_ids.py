@@ -1,4 +1,4 @@
-"""The memory that makes a request with an id take effect once, however often it is sent.
+"""Request deduplication: a request with an id takes effect once, however often it is sent.
 
 It belongs to a sandbox's state: a checkpoint has both in one piece. So a request whose effect is in the state is
 answered from memory, and one whose effect was lost with the memory of it is carried out again.
@@ -25,13 +25,13 @@ def validate_request_id(id: Any) -> str:
     >>> validate_request_id(17)
     Traceback (most recent call last):
         ...
-    superlearner.errors.InvalidSpec: request_id=17 is no id; nothing was sent. Write a text of 1 to 200 ...
+    superlearner.errors.InvalidSpec: request_id=17 is not a valid id; nothing was sent. Use a unique string ...
     """
     if isinstance(id, str) and 0 < len(id) <= LONGEST_ID:
         return id
     raise InvalidSpec(
-        f"request_id={id!r} is no id; nothing was sent. Write a text of 1 to {LONGEST_ID} characters that no other "
-        "request has, such as str(uuid.uuid4()), and the same one when you repeat this request."
+        f"request_id={id!r} is not a valid id; nothing was sent. Use a unique string of 1 to {LONGEST_ID} "
+        "characters, such as str(uuid.uuid4()), and reuse it only to retry this request."
     )
 
 

@@ -1,4 +1,4 @@
-"""Which sandboxes have handled no message yet: they lose nothing when they begin anew without a checkpoint."""
+"""Which sandboxes have handled no message yet: they lose nothing when they restart without a checkpoint."""
 
 from __future__ import annotations
 

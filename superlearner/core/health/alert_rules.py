@@ -1,4 +1,4 @@
-"""Which conditions hold: the rules of alerts, as functions of what is known of nodes and sandboxes."""
+"""Alert rules: conditions computed from the state of nodes and sandboxes."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ class NodeFacts:
     name: str
     #: Whether its worker is there.
     reachable: bool = True
-    #: Whether it has been silent for half of its lease.
+    #: Whether it has sent no heartbeat for half of its lease.
     suspected: bool = False
     #: Why it is down, in words.
     reason: str | None = None
@@ -94,7 +94,7 @@ class DiskFacts:
         """What to do where something is wrong."""
         if self.free < ROOM:
             return f"Free space on the disk of {self.path}."
-        return f"See that {self.path} is there, and may be written."
+        return f"Make sure that {self.path} exists and is writable."
 
 
 def conditions(
@@ -108,7 +108,7 @@ def conditions(
 
     >>> down = NodeFacts("beta", reachable=False, reason="its process has ended")
     >>> [found.summary for found in conditions([down], [])]
-    ['Node beta cannot be reached (its process has ended).']
+    ['Node beta is unreachable (its process has ended).']
     """
     limits = thresholds or Thresholds()
     found = [wrong for node in nodes for wrong in _of_node(node, limits)]
@@ -126,11 +126,14 @@ def of_disk(disk: DiskFacts | None) -> list[Condition]:
         return []
     if disk.writable:
         severity: Severity = "warning"
-        what = f"The disk of the state directory {disk.path} is nearly full: then nothing more can be saved."
+        what = (
+            f"The disk of the state directory {disk.path} is nearly full: once it is full, nothing more can be "
+            "saved."
+        )
     else:
         severity = "critical"
         why = (disk.failure or "its disk is full").rstrip(".")
-        what = f"The state directory {disk.path} cannot be written ({why}): what is new is lost if the cluster ends."
+        what = f"The state directory {disk.path} cannot be written ({why}): new changes are lost if the cluster stops."
     return [Condition(Subject("resource_exhaustion", resource="disk"), severity, f"{what} {disk.advice}")]
 
 
@@ -138,7 +141,7 @@ def of_registry(sandboxes: Mapping[str, str], groups: Mapping[str, str]) -> list
     """Return a condition for each sandbox and group that could not be stored; the values are the reasons.
 
     >>> [found.summary for found in of_registry({"shop": "the disk is full"}, {})]
-    ['Sandbox shop would not come back as it is after a crash: the disk is full.']
+    ['Sandbox shop would not be fully restored after a crash: the disk is full.']
     """
     found = [
         (Subject("unsaved_state", sandbox=id, resource="spec"), f"Sandbox {id}", why)
@@ -148,7 +151,7 @@ def of_registry(sandboxes: Mapping[str, str], groups: Mapping[str, str]) -> list
         (Subject("unsaved_state", resource=f"group {id}"), f"Group {id}", why) for id, why in groups.items()
     ]
     return [
-        Condition(subject, "critical", f"{name} would not come back as it is after a crash: {why}.")
+        Condition(subject, "critical", f"{name} would not be fully restored after a crash: {why}.")
         for subject, name, why in found
     ]
 
@@ -157,13 +160,13 @@ def of_unreadable(sandboxes: Iterable[tuple[str, str]]) -> list[Condition]:
     """Return a condition for each sandbox of an earlier run that could not be restored, given with the reason.
 
     >>> [found.summary for found in of_unreadable([("shop", "its file is missing")])]
-    ['Sandbox shop of an earlier run could not be brought back: its file is missing.']
+    ['Sandbox shop from an earlier run could not be restored: its file is missing.']
     """
     return [
         Condition(
             Subject("lost_state", sandbox=id, resource="spec"),
             "critical",
-            f"Sandbox {id} of an earlier run could not be brought back: {why}.",
+            f"Sandbox {id} from an earlier run could not be restored: {why}.",
         )
         for id, why in sandboxes
     ]
@@ -173,9 +176,9 @@ def of_outdated(sandboxes: Iterable[str]) -> list[Condition]:
     """Return a condition for each sandbox that came back with an older application.
 
     >>> [found.summary for found in of_outdated(["shop"])]
-    ['Sandbox shop came back with its application before the last reload, which could not be stored: reload it again.']
+    ['Sandbox shop was restored with the application from before its last reload, ... reload it again.']
     """
-    why = "came back with its application before the last reload, which could not be stored: reload it again."
+    why = "was restored with the application from before its last reload, which could not be stored: reload it again."
     return [
         Condition(
             Subject("lost_state", sandbox=id, resource="application"), "critical", f"Sandbox {id} {why}"
@@ -200,10 +203,10 @@ def _of_node(node: NodeFacts, limits: Thresholds) -> Iterator[Condition]:
     failure, wait = Subject("node_failure", node.name), REPLACED_WITHIN if node.planned else 0.0
     if not node.reachable:
         why = "" if node.reason is None else f" ({node.reason.rstrip('.')})"
-        yield Condition(failure, "critical", f"Node {node.name} cannot be reached{why}.", wait=wait)
+        yield Condition(failure, "critical", f"Node {node.name} is unreachable{why}.", wait=wait)
         return
     if node.suspected:
-        silent = f"Node {node.name} has been silent for half of its lease."
+        silent = f"Node {node.name} has sent no heartbeat for half of its lease."
         yield Condition(failure, "warning", silent, wait=wait)
     if node.processes is not None and node.processes > limits.processes:
         yield Condition(
@@ -227,7 +230,7 @@ def _of_node(node: NodeFacts, limits: Thresholds) -> Iterator[Condition]:
         yield Condition(
             Subject("resource_exhaustion", node.name, resource="machine memory"),
             "critical",
-            f"The machine of node {node.name} has {node.machine:.0%} of its memory in use.",
+            f"The machine of node {node.name} is using {node.machine:.0%} of its memory.",
         )
 
 
@@ -235,11 +238,11 @@ def _of_sandbox(box: SandboxFacts, limits: Thresholds) -> Iterator[Condition]:
     failure, wait = Subject("sandbox_failure", sandbox=box.id), REPLACED_WITHIN if box.planned else 0.0
     why = "" if box.reason is None else f" ({box.reason.rstrip('.')})"
     if box.status == "failed":
-        yield Condition(failure, "critical", f"Sandbox {box.id} was given up{why}.", box.node)
+        yield Condition(failure, "critical", f"Sandbox {box.id} has failed permanently{why}.", box.node)
     elif box.status == "lost":
         yield Condition(failure, "critical", f"No node can take sandbox {box.id}{why}.", box.node, wait)
     elif box.responsive is False:
-        yield Condition(failure, "warning", f"Sandbox {box.id} does not answer.", box.node, wait)
+        yield Condition(failure, "warning", f"Sandbox {box.id} is not responding.", box.node, wait)
     if box.unsaved is not None:
         yield Condition(
             Subject("unsaved_state", sandbox=box.id),

@@ -1,4 +1,4 @@
-"""Alerts: what is wrong now, since when, and who knows of it.
+"""Alerts: what is wrong, since when, and who has acknowledged it.
 
 The life of an alert is that of Prometheus: a condition that holds makes it ``pending``; one that has held for as
 long as its rule waits makes it ``firing``; when it holds no more the alert is ``resolved``, and one that was only

@@ -1,4 +1,4 @@
-"""What is unlike before: a figure that jumps, or that drifts away, against its own samples.
+"""Detect spikes and drift in metrics.
 
 A *jump* is one of the newest samples whose modified z-score against the samples before them is above 3.5 (B. Iglewicz
 and D. Hoaglin, How to Detect and Handle Outliers, 1993; NIST/SEMATECH e-Handbook, 1.3.5.17): how far it is from their

@@ -1,4 +1,4 @@
-"""What holds the others up: resources that are nearly used up, or that work queues for.
+"""Find bottlenecks: resources that are nearly exhausted or have work queued.
 
 After the USE method of Brendan Gregg (https://www.brendangregg.com/usemethod.html): for each resource how much of it
 is in use, and whether work waits for it. More than 70 % of use over some time can be a bottleneck, and any lasting

@@ -1,4 +1,4 @@
-"""A node's sample in short, as it is kept for hours: in the journal, and behind an open dashboard.
+"""A compact form of a node's sample, kept for hours in the journal and the dashboard.
 
 It is ``[at, node, [cpu, memory, network, delay], {sandbox: [memory, cpu, calls, latency, p50, p99, mailbox]}]``,
 with the units of ``cluster.metrics()``. Of a sandbox that did nothing there is only the memory. Journals of

@@ -1,4 +1,4 @@
-"""Scores from 0 to 100 for nodes, sandboxes and the cluster, each with its reasons and what to do.
+"""Scores from 0 to 100 for nodes, sandboxes and the cluster, each with reasons and recommendations.
 
 A figure scores 100 up to half of its limit, 50 at the limit, where a warning begins, and 0 where it is full, in
 straight lines between. These two lines are a convention of superlearner's own; where the limits come from stands at
@@ -94,20 +94,20 @@ def node_score(node: NodeFacts, samples: Sequence[Sample], limits: Thresholds) -
     """Score a node.
 
     >>> node_score(NodeFacts("beta", reachable=False), [], Thresholds()).advice
-    ('Node beta cannot be reached: look at its machine, or start it again.',)
+    ('Node beta is unreachable: check its machine, or restart it.',)
     >>> node_score(NodeFacts("beta", suspected=True, fault="cut-1"), [], Thresholds()).advice
-    ('Node beta is silenced on purpose, by the fault cut-1: heal() ends it.',)
+    ('Node beta is silenced by the injected fault cut-1: call heal() to remove it.',)
     """
     if node.fault is not None and (node.suspected or not node.reachable):
-        advice = f"Node {node.name} is silenced on purpose, by the fault {node.fault}: heal() ends it."
+        advice = f"Node {node.name} is silenced by the injected fault {node.fault}: call heal() to remove it."
         return Score(node.name, 0, advice=(advice,))
     if node.planned and not node.reachable:
         advice = (
-            f"Node {node.name} was closed as planned: remove it if nothing replaces it, or start it again."
+            f"Node {node.name} was shut down as planned: remove it if nothing replaces it, or restart it."
         )
         return Score(node.name, None, advice=(advice,))
     if not node.reachable:
-        advice = f"Node {node.name} cannot be reached: look at its machine, or start it again."
+        advice = f"Node {node.name} is unreachable: check its machine, or restart it."
         return Score(node.name, 0, advice=(advice,))
     checks = [
         check("memory", node.memory, limits.memory, 2 * limits.memory),
@@ -129,11 +129,11 @@ def sandbox_score(box: SandboxFacts, samples: Sequence[Sample], limits: Threshol
     25
     """
     if box.status in {"failed", "lost", "stopped"}:
-        advice = f"Sandbox {box.id} is {box.status}: see why in its story, then restart it."
+        advice = f"Sandbox {box.id} is {box.status}: check its event log for the cause, then restart it."
         return Score(box.id, 0, advice=(advice,))
     if box.responsive is False:
-        why = "a handler in it blocks, as its output shows"
-        advice = f"Sandbox {box.id} does not answer: {why}. Make it async, or restart the sandbox."
+        why = "a handler is blocking, as its output shows"
+        advice = f"Sandbox {box.id} is not responding: {why}. Make it async, or restart the sandbox."
         return Score(box.id, 0, advice=(advice,))
     checks = [
         check("memory", box.memory, limits.nearly, 1.0),
@@ -149,12 +149,14 @@ def _share(percent: float | None) -> float | None:
 
 #: What to do about a figure that is above its limit.
 ADVICE = {
-    "memory": "uses much memory: see which of its parts grows, or give it more.",
-    "processes": "runs very many processes: spread its sandboxes over more nodes.",
-    "memory limit": "uses all the memory of its limit: move sandboxes elsewhere, or give its worker a higher one.",
-    "machine memory": "has a machine that is short of memory: move sandboxes elsewhere, or add a node on another one.",
+    "memory": "uses a lot of memory: find out what is growing, or give it more.",
+    "processes": "runs a large number of processes: spread its sandboxes over more nodes.",
+    "memory limit": "has reached its memory limit: migrate sandboxes away, or raise its worker's limit.",
+    "machine memory": (
+        "is on a machine that is low on memory: migrate sandboxes away, or add a node on another machine."
+    ),
     "cpu": "is busy: spread its work over more sandboxes or nodes.",
-    "silence": "is silent: look at its machine and at the network.",
+    "silence": "is not sending heartbeats: check its machine and the network.",
 }
 
 
@@ -191,14 +193,19 @@ def cluster_score(
     if disk is not None and room < 100:
         advice = (disk.advice, *advice)
     if not quorum:
-        first = "Half of the nodes or more are not heard of: bring them back, or remove those that are gone for good."
+        first = (
+            "At least half of the nodes are not sending heartbeats: recover them, or remove those that are "
+            "permanently gone."
+        )
         return ClusterScore(0, "There is no quorum.", nodes, sandboxes, (first, *advice))
     means = [(_mean(scores), what, scores) for what, scores in (("nodes", nodes), ("sandboxes", sandboxes))]
     known = [(mean, what, scores) for mean, what, scores in means if mean is not None]
     if disk is not None and room < min((mean for mean, *_ in known), default=100):
-        return ClusterScore(room, f"It is that of the disk of {disk.path}.", nodes, sandboxes, advice)
+        return ClusterScore(room, f"It is the score of the disk of {disk.path}.", nodes, sandboxes, advice)
     if not known:
-        why = "Nothing has been measured yet." if nodes or sandboxes else "There is no node, and no sandbox."
+        why = (
+            "Nothing has been measured yet." if nodes or sandboxes else "There are no nodes and no sandboxes."
+        )
         return ClusterScore(None, why, nodes, sandboxes, advice)
     worst, what, scores = min(known, key=lambda one: one[0])
     counted = sum(one.score is not None for one in scores)

@@ -1,4 +1,4 @@
-"""How well a node and the cluster are, judged from samples against thresholds."""
+"""Health status of nodes and the cluster, from samples and thresholds."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def node_health(
     memory: int | None = None,
     thresholds: Thresholds | None = None,
 ) -> NodeHealth:
-    """Judge one node: critical if it cannot be reached, a warning if it is silent or above a threshold.
+    """Judge one node: critical if it is unreachable, a warning if it is silent or above a threshold.
 
     None is not measured.
 
@@ -57,8 +57,8 @@ def node_health(
     """
     limits = thresholds or Thresholds()
     if not reachable:
-        return NodeHealth("critical", ("it cannot be reached",))
-    reasons = ["it has been silent for half of its lease"] if suspected else []
+        return NodeHealth("critical", ("it is unreachable",))
+    reasons = ["it has sent no heartbeat for half of its lease"] if suspected else []
     if processes is not None and processes > limits.processes:
         reasons.append(f"it runs {processes:,} processes, more than {limits.processes:,}")
     if memory is not None and memory > limits.memory:

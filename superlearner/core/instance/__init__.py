@@ -1,1 +1,1 @@
-"""The rules of one instance: when its host is restarted, from which checkpoint, and when an answer may leave."""
+"""The rules of one instance: when to restart its host, from which checkpoint, and when to send a reply."""

@@ -1,4 +1,4 @@
-"""The checkpoints of one instance: numbered, stored on its node, copied to its peers, and reported."""
+"""The checkpoints of one instance: numbered, stored on its node, replicated to its peers, and reported."""
 
 from __future__ import annotations
 

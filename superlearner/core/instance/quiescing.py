@@ -1,4 +1,4 @@
-"""How an instance comes to rest: for a move, after which it may serve again, or because its node is about to end."""
+"""Quiesce an instance for a migration, after which it may resume, or before its node shuts down."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Leases by the clock: a node's own count of its lease, and when others may rely on its end.
+"""Lease timing: a node's own view of its lease, and when others may assume that it has expired.
 
 The time comes with each question.
 """

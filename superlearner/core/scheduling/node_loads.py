@@ -1,4 +1,4 @@
-"""How full the nodes are, and the order in which they come when the freest is wanted."""
+"""Node loads, ordered from least to most loaded."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Where a sandbox goes: filters refuse nodes, scores rank the others, and every choice can be explained.
+"""Placement: filters reject nodes, scores rank the rest, and every choice can be explained.
 
 A node's score is its own matter, whoever it is compared with. So the nodes can be kept in the order of their
 scores (`Ranking`), and a choice among many looks at the first few only: it costs the same among 1,000 as among

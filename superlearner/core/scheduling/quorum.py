@@ -1,4 +1,4 @@
-"""Whether enough of the cluster can be reached to decide safely."""
+"""Whether enough of the cluster is reachable to decide safely."""
 
 from __future__ import annotations
 

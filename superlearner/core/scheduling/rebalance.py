@@ -1,4 +1,4 @@
-"""Which sandboxes would move so that the nodes carry equal shares: a plan, for a person to look at first."""
+"""Plan migrations that even out the load on the nodes, for review before they are applied."""
 
 from __future__ import annotations
 

@@ -1,1 +1,1 @@
-"""One picture of a whole cluster at one moment, and how an event changes it."""
+"""A snapshot of the whole cluster, and how events update it."""

@@ -1,4 +1,4 @@
-"""The picture of a cluster: one frozen value of one moment, from which everything is shown and judged.
+"""The cluster snapshot: an immutable value that views and health rules read.
 
 The same value comes from a running cluster, from the journal of one that has ended, and from a simulated one. It has
 the methods of a cluster that only look: ``status nodes sandboxes sandbox groups tree``.

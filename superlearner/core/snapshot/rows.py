@@ -1,4 +1,4 @@
-"""What an event carries besides its own fields: the new rows of everything that it changed."""
+"""The updated rows that an event carries for everything it changed."""
 
 from __future__ import annotations
 

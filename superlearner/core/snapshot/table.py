@@ -1,4 +1,4 @@
-"""An immutable table of rows whose changed copy costs no more than the rows that changed."""
+"""An immutable table whose updates cost time proportional to the changed rows."""
 
 from __future__ import annotations
 

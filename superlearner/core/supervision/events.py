@@ -1,4 +1,4 @@
-"""What a supervisor is told: each event carries its `cause` and the time `at`."""
+"""Supervisor input events; each carries its `cause` and the time `at`."""
 
 from __future__ import annotations
 

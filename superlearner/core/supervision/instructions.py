@@ -1,4 +1,4 @@
-"""What a supervisor decides, for whoever runs it to carry out in order."""
+"""Supervisor instructions, which the runtime executes in order."""
 
 from __future__ import annotations
 

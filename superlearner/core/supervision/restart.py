@@ -1,4 +1,4 @@
-"""Who is restarted, how often, and after what wait: the rules, for processes and sandboxes alike."""
+"""Restart types, intensity and backoff, for both processes and sandboxes."""
 
 from __future__ import annotations
 
