@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import fields
 from functools import cache
 from operator import attrgetter
+from types import MemberDescriptorType
 from typing import Any, TypeVar, cast
 
 T = TypeVar("T")
@@ -59,4 +60,12 @@ def _fill(value: object, state: Iterable[Any]) -> None:
 def _access(of: Any) -> tuple[Callable[[Any], tuple[Any, ...]], dict[str, Callable[[Any, Any], None]]]:
     """Return what reads all fields of a dataclass with slots, and what sets each, though it is frozen."""
     names = [field.name for field in fields(of)]
-    return attrgetter(*names), {name: getattr(of, name).__set__ for name in names}
+    return attrgetter(*names), {name: _setter(of, name) for name in names}
+
+
+def _setter(of: type, name: str) -> Callable[[Any, Any], None]:
+    """Return the setter of a field's slot; if `dataclasses` stores it otherwise, what a frozen ``__init__`` uses."""
+    slot = getattr(of, name, None)
+    if isinstance(slot, MemberDescriptorType):
+        return slot.__set__
+    return lambda value, item: object.__setattr__(value, name, item)

@@ -2,19 +2,15 @@
 
 ``@dataclass(frozen=True, slots=True)`` compiles six methods for each class, which took a third of the time to import
 this package. Here all classes share five of them, and `__init__` is compiled when it is first used.
+
+That takes a change to the private ``__dataclass_params__``. It is tried once at import; if this version of Python
+does not allow it, `immutable` uses the standard decorator, which is slower to import and otherwise the same.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import (  # type: ignore[attr-defined]
-    _HAS_DEFAULT_FACTORY,
-    MISSING,
-    FrozenInstanceError,
-    dataclass,
-    field,
-    fields,
-)
+from dataclasses import MISSING, FrozenInstanceError, dataclass, field, fields
 from operator import attrgetter
 from reprlib import recursive_repr
 from typing import Any, TypeVar, dataclass_transform
@@ -38,6 +34,20 @@ def immutable(cls: type[_T]) -> type[_T]:
         ...
     dataclasses.FrozenInstanceError: cannot assign to field 'row'
     """
+    return _shared_methods(cls) if OPTIMISED else _standard(cls)
+
+
+def _standard(cls: type[_T]) -> type[_T]:
+    """Use the standard decorator, but keep our pickled form and let subclasses add attributes."""
+    ours = {name: method for name, method in _SHARED.items() if name not in vars(cls)}
+    made = dataclass(frozen=True, slots=True)(cls)
+    for name, method in ours.items():
+        setattr(made, name, method)
+    return made
+
+
+def _shared_methods(cls: type[_T]) -> type[_T]:
+    """Let `dataclass` collect the fields and create the slots, then add the methods without compiling them."""
     # `dataclass` refuses a class that is not frozen, which this one is only at the end, below one that is.
     known = (vars(base).get("__dataclass_params__") for base in cls.__mro__[1:])
     above = [parameters for parameters in known if parameters is not None and parameters.frozen]
@@ -125,10 +135,16 @@ class _Init:
         return init if instance is None else init.__get__(instance)
 
 
+class _Factory:
+    """The default of a parameter whose field has a ``default_factory``; signatures show it."""
+
+    def __repr__(self) -> str:
+        return "<factory>"
+
+
 def _compiled_init(cls: Any) -> Any:
     """Return a function that sets the fields of `cls`."""
-    # What stands for a default that a function makes; signatures show it.
-    scope: dict[str, Any] = {"_factory": _HAS_DEFAULT_FACTORY}
+    scope: dict[str, Any] = {"_factory": _Factory()}
     parameters: dict[bool, list[str]] = {False: [], True: []}
     lines = []
     for each in fields(cls):
@@ -158,3 +174,19 @@ def _compiled_init(cls: Any) -> Any:
     init.__qualname__ = f"{cls.__qualname__}.__init__"
     init.__annotations__ = {each.name: each.type for each in fields(cls) if each.init} | {"return": None}
     return init
+
+
+def _optimisation_works() -> bool:
+    """Return whether `_shared_methods` builds a correct frozen subclass with this version of `dataclasses`."""
+    try:
+        base = _shared_methods(type("Base", (), {"__doc__": "Probe.", "__annotations__": {"a": int}}))
+        made: Any = _shared_methods(
+            type("Sub", (base,), {"__doc__": "Probe.", "__annotations__": {"b": int}})
+        )
+        return bool(made.__dataclass_params__.frozen) and _getstate(made(1, 2)) == [1, 2]
+    except (AttributeError, TypeError):
+        return False
+
+
+#: False if this version of Python needs the standard decorator.
+OPTIMISED = _optimisation_works()

@@ -1,14 +1,18 @@
 """`immutable` does what the standard decorator does."""
 
 import copy
+import dataclasses
 import inspect
 import pickle
+import runpy
 from dataclasses import FrozenInstanceError, asdict, astuple, dataclass, field, fields, replace
 from types import SimpleNamespace
 from typing import ClassVar
 
 import pytest
 
+from superlearner._util import immutable as module
+from superlearner._util.fast_dataclass import changed, quick_to_send
 from superlearner._util.immutable import immutable
 
 
@@ -41,6 +45,27 @@ def _classes(decorate):
     return SimpleNamespace(Seat=Seat, Box=Box, Empty=Empty)
 
 
+class ReadOnlyParams(dataclasses._DataclassParams):
+    """What a later Python might have: parameters that cannot be changed once they are set."""
+
+    def __setattr__(self, name, value):
+        if hasattr(self, name):
+            raise AttributeError(f"{name} is read-only")
+        super().__setattr__(name, value)
+
+
+@pytest.fixture(params=["optimised", "fallback"])
+def decorate(request, monkeypatch):
+    """`immutable`, as imported by this Python and by one whose internals have changed."""
+    if request.param == "optimised":
+        assert module.OPTIMISED
+        return immutable
+    monkeypatch.setattr(dataclasses, "_DataclassParams", ReadOnlyParams)
+    imported = runpy.run_path(module.__file__)
+    assert not imported["OPTIMISED"]
+    return imported["immutable"]
+
+
 OURS = _classes(immutable)
 STANDARD = _classes(dataclass(frozen=True, slots=True))
 
@@ -58,8 +83,8 @@ STANDARD = _classes(dataclass(frozen=True, slots=True))
         lambda of: of.Seat.__dataclass_params__.frozen,
     ],
 )
-def test_it_behaves_like_the_standard_decorator(ask):
-    assert repr(ask(OURS)) == repr(ask(STANDARD))
+def test_it_behaves_like_the_standard_decorator(ask, decorate):
+    assert repr(ask(_classes(decorate))) == repr(ask(STANDARD))
 
 
 @pytest.mark.parametrize("wrong", [(), (1, [], 2.0, "note"), (1, [], 2.0, "note", 5)])
@@ -99,7 +124,28 @@ def test_objects_can_be_copied_and_pickled():
     assert pickle.loads(pickle.dumps(ticket)) == copy.deepcopy(ticket) == copy.copy(ticket) == ticket
 
 
-def test_others_may_derive_from_it_in_any_way():
+def test_a_field_added_since_an_object_was_pickled_gets_its_default(decorate):
+    seat = object.__new__(_classes(decorate).Seat)
+    seat.__setstate__([7, ["window"]])
+    assert seat.__getstate__() == [7, ["window"], 1.5, "", "seat"]
+
+
+@quick_to_send
+@dataclass(frozen=True)
+class WithoutSlots:
+    row: int
+    number: int = 1
+
+
+def test_fast_copies_and_pickles_fall_back_when_fields_are_not_slots():
+    assert pickle.loads(pickle.dumps(changed(WithoutSlots(7), number=2))) == WithoutSlots(7, 2)
+
+
+def test_others_may_derive_from_it_in_any_way(decorate):
+    @decorate
+    class Ticket:
+        number: int
+
     @dataclass(frozen=True)
     class Paid(Ticket):
         price: int = 0
