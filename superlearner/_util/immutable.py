@@ -179,7 +179,7 @@ def _compiled_init(cls: Any) -> Any:
 def _optimisation_works() -> bool:
     """Return whether `_shared_methods` builds a correct frozen subclass with this version of `dataclasses`."""
     try:
-        base = _shared_methods(type("Base", (), {"__doc__": "Probe.", "__annotations__": {"a": int}}))
+        base: Any = _shared_methods(type("Base", (), {"__doc__": "Probe.", "__annotations__": {"a": int}}))
         made: Any = _shared_methods(
             type("Sub", (base,), {"__doc__": "Probe.", "__annotations__": {"b": int}})
         )

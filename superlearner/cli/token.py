@@ -23,7 +23,7 @@ _file = click.option(
 
 
 class NoToken(SuperlearnerError):
-    """There is no token of that name, or one already exists; nothing was changed."""
+    """The token does not exist, or already exists; nothing was changed."""
 
     code = "no_token"
     advice = "Use `superlearner token list` to list the tokens."

@@ -23,12 +23,12 @@ ChildType = Literal["worker", "supervisor"]
 Strategy = Literal["one_for_one", "one_for_all", "rest_for_one"]
 AutoShutdown = Literal["never", "any_significant", "all_significant"]
 SupervisorKind = Literal["static", "dynamic", "partition"]
-#: ``"brutal_kill"``, ``"infinity"``, or the seconds that a child has to stop by itself.
+#: ``"brutal_kill"``, ``"infinity"``, or the seconds that a child gets to stop gracefully.
 Shutdown: TypeAlias = str | float
 
 
 def nearest(word: Any, known: Iterable[str]) -> str:
-    """Return ``"did you mean ...? "`` with the nearest right spelling, or nothing when none is near.
+    """Return ``"did you mean ...? "`` with the closest valid spelling, or ``""`` if none is close.
 
     >>> nearest("max_restart", ["max_restarts", "max_seconds"])
     "did you mean 'max_restarts'? "
@@ -41,7 +41,7 @@ T = TypeVar("T")
 
 
 def refusing_unknown(cls: type[T]) -> type[T]:
-    """Let a dataclass refuse options that it does not have with the nearest right spelling of theirs."""
+    """Make a dataclass reject unknown options and suggest the closest valid one."""
     names = [f.name for f in fields(cls)]  # type: ignore[arg-type]
     made = cls.__init__
 
@@ -55,7 +55,7 @@ def refusing_unknown(cls: type[T]) -> type[T]:
 
 
 def refuse_unknown(what: str, unknown: Mapping[str, Any], known: Iterable[str]) -> None:
-    """Refuse options that `what` does not have, naming the nearest right spelling of the first."""
+    """Reject options that `what` does not have, suggesting the closest valid one for the first."""
     known = list(known)
     for option in unknown:
         raise InvalidSpec(
@@ -64,7 +64,7 @@ def refuse_unknown(what: str, unknown: Mapping[str, Any], known: Iterable[str]) 
 
 
 def choice(value: Any, option: str, allowed: tuple[str, ...]) -> None:
-    """Refuse a `value` that is none of `allowed`, naming the option and the nearest right spelling."""
+    """Reject a `value` that is not in `allowed`, naming the option and the closest valid value."""
     if value not in allowed:
         listed = ", ".join(repr(name) for name in allowed)
         raise InvalidSpec(f"{option}={value!r} is not valid: {nearest(value, allowed)}Use one of {listed}.")
@@ -101,7 +101,7 @@ def _validate_child(spec: ChildSpec | SupervisorSpec) -> None:
 def validate_name(name: Any) -> str:
     """Return `name` if a process may be registered under it, else raise `InvalidSpec`.
 
-    Any text that is not empty, does not start like a pid (``<``) and holds no ``/``, which would read as
+    Any non-empty string that does not start like a pid (``<``) and contains no ``/``, which would be parsed as
     ``sandbox/process``.
 
     >>> validate_name("counter")
@@ -114,7 +114,7 @@ def validate_name(name: Any) -> str:
 
 @immutable
 class ChildSpec:
-    """One child: what runs, under which id and name, and what happens when it ends.
+    """One child: what runs, under which id and name, and what happens when it exits.
 
     Options and defaults are OTP's: ``restart="permanent"``, ``shutdown=5.0`` seconds for workers and
     ``"infinity"`` for supervisors, ``significant=False``.
@@ -155,7 +155,7 @@ class ChildSpec:
 
 @immutable
 class SupervisorSpec:
-    """One supervisor with its children; itself a child wherever it is listed as one.
+    """A supervisor and its children; it can itself be the child of another supervisor.
 
     Options are OTP's, defaults Elixir's: ``strategy="one_for_one"``, ``max_restarts=3`` within
     ``max_seconds=5.0`` (OTP: 1), ``auto_shutdown="never"``; as a child ``restart="permanent"`` and
@@ -232,7 +232,7 @@ class SupervisorSpec:
         _whole(self.partitions, "partitions", least=1)
 
 
-#: Whatever may be a child.
+#: Anything that can be a child.
 AnySpec: TypeAlias = ChildSpec | SupervisorSpec
 
 
@@ -256,7 +256,7 @@ def _whole(value: Any, option: str, *, least: int) -> None:
 
 
 def validate_significant(child: ChildSpec | SupervisorSpec, auto_shutdown: AutoShutdown) -> None:
-    """Refuse a significant child under a supervisor that would never look at it."""
+    """Reject a significant child under a supervisor that would ignore its significance."""
     if child.significant and auto_shutdown == "never":
         raise InvalidSpec(
             f"significant=True (child {child.id!r}) has no effect with auto_shutdown='never': use "

@@ -1,4 +1,4 @@
-"""The event: what happened, when, where, and why. The one record that everything else reads."""
+"""Events: what happened, when, where and why. Logs, views and checks all read this one record."""
 
 from __future__ import annotations
 
@@ -13,26 +13,26 @@ from superlearner._util.immutable import immutable
 
 @immutable
 class Event:
-    """One thing that happened.
+    """An entry of the event log.
 
-    ``reason`` and the values of ``detail`` are plain: text, numbers, booleans, None, lists and dicts
-    of these, so that an event can be journalled, sent and shown without loading anybody's classes.
+    ``reason`` and the values of ``detail`` are plain data: strings, numbers, booleans, None, lists and dicts of these,
+    so that an event can be journalled, sent and shown without loading any application classes.
     """
 
     #: What happened, in the past tense: ``process_exited``, ``sandbox_moved``.
     kind: str
-    #: Its place in the log; 0 until the log has taken it.
+    #: Its sequence number in the log; 0 until it is appended.
     seq: int = 0
-    #: Unix time in seconds, by the clock of where it happened.
+    #: Unix time in seconds, by the clock of the machine where it happened.
     at: float = 0.0
     sandbox: str | None = None
     node: str | None = None
     epoch: int | None = None
-    #: The process it happened to, as text.
+    #: The pid of the affected process, as a string.
     pid: str | None = None
     #: That process's registered name, or its child id.
     name: str | None = None
-    #: Why, as OTP says it; an exception is its one-line summary, with the traceback in ``detail``.
+    #: The reason, in OTP's terms; an exception is its one-line summary, with the traceback in ``detail``.
     reason: Any = None
     #: The id of the request or event that led to this one.
     cause: str | None = None
@@ -52,7 +52,7 @@ _FIELDS = ("kind", "seq", "at", "sandbox", "node", "epoch", "pid", "name", "reas
 
 
 class EventLog:
-    """An append-only log that keeps the newest `limit` events and numbers all of them.
+    """An append-only log that keeps the latest `limit` events and numbers all of them.
 
     It may begin with `earlier` events, numbered before `first_seq`.
 
@@ -68,7 +68,7 @@ class EventLog:
         self._next = first_seq
 
     def append(self, event: Event) -> Event:
-        """Number `event`, keep it, and return the numbered one."""
+        """Assign the next sequence number to `event`, store it, and return the numbered event."""
         numbered = replace(event, seq=self._next)
         self._next += 1
         self._events.append(numbered)
@@ -76,7 +76,7 @@ class EventLog:
 
     @property
     def last_seq(self) -> int:
-        """The number of the newest event, kept or not; 0: there was none."""
+        """The sequence number of the latest event, even if it was evicted; 0 if there was none."""
         return self._next - 1
 
     def since(
@@ -88,7 +88,7 @@ class EventLog:
         node: str | None = None,
         limit: int | None = None,
     ) -> list[Event]:
-        """Return the kept events after `seq`, oldest first, of one kind, sandbox or node, at most `limit`."""
+        """Return up to `limit` stored events after `seq`, oldest first, filtered by kind, sandbox or node."""
         found = (
             event
             for event in self._events
@@ -107,7 +107,7 @@ class EventLog:
 
 
 class Story(list[Event]):
-    """The events of one sandbox, oldest first; printed, it reads as a table.
+    """The events of one sandbox, oldest first; it prints as a table.
 
     >>> print(Story([Event("sandbox_started", seq=1, at=10.0, sandbox="shop", node="alpha", epoch=1)]))
        +0.000 s  sandbox_started          alpha:1

@@ -1,4 +1,4 @@
-"""What can be seen of a running system: frozen values that cross wires and are drawn by the views."""
+"""Immutable descriptions of a running system, sent between processes and rendered by the views."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ class ChildInfo(NamedTuple):
 
 
 class ChildCounts(NamedTuple):
-    """What `count_children` tells, as in OTP."""
+    """The result of `count_children`, as in OTP."""
 
     specs: int
     active: int
@@ -49,32 +49,32 @@ class ProcessInfo:
     #: ``worker``, ``supervisor`` or ``task``.
     type: str
     status: str
-    #: How often its supervisor has started it again.
+    #: The number of times that its supervisor has restarted it.
     restarts: int = 0
-    #: How many messages wait.
+    #: The number of queued messages.
     mailbox: int = 0
     children: tuple[ProcessInfo, ...] = ()
-    #: How many messages have been handled.
+    #: The number of messages handled.
     handled: int = 0
     #: The class or function it runs.
     behaviour: str = ""
-    #: The handler it is in now, if any.
+    #: The handler that it is currently running, if any.
     current: str | None = None
     links: tuple[str, ...] = ()
     monitors: tuple[str, ...] = ()
-    #: For a supervisor: its strategy and restart budget.
+    #: For a supervisor: its strategy and restart intensity.
     strategy: str | None = None
     max_restarts: int | None = None
     max_seconds: float | None = None
-    #: For a supervisor: whether it decides on nothing until `resume_supervision`.
+    #: For a supervisor: whether supervision is paused until `resume_supervision`.
     paused: bool = False
-    #: Its place in the tree, as child ids from the root; None for one that a process has spawned.
+    #: Its position in the tree, as child ids from the root; None for a spawned process.
     path: tuple[str, ...] | None = None
-    #: What a server shows of its state, in at most 40 letters: see `superlearner.otp.GenServer.format_status`.
+    #: A summary of a server's state, at most 40 characters: see `superlearner.otp.GenServer.format_status`.
     value: str = ""
 
     def walk(self) -> Iterator[ProcessInfo]:
-        """Yield this process and all below it, parents first."""
+        """Yield this process and its descendants, parents first."""
         yield self
         for child in self.children:
             yield from child.walk()
@@ -83,15 +83,15 @@ class ProcessInfo:
 @quick_to_send
 @immutable
 class CheckpointInfo:
-    """The newest checkpoint of a sandbox."""
+    """The latest checkpoint of a sandbox."""
 
     epoch: int
     seq: int
-    #: Bytes.
+    #: The size, in bytes.
     size: int
     #: Unix time in seconds.
     at: float
-    #: The nodes that hold a copy; none: the control plane keeps it until one does.
+    #: The nodes that hold a replica. If empty, the control plane keeps the checkpoint until a node does.
     nodes: tuple[str, ...] = ()
 
 
@@ -101,7 +101,7 @@ class Checkpoints:
 
     #: Newest first.
     found: tuple[CheckpointInfo, ...] = ()
-    #: The nodes that did not answer, with the reason: they may hold more.
+    #: The nodes that did not respond, with the reason: they may hold more.
     failed: Mapping[str, str] = field(default_factory=dict)
 
 
@@ -109,60 +109,60 @@ class Checkpoints:
 class ApplicationVersion:
     """One version of a sandbox's application."""
 
-    #: 1 for the first that is known.
+    #: 1 for the first known version.
     number: int
-    #: Of its code: two versions with the same digest are the same.
+    #: The digest of its code: versions with the same digest are identical.
     digest: str
-    #: Bytes.
+    #: The size, in bytes.
     size: int
-    #: Since when it has been known: Unix time in seconds.
+    #: When it was first seen: Unix time in seconds.
     at: float
-    #: Whether it is the one that runs.
+    #: Whether it is the running version.
     current: bool = False
 
 
 @quick_to_send
 @immutable
 class NodeSurvey:
-    """What one node says runs on it."""
+    """The sandboxes that one node reports as running on it."""
 
     #: Each sandbox with the epoch of its instance there.
     sandboxes: Mapping[str, int] = field(default_factory=dict)
-    #: Why it did not answer; None when it did.
+    #: Why it did not respond; None if it did.
     failure: str | None = None
 
 
 @quick_to_send
 @immutable
 class LeaseInfo:
-    """A node's right to answer, which is that of every sandbox on it, as the control plane reckons it."""
+    """The lease that lets a node and its sandboxes serve requests, as the control plane sees it."""
 
-    #: When the node last joined or asked for it: Unix time in seconds.
+    #: When the node last joined or renewed the lease: Unix time in seconds.
     heard_at: float
-    #: When it has surely ended, unless the node is heard of before: Unix time in seconds.
+    #: When it is certain to have expired, unless a heartbeat renews it: Unix time in seconds.
     ends_at: float
-    #: Whether the node has been silent for half of it.
+    #: Whether the node has sent no heartbeat for half of the lease.
     suspected: bool = False
 
 
 @immutable
 class MoveInfo:
-    """A planned move under way; `Migration` tells how one went."""
+    """A migration in progress; `Migration` describes a completed one."""
 
     source: str
     target: str
-    #: ``quiesce``: the old instance comes to rest and stores its state; ``start``: the state is copied, and the
-    #: new instance starts from it. With the end of that the registry names the new one, and calls go there.
+    #: ``quiesce``: the old instance stops serving and stores its state; ``start``: the state is copied, and the new
+    #: instance starts from it. After that the registry points to the new instance, and calls go there.
     phase: Literal["quiesce", "start"]
     #: When this phase began: Unix time in seconds.
     since: float
-    #: Bytes of state; None until they are known.
+    #: The size of the state in bytes; None until it is known.
     bytes: int | None = None
 
 
 @immutable
 class Migration:
-    """How a planned move went."""
+    """The result of a completed migration."""
 
     sandbox: str
     source: str
@@ -170,15 +170,16 @@ class Migration:
     epoch: int
     #: Seconds spent in each phase, in order.
     phases: Mapping[str, float]
-    #: Bytes of state that were moved.
+    #: Bytes of state that were transferred.
     bytes: int
-    #: Seconds in which callers had to wait.
+    #: Seconds during which callers had to wait.
     pause: float
-    #: Requests that came to the old instance while it was at rest, and went on to the new one. None: not told yet.
+    #: Requests that reached the old instance while it was quiesced, and were passed on to the new one. None: not
+    #: reported yet.
     buffered: int | None = None
 
     def as_detail(self) -> dict[str, Any]:
-        """Return what an event tells of it beside its own sandbox and epoch."""
+        """Return the event detail for this migration, without the sandbox and epoch."""
         return {
             "source": self.source,
             "target": self.target,
@@ -192,7 +193,7 @@ class Migration:
 @quick_to_send
 @immutable
 class SandboxInfo:
-    """One sandbox, as the registry and the last telemetry know it."""
+    """One sandbox, according to the registry and the latest telemetry."""
 
     id: str
     status: SandboxStatus
@@ -200,23 +201,23 @@ class SandboxInfo:
     node: str | None = None
     #: The OS process that hosts it.
     pid: int | None = None
-    #: Grows with every move and fail-over.
+    #: Increases with every migration and failover.
     epoch: int = 0
     #: Unix time in seconds.
     created_at: float = 0.0
-    #: Restarts of the OS process and of the sandbox, also those that failed; not of the processes in it.
+    #: Restarts of the OS process and of the sandbox, including failed ones; excludes restarts of the processes in it.
     restarts: int = 0
     #: Bytes; None until measured.
     memory: int | None = None
-    #: Share of one core; None until measured.
+    #: CPU use as a fraction of one core; None until measured.
     cpu: float | None = None
-    #: The newest checkpoint.
+    #: The latest checkpoint.
     checkpoint: CheckpointInfo | None = None
     #: Why it is not running, if it is not.
     reason: Any = None
-    #: The group that it is a member of.
+    #: The group that it belongs to.
     group: str | None = None
-    #: Whether its OS process answered when its node last looked; None until it has looked.
+    #: Whether its OS process responded to its node's last check; None before the first check.
     responsive: bool | None = None
     #: The lease of its node; None without an instance, and in a cluster without leases.
     lease: LeaseInfo | None = None
@@ -224,7 +225,7 @@ class SandboxInfo:
     move: MoveInfo | None = None
     #: The last completed migration.
     moved: Migration | None = None
-    #: What of its state is not saved as it should be, and would be lost with its OS process, or with all nodes.
+    #: Which part of its state is not saved as configured, and would be lost with its OS process or with all nodes.
     unsaved: str | None = None
 
 
@@ -236,20 +237,20 @@ class GroupInfo:
     strategy: Strategy
     max_restarts: int
     max_seconds: float
-    #: ``failed`` once it has given up, until `restart_group`.
+    #: ``failed`` once it has exceeded its restart intensity, until `restart_group`.
     status: Literal["running", "failed"]
     #: The ids of its sandboxes, in start order.
     members: tuple[str, ...] = ()
-    #: How often it has restarted members.
+    #: The number of times that it has restarted members.
     restarts: int = 0
-    #: Why it has failed, where it has.
+    #: Why it failed, if it has.
     reason: Any = None
 
 
 @quick_to_send
 @immutable
 class NodeInfo:
-    """One node, as its own last report and the scheduler know it."""
+    """One node, according to its last report and the scheduler."""
 
     name: str
     address: str
@@ -257,11 +258,11 @@ class NodeInfo:
     pid: int | None
     status: NodeStatus
     health: Health
-    #: Percent of the machine's processors, 0 to 100; None until measured.
+    #: CPU use as a percentage of the machine, 0 to 100; None until measured.
     cpu: float | None = None
     #: Bytes used by the node's processes; None until measured.
     memory: int | None = None
-    #: Bytes per second of its machine, in and out together; None until measured.
+    #: Network traffic of its machine in bytes per second, in and out combined; None until measured.
     network: float | None = None
     #: Seconds.
     uptime: float = 0.0
@@ -269,7 +270,7 @@ class NodeInfo:
     sandboxes: tuple[str, ...] = ()
     #: Unix time in seconds.
     last_seen: float = 0.0
-    #: Bytes that the machine has.
+    #: The machine's total memory, in bytes.
     memory_limit: int | None = None
     labels: Mapping[str, str] = field(default_factory=dict)
     #: Its lease; None if it is down, and in a cluster without leases.
@@ -291,24 +292,24 @@ class NodeInfo:
 
 @immutable
 class ClusterStatus:
-    """The cluster at a glance."""
+    """A summary of the cluster."""
 
     nodes: tuple[str, ...]
     total_nodes: int
     healthy_nodes: int
     cluster_health: Literal["healthy", "degraded", "critical"]
-    #: Whether more than half of the known nodes are heard of; True, too, while there is none.
+    #: Whether more than half of the known nodes are reachable; also True if there are no nodes.
     quorum: bool
-    #: ``running`` while the control plane answers.
+    #: ``running`` while the control plane responds.
     control_plane: str
     sandboxes: int = 0
     #: The scheduler's address.
     address: str = ""
-    #: How many of the known nodes are heard of: neither down nor suspected.
+    #: The number of known nodes that are neither down nor suspected.
     reachable_nodes: int = 0
     #: What happens without a quorum.
     partition: Partition = "quorum"
-    #: Seconds of silence after which a node is replaced; None: only a death that was seen counts.
+    #: Seconds without a heartbeat after which a node is replaced; None: only an observed exit counts.
     lease: float | None = None
 
 
@@ -317,21 +318,21 @@ class Location(NamedTuple):
 
     node: str
     epoch: int
-    #: A process's pid as text, or for a sandbox the OS process id.
+    #: A process's pid as a string, or for a sandbox the OS process id.
     pid: str | int | None
 
 
 @immutable
 class PlacementRow:
-    """One node's line in the placement table; the higher the total, the better."""
+    """One node's row in the placement table; the higher the total, the better."""
 
     node: str
-    #: Each share of what is free is 1 at most, and below 0 where more is reserved than there is; None where the
-    #: strategy does not look at it.
+    #: Each score is the free fraction of a resource: at most 1, and negative if it is overcommitted; None if the
+    #: strategy ignores it.
     memory: float | None
     cpu: float | None
     network: float | None
     total: float
-    #: Why it was chosen, ranked lower, or refused.
+    #: Why it was chosen, ranked lower, or rejected.
     reason: str
     chosen: bool = False

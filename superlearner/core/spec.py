@@ -19,14 +19,14 @@ _UNITS = {"": 1, "B": 1, "KB": 10**3, "MB": 10**6, "GB": 10**9, "KIB": 2**10, "M
 PlacementStrategy = Literal["least_loaded", "uniform"]
 OnUnresponsive = Literal["report", "restart"]
 Durability = Literal["interval", "reply"]
-#: A shorter silence is none: a garbage collection or a busy machine causes it.
+#: Shorter pauses are normal: garbage collection or a busy machine can cause them.
 SHORTEST_SILENCE = 0.5
 
 
 def validate_id(id: Any, what: str = "id") -> str:
-    """Return `id` if it may name a sandbox or a node, else raise `InvalidSpec`.
+    """Return `id` if it is a valid name for a sandbox or a node, else raise `InvalidSpec`.
 
-    Letters, digits, ``_`` and ``-``, at most 63 of them, not starting with ``-``: a ``/`` would read as
+    Letters, digits, ``_`` and ``-``, at most 63 of them, not starting with ``-``: a ``/`` would be parsed as
     ``sandbox/process`` and a ``.`` as part of a pid.
 
     >>> validate_id("shop")
@@ -49,7 +49,7 @@ def validate_id(id: Any, what: str = "id") -> str:
 
 
 def example_name(wrong: Any, what: str) -> str:
-    """Return a valid name to suggest instead of `wrong`, a number as text.
+    """Return a valid name to suggest instead of `wrong`; a number becomes a string.
 
     >>> example_name(0, "node"), example_name(None, "node"), example_name("a/b", "sandbox")
     ('0', 'alpha', 'shop-1')
@@ -58,7 +58,7 @@ def example_name(wrong: Any, what: str) -> str:
 
 
 def parse_bytes(text: int | str, option: str = "memory") -> int:
-    """Turn ``"64 MiB"`` or a number of bytes into bytes.
+    """Convert ``"64 MiB"`` or a number to a number of bytes.
 
     >>> parse_bytes("64 MiB"), parse_bytes("1.5GB"), parse_bytes(4096)
     (67108864, 1500000000, 4096)
@@ -103,27 +103,27 @@ def _made_of(value: Any, option: str, wanted: type, example: str) -> None:
 @refusing_unknown
 @immutable
 class Resources:
-    """What one sandbox may use. Each limit is enforced; a limit that is hit is named in the exit reason.
+    """The resource limits of one sandbox. Each limit is enforced; the exit reason names the one that was hit.
 
     >>> Resources(memory="64 MiB", cpu=0.5).memory
     67108864
     """
 
-    #: Bytes, or text such as ``"64 MiB"``. None: no limit of its own.
+    #: Bytes, or a string such as ``"64 MiB"``. None: no limit of its own.
     memory: int | str | None = None
-    #: Share of one core that placement reserves for it.
+    #: The fraction of one core that placement reserves for it.
     cpu: float = 0.1
-    #: Seconds of processor time in its life. None: no limit.
+    #: Total CPU time, in seconds. None: no limit.
     cpu_time: float | None = None
-    #: Seconds that it may live. None: no limit.
+    #: Maximum lifetime, in seconds. None: no limit.
     wall_clock: float | None = None
-    #: Open files and sockets.
+    #: Maximum number of open files and sockets.
     open_files: int = 256
-    #: OS processes and threads that it may have beside its own first one. None: no limit, and a fork bomb in
-    #: it is then a fork bomb in its machine.
+    #: Maximum number of OS processes and threads besides its main one. None: no limit, so a fork bomb in the sandbox
+    #: affects the whole machine.
     processes: int | None = 512
-    #: Bytes that its temporary directory, or any one file that it writes, may have, or text such as
-    #: ``"16 MiB"``; each file counts 4 KiB at least. None: no limit.
+    #: Maximum size of its temporary directory, and of any single file that it writes: bytes, or a string such as ``"16
+    #: MiB"``. Each file counts as at least 4 KiB. None: no limit.
     disk: int | str | None = None
 
     def __post_init__(self) -> None:
@@ -164,15 +164,15 @@ _INTERVAL: Durability = _Default("interval")  # type: ignore[assignment]
 @refusing_unknown
 @immutable
 class Checkpoint:
-    """When a sandbox's state is copied, and to how many other nodes.
+    """When a sandbox's state is checkpointed, and to how many other nodes it is replicated.
 
-    With ``durability="reply"`` every answer of the sandbox waits until a checkpoint with its effect is stored: on
-    its own node, on at least one of the nodes that get copies, where there are any, and in the state directory,
-    where the cluster or manager has one. So what was answered survives the loss of its node at any instant. Where a
-    sandbox has neither other nodes nor a state directory, it survives the loss of its OS process alone. When a
-    checkpoint cannot be stored the call raises `superlearner.errors.NotDurable`: it was carried out, and may be lost.
-    Answers that come close together share a checkpoint, which has the states of all processes: this is for small
-    states. What a sandbox sends by itself, as a cast to another one, does not wait.
+    With ``durability="reply"``, every reply waits until a checkpoint that contains its effect is stored: on the
+    sandbox's own node, on at least one replica node if there are any, and in the state directory if the cluster or
+    manager has one. An acknowledged change therefore survives the loss of the node at any time. With neither other
+    nodes nor a state directory, it survives only the loss of the OS process. If a checkpoint cannot be stored, the call
+    raises `superlearner.errors.NotDurable`: it was executed, but its effect may be lost. Replies that are close
+    together share one checkpoint, which contains the states of all processes, so this mode suits small states. Messages
+    that the sandbox sends on its own, such as a cast to another sandbox, do not wait.
 
     >>> Checkpoint(every=2.0).copies
     2
@@ -180,16 +180,17 @@ class Checkpoint:
     'reply'
     """
 
-    #: Seconds between checkpoints; one is taken only when messages were handled since. None: never by time.
+    #: Seconds between checkpoints; skipped if no message was handled since the last one. None: no time-based
+    #: checkpoints.
     every: float | None = 1.0
-    #: Messages between checkpoints. None: never by count.
+    #: Messages between checkpoints. None: no count-based checkpoints.
     messages: int | None = None
-    #: How many other nodes get a copy, beside the sandbox's own.
+    #: The number of replicas on other nodes, in addition to the one on the sandbox's own node.
     copies: int = 2
-    #: How many versions each node keeps, so that a bad one has one before it.
+    #: The number of versions that each node keeps, so that a bad one has a fallback.
     keep: int = 3
-    #: ``"interval"``: answers leave at once, and what came after the newest checkpoint may be lost. ``"reply"``: an
-    #: answer leaves when its effect is stored.
+    #: ``"interval"``: replies are sent immediately, and changes since the latest checkpoint may be lost. ``"reply"``: a
+    #: reply is sent once its effect is stored.
     durability: Durability = _INTERVAL
     #: Whether a reply also waits until its checkpoint is synced to disk, and so survives a power cut. It implies
     #: ``durability="reply"`` and needs a state directory. Otherwise checkpoints are synced every two seconds.
@@ -197,7 +198,7 @@ class Checkpoint:
 
     @property
     def chosen_durability(self) -> Durability | None:
-        """The durability that the caller has written; None: the default.
+        """The durability that the caller specified; None: the default.
 
         >>> Checkpoint(copies=1).chosen_durability, Checkpoint(durability="interval").chosen_durability
         (None, 'interval')
@@ -226,7 +227,7 @@ class Checkpoint:
 
 
 def validate_labels(labels: Any, option: str) -> dict[str, str]:
-    """Return `labels` as a dict if they are a mapping of texts to texts, else raise `InvalidSpec`.
+    """Return `labels` as a dict if they map strings to strings, else raise `InvalidSpec`.
 
     >>> validate_labels({"zone": "a"}, "labels")
     {'zone': 'a'}
@@ -240,27 +241,27 @@ def validate_labels(labels: Any, option: str) -> dict[str, str]:
 
 @immutable
 class SandboxSpec:
-    """One sandbox as it was asked for: everything that is needed to start it anywhere.
+    """The specification of a sandbox: everything needed to start it on any node.
 
     Options and defaults:
 
     - ``node``: ``"auto"`` (chosen by ``placement``) or a node's name;
     - ``placement``: ``"least_loaded"`` (default) or ``"uniform"``;
     - ``restart``: ``"permanent"`` (default), ``"transient"`` or ``"temporary"``, as for any child;
-    - ``max_restarts`` within ``max_seconds``: how often its OS process is started again on one node before
+    - ``max_restarts`` within ``max_seconds``: how often its OS process is restarted on one node before
       another node is tried (3 in 5 s);
-    - ``start_timeout``: seconds until it must answer (30);
-    - ``shutdown``: seconds that it has to stop by itself before it is killed (5);
-    - ``labels``: what it is, for the ``anti_affinity`` of others;
+    - ``start_timeout``: seconds within which it must be ready (30);
+    - ``shutdown``: seconds that it gets to stop gracefully before it is killed (5);
+    - ``labels``: its labels, matched by the ``anti_affinity`` of other sandboxes;
     - ``node_selector``: labels that its node must have (none);
     - ``anti_affinity``: it never shares a node with a sandbox whose labels include these (none);
-    - ``group``: the group it is a member of (None); its restarts are then the group's to decide, so
-      ``max_restarts`` and ``max_seconds`` are not looked at.
-    - ``on_unresponsive``: what happens when its OS process stops answering, as in a plain handler that never
-      returns: ``"report"`` (default) records ``sandbox_unresponsive`` and waits, ``"restart"`` also kills it,
-      and it starts again as after any other end, within ``max_restarts``;
-    - ``unresponsive_after``: seconds without an answer until then (5; 0.5 at least). With ``"restart"`` choose
-      it well above the longest that a plain handler may take.
+    - ``group``: the group it belongs to (None); the group then decides on its restarts, so
+      ``max_restarts`` and ``max_seconds`` are ignored.
+    - ``on_unresponsive``: what happens when its OS process stops responding, as with a plain handler that never
+      returns: ``"report"`` (default) records ``sandbox_unresponsive`` and waits, ``"restart"`` also kills it, and it
+      restarts as after any other exit, within ``max_restarts``;
+    - ``unresponsive_after``: seconds without a response before that happens (5; at least 0.5). With ``"restart"``, set
+      it well above the longest time that a plain handler may take.
     """
 
     id: str
@@ -319,7 +320,7 @@ class GroupSpec:
 
     Options and defaults:
 
-    - ``strategy``: ``"one_for_one"`` (default), ``"one_for_all"`` or ``"rest_for_one"``, as of any supervisor;
+    - ``strategy``: ``"one_for_one"`` (default), ``"one_for_all"`` or ``"rest_for_one"``, as for any supervisor;
     - ``max_restarts`` within ``max_seconds``: how often the group restarts members before it gives up (3 in 60 s).
 
     >>> GroupSpec("web", strategy="rest_for_one").max_restarts

@@ -1,7 +1,7 @@
-"""Stage 10: a board that refuses late notes.
+"""Stage 10: a board that rejects stale notes.
 
-A node that was frozen may wake up and send what nobody wants any more. Each note carries the *epoch* of the hall that
-wrote it. The number only grows, and needs no clock. Whoever receives something has to compare it.
+A frozen node may wake up and send outdated messages. Each note carries the *epoch* of the hall that wrote it. The epoch
+only increases and needs no clock; the receiver must compare it with the highest it has seen.
 
 >>> from superlearner.examples import on
 >>> from superlearner.testing import VirtualCluster

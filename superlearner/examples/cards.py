@@ -1,7 +1,7 @@
 """Stage 5: the shop takes cards as soon as the bank is open. Until then it sells for cash.
 
-Nothing that may be missing is needed for the start: `PatientCards` starts at once, and then tries to connect, with
-waits that grow. If it connected in `init`, it would fail again and again, and take the hall down with it.
+Startup does not depend on anything that may be unavailable: `PatientCards` starts immediately, then connects with
+retries and backoff. If it connected in `init`, it would crash repeatedly and take the hall down with it.
 
 >>> from superlearner.examples import on
 >>> from superlearner.testing import VirtualCluster
@@ -45,13 +45,13 @@ class PatientCards(GenServer):
 
 
 class Bank(GenServer):
-    """The bank that takes card payments; it is closed until somebody opens it, and remembers when somebody knocked."""
+    """The bank that takes card payments. It is closed until opened, and records each connection attempt."""
 
     def init(self) -> dict[str, Any]:
         return {"door": "closed", "knocks": []}
 
     def handle_call(self, request: Any, sender: Any, state: dict[str, Any]) -> Reply:
-        """Answer ``"connect"`` with the state of the door; open or close it; tell the seconds since the first knock."""
+        """Reply to ``"connect"`` with whether it is open; open or close; report seconds since the first attempt."""
         match request:
             case "connect":
                 return Reply(state["door"], {**state, "knocks": [*state["knocks"], unix_time()]})
@@ -61,7 +61,7 @@ class Bank(GenServer):
 
 
 def open_shop(start: Start) -> Any:
-    """Open the shop while the bank is closed; the bank has a sandbox of its own."""
+    """Open the shop while the bank is closed; the bank has its own sandbox."""
     bank = start(Bank, "bank")
     cards = child(PatientCards, f"{bank.id}/Bank", id="cards", name="cards")
     return start(supervisor([child(Hall, id="hall", name="hall"), cards]))

@@ -1,4 +1,4 @@
-"""Stage 1: halls that sell numbered seats. One that crashes takes no other with it.
+"""Stage 1: halls that sell numbered seats. A crash in one hall does not affect the others.
 
 >>> from superlearner.examples import on
 >>> from superlearner.testing import VirtualCluster
@@ -18,12 +18,12 @@ from typing import Any
 from superlearner.examples import Start
 from superlearner.otp import GenServer, Reply, child, supervisor
 
-#: What is played tonight.
+#: Tonight's programme.
 PROGRAMME = "8 pm: The Quartet"
 
 
 class Hall(GenServer):
-    """Sells its seats one after the other, and tells its ``"programme"``. Its state is the number of seats sold."""
+    """Sells its seats in order, and reports its ``"programme"``. Its state is the number of seats sold."""
 
     def init(self) -> int:
         return 0
@@ -38,7 +38,7 @@ class Hall(GenServer):
 
 
 class Counter(GenServer):
-    """Counts, such as the visitors at the door."""
+    """A counter, for example of the visitors at the door."""
 
     def init(self, start: int = 0) -> int:
         return start

@@ -1,6 +1,6 @@
 """Stage 2: a seat is on hold while its customer thinks, and free again when the customer has left.
 
-The hall monitors each customer's process. A link would not do: the hall would die with its customer.
+The hall monitors each customer's process. A link would not work: the hall would die with its customer.
 
 >>> from superlearner.examples import on
 >>> from superlearner.testing import VirtualCluster
@@ -44,9 +44,9 @@ class WatchfulHall(GenServer):
 
 
 class Session(GenServer):
-    """One customer's visit to the shop's website; it passes on to the hall what the customer clicks.
+    """One customer's visit to the shop's website; it forwards the customer's clicks to the hall.
 
-    It ends politely with ``"goodbye"``, and by an error with ``"crash"``.
+    It exits normally on ``"goodbye"``, and with an error on ``"crash"``.
     """
 
     def init(self) -> str:
@@ -66,6 +66,6 @@ class Session(GenServer):
 
 
 def open_shop(start: Start) -> Any:
-    """Open the hall, with two customers on its website. Who leaves does not come back by itself."""
+    """Open the hall, with two customers on its website. A session that exits is not restarted."""
     visits = [child(Session, id=name, name=name, restart="temporary") for name in ("ann", "bob")]
     return start(supervisor([child(WatchfulHall, id="hall", name="hall"), *visits]))

@@ -1,11 +1,11 @@
-"""Stage 3: each job comes back after the ends that call for it.
+"""Stage 3: each job's restart type decides which exits it is restarted after.
 
 ========  ===========  =================================  =====================
-job       restart      after a failure                    after a planned end
+job       restart      after a failure                    after a normal exit
 ========  ===========  =================================  =====================
-till      permanent    starts again                       starts again
-receipt   transient    starts again                       stays away
-gong      temporary    stays away                         stays away
+till      permanent    restarted                          restarted
+receipt   transient    restarted                          not restarted
+gong      temporary    not restarted                      not restarted
 ========  ===========  =================================  =====================
 
 >>> from superlearner.examples import on

@@ -1,6 +1,6 @@
-"""Stage 7: a kiosk that finds its hall, whatever happened to that.
+"""Stage 7: a kiosk that finds its hall, even after a restart or failover.
 
-It keeps the hall's name, never its pid: who answers to a name may change.
+It keeps the hall's name, never its pid: the process behind a name may change.
 
 >>> from superlearner.examples import on
 >>> from superlearner.testing import VirtualCluster

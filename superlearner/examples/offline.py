@@ -1,7 +1,8 @@
-"""Stage 11: a kiosk that goes on while its hall cannot be reached.
+"""Stage 11: a kiosk that keeps working while its hall is unreachable.
 
-What is the same all evening it has kept, and still tells. What only the hall can decide it refuses, in a sentence.
-An order that is under way when the cable breaks is another matter: stage 12 has order numbers for it.
+It caches what never changes during the evening, and keeps serving that. It declines, with an explanation, anything that
+only the hall can decide. An order in flight when the cable breaks is a separate problem: stage 12 solves it with order
+numbers.
 
 >>> from contextlib import suppress
 >>> from superlearner.examples import on
@@ -28,7 +29,7 @@ from superlearner.otp import GenServer, Reply, call, child
 
 
 class Kiosk(GenServer):
-    """Tells the programme, and sells tickets while it can."""
+    """Reports the programme, and sells tickets while it can."""
 
     async def init(self, hall: str) -> dict[str, Any]:
         return {"hall": hall, "programme": await call(hall, "programme")}

@@ -1,7 +1,7 @@
-"""Stage 6: what was paid is kept, and an order that is sent twice is carried out once.
+"""Stage 6: paid orders are never lost, and an order that is sent twice is executed once.
 
-Two things are needed. `Checkpoint(durability="reply")` stores each sale before it is answered. And each order has a
-number, the `request_id`, so that the hall recognises it when it comes again.
+Two things are needed. `Checkpoint(durability="reply")` stores each sale before the reply is sent. And each order has a
+number, the `request_id`, so that the hall recognises a duplicate.
 
 >>> from superlearner.examples import on
 >>> from superlearner.testing import VirtualCluster
@@ -35,5 +35,5 @@ def evening(start: Start, orders: Iterable[str]) -> dict[str, str]:
 
 
 def open_shop(start: Start) -> Any:
-    """Open the hall without any customer."""
+    """Open the hall without any customers."""
     return start(Hall, checkpoint=sl.Checkpoint(durability="reply"))

@@ -1,7 +1,7 @@
 """Stage 12: the whole shop. One seat, one buyer; paid means kept; one order, one charge.
 
-Both services store before they answer, and recognise an order that comes again. So the customer, the kiosk and the
-cluster may all repeat it, after whatever has broken.
+Both services store their state before they reply, and deduplicate orders. So the customer, the kiosk and the cluster
+can all safely retry an order after any failure.
 
 >>> from superlearner.examples import on
 >>> from superlearner.testing import VirtualCluster
@@ -28,7 +28,7 @@ from superlearner.otp import GenServer, Reply, call, child
 
 
 class Kiosk(GenServer):
-    """Takes the number of an order, and answers with a seat that is paid."""
+    """Takes an order number, and replies with a paid seat."""
 
     def init(self, hall: str, payments: str) -> dict[str, str]:
         return {"hall": hall, "payments": payments}
@@ -40,7 +40,7 @@ class Kiosk(GenServer):
 
 
 def open_shop(start: Start) -> Any:
-    """Open the hall, the payments and the kiosk, each in a sandbox of its own; return the kiosk."""
+    """Open the hall, the payments and the kiosk, each in its own sandbox; return the kiosk."""
     stored = sl.Checkpoint(durability="reply")
     hall = start(Hall, "hall", checkpoint=stored)
     payments = start(Payments, "payments", checkpoint=stored)

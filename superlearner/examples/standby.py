@@ -1,6 +1,7 @@
-"""Stage 8: a service and its standby never share a node, so that no node takes both.
+"""Stage 8: a service and its standby never share a node, so one node failure cannot stop both.
 
-They have the same label, and avoid it. Any node will do for each of them, so there is a place also when one is gone.
+They share a label and have anti-affinity to it. Neither is pinned to a node, so each can be placed elsewhere if its
+node is lost.
 
 >>> from superlearner.examples import on
 >>> from superlearner.testing import VirtualCluster

@@ -1,6 +1,6 @@
-r"""Stage 9: a hall that can move to another node while people buy.
+r"""Stage 9: a hall that can migrate to another node while customers are buying.
 
-Its state is plain data. An open file could not travel, so the hall keeps the file's name and opens it for each line.
+Its state is plain data. An open file cannot be migrated, so the hall keeps the file's name and opens it for each line.
 
 >>> from pathlib import Path
 >>> from tempfile import TemporaryDirectory

@@ -1,6 +1,6 @@
-"""Stage 4: who relies on each other restarts together; all others go on.
+"""Stage 4: processes that depend on each other restart together; all others keep running.
 
-The till reads the prices once, when it starts. So it must start again when the prices do, or it would sell at old ones.
+The till reads the prices once, when it starts. So it must restart when the prices do, or it would sell at stale prices.
 
 >>> from superlearner.examples import on
 >>> from superlearner.testing import VirtualCluster
@@ -28,7 +28,7 @@ from superlearner.otp import GenServer, Reply, call, child, supervisor
 
 
 class Prices(GenServer):
-    """Has the price of each row, and takes a new one from ``(row, price)``."""
+    """Holds the price of each row, and updates one on ``(row, price)``."""
 
     def init(self) -> dict[str, int]:
         return {"front": 30, "back": 15}

@@ -1,7 +1,7 @@
 """OTP on asyncio: processes, GenServer, Supervisor, Task, links, monitors, names; no Dask.
 
-Read ``genserver`` for servers, ``supervisor`` for how they are kept running, ``verbs`` for what a process can do, and
-``runtime`` for how to run an application.
+See ``genserver`` for servers, ``supervisor`` for supervision, ``verbs`` for what a process can do, and ``runtime`` for
+how to run an application.
 """
 
 from superlearner.otp.application import as_application

@@ -22,7 +22,7 @@ class Awaitable:
 
 
 class Pid(Awaitable, str):
-    """The address of a process. Its text is ``<node.sandbox.serial>``; it is never reused.
+    """The address of a process. Formatted as ``<node.sandbox.serial>``, and never reused.
 
     >>> pid = Pid.of("alpha", "shop", 3)
     >>> print(pid, pid.node, pid.sandbox, pid.serial)

@@ -24,7 +24,7 @@ APPLICATION_ERRORS = (Exception, SystemExit, KeyboardInterrupt, GeneratorExit)
 
 @immutable
 class ByPath:
-    """The import path of a GenServer or Supervisor class, with the arguments of its start.
+    """The import path of a GenServer or Supervisor class, with its start arguments.
 
     It is imported only where it runs.
 
@@ -52,7 +52,7 @@ class ByPath:
 
 @immutable
 class ChildByPath:
-    """The import path of a child, with the arguments of its start and its options, for `start_child`.
+    """The import path of a child, with its start arguments and options, for `start_child`.
 
     It is imported only where it runs: a GenServer or Supervisor class, or a spec.
 

@@ -9,7 +9,7 @@ from superlearner.otp.messages import NoReply
 
 
 class GenServer:
-    """A server with a state, as in OTP. Subclass it and write the handlers that you need.
+    """A stateful server, as in OTP. Subclass it and implement the handlers that you need.
 
     Handlers may be plain or ``async``. The state is what `init` and the handlers return, so that the runtime can
     inspect, checkpoint, migrate and replace it.
@@ -28,9 +28,9 @@ class GenServer:
     ...     rt.call("Counter", "increment")
     1
 
-    If a handler raises, or returns an invalid result, only its own process ends: `terminate` is called with the reason,
-    and the supervisor decides what to restart. Data that a handler keeps on ``self`` is not in checkpoints; the event
-    ``state_on_self`` reports it.
+    If a handler raises, or returns an invalid result, only its own process exits: `terminate` is called with the
+    reason, and the supervisor decides what to restart. Data that a handler keeps on ``self`` is not checkpointed; the
+    event ``state_on_self`` reports it.
     """
 
     #: Receive the exit signals of linked processes as `ExitSignal` messages, and call `terminate` on shutdown.
@@ -39,7 +39,7 @@ class GenServer:
     version: ClassVar[Any] = 1
 
     def init(self, *args: Any) -> Any:
-        """Return the first state, or ``NoReply(state, continue_=..., timeout=...)``, ``Ignore()``, ``Stop(reason)``.
+        """Return the initial state, or ``NoReply(state, continue_=..., timeout=...)``, ``Ignore()``, ``Stop(reason)``.
 
         By default, the state is the only argument, or None.
         """
@@ -74,14 +74,14 @@ class GenServer:
         """Clean up: called after `Stop`, after a handler has raised, and on shutdown if the process traps exits."""
 
     def code_change(self, old_version: Any, state: Any) -> Any:
-        """Convert the state of the old version to that of this one; called when a reload brings another class.
+        """Convert the previous version's state for this version; called when a reload replaces the class.
 
-        ``Stop(reason)`` keeps the old code: the reload fails with that reason. So does an exception.
+        Returning ``Stop(reason)`` or raising an exception fails the reload and keeps the old code.
         """
         return NoReply(state)
 
     def format_status(self, state: Any) -> Any:
-        """Return what pictures and listings show of the state: a word or a number; by default, the state."""
+        """Return the word or number that views and listings show for the state; by default, the state itself."""
         return state
 
     def restore(self, saved: Any, state: Any) -> Any:

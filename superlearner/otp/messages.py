@@ -62,7 +62,7 @@ class NoReply:
 
 @dataclass(slots=True)
 class Stop:
-    """End with `reason`, after `terminate`. From `init`: the start fails with `reason`."""
+    """Exit with `reason`, after calling `terminate`. Returned from `init`, it fails the start with `reason`."""
 
     reason: Any = "normal"
     #: The reply to the current call.
@@ -83,25 +83,25 @@ class Timeout:
 
 @immutable
 class Down:
-    """A monitored process has ended."""
+    """A monitored process has exited."""
 
     #: What `monitor` returned.
     ref: Ref
-    #: The pid of the process that ended; if it was never known, the monitored address.
+    #: The pid of the process that exited; if it was never known, the monitored address.
     pid: Pid | str
     reason: Any
 
 
 @immutable
 class ExitSignal:
-    """A linked process has ended, or a process has sent an exit signal; for processes that trap exits."""
+    """A linked process has exited, or a process has sent an exit signal; for processes that trap exits."""
 
     pid: Pid
     reason: Any
 
 
 class Exit(Exception):
-    """Ends a process with a reason: ``raise Exit("tired")``. Also the exit reason of a process that crashed.
+    """Exits the process with a reason: ``raise Exit("tired")``. Also the exit reason of a process that crashed.
 
     >>> reason = Exit(ValueError("boom"), "Traceback ...")
     >>> print(reason)
@@ -112,7 +112,7 @@ class Exit(Exception):
 
     #: The exit reason; after a crash the exception, or its text if it could not be pickled.
     reason: Any
-    #: The traceback as text; None if the process ended on purpose.
+    #: The traceback as text; None if the process exited deliberately.
     traceback: str | None
 
     def __init__(self, reason: Any = "normal", traceback: str | None = None) -> None:

@@ -1,4 +1,4 @@
-"""Runs one application in this OS process, in a thread of its own or on the running event loop."""
+"""Runs one application in this OS process, in a dedicated thread or on the running event loop."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ class Runtime:
 
     Options and defaults:
 
-    - ``asynchronous``: False: the application runs in a thread of its own, and any thread may call the methods. True:
+    - ``asynchronous``: False: the application runs in its own thread, and any thread may call the methods. True:
       it runs on the running event loop, and the methods are awaited;
     - ``node``, ``sandbox``, ``epoch``, ``first_serial``: used in its pids and events;
     - ``restore``: a `snapshot` of an earlier run; each process restores its state from it at its first start;
@@ -48,13 +48,13 @@ class Runtime:
     - ``copy_messages``: copy each message instead of passing it by reference;
     - ``gateway``: reaches the processes of other sandboxes; None: there are none.
 
-    Entering the block raises `StartFailed` if the root supervisor cannot start. After it has ended, methods raise
+    Entering the block raises `StartFailed` if the root supervisor cannot start. After it has exited, methods raise
     `NoProcess`; `events` and `tree` still work.
 
-    A plain handler that does not return blocks all processes. When the block is left, such a handler has the `shutdown`
-    seconds of its child spec, and is then interrupted; if a waiting method is interrupted, it has one second. Code that
-    waits outside of Python cannot be interrupted: a warning in the log names it, and its thread is left behind until it
-    returns. With ``asynchronous=True`` the event loop is yours, and nothing is interrupted.
+    A plain handler that does not return blocks all processes. On leaving the ``with`` block, such a handler gets its
+    child spec's `shutdown` seconds and is then interrupted; if a waiting method is interrupted, it gets one second.
+    Code that blocks in a native call cannot be interrupted: a warning in the log names it, and its thread is abandoned
+    until it returns. With ``asynchronous=True`` the caller owns the event loop, and nothing is interrupted.
     """
 
     def __init__(
@@ -108,7 +108,7 @@ class Runtime:
         return None
 
     def wait(self, timeout: float | None = None) -> Any:
-        """Wait until the root supervisor has ended; return its exit reason. `TimeoutError` after `timeout` seconds."""
+        """Wait for the root supervisor to exit and return its reason; raises `TimeoutError` after `timeout` seconds."""
         if self.asynchronous:
             return asyncio.wait_for(self._started.wait(), timeout)
         if self._thread is not None and not self._thread.wait(timeout):
@@ -123,7 +123,7 @@ class Runtime:
 
     @property
     def kernel(self) -> Kernel:
-        """The kernel, for a caller on the same event loop that wants no task per message, such as a sandbox's host."""
+        """The kernel, for callers on the same event loop that must avoid a task per message, such as a sandbox host."""
         return self._started.kernel
 
     def _new_engine(self) -> AsyncRuntime:
@@ -298,16 +298,17 @@ class Runtime:
         return self._call_now(lambda engine: engine.kill(target, reason), "kill")
 
     def terminate(self, target: Any, reason: Any = "kill", timeout: float | None = 5.0) -> Any:
-        """Send an exit signal, as `kill` does; wait until the process has ended and return its exit reason.
+        """Send an exit signal, as `kill` does; wait until the process has exited and return its exit reason.
 
-        Raises `NoProcess`, or `NotEnded` if it still runs after `timeout` seconds, for example because it traps exits.
+        Raises `NoProcess`, or `NotEnded` if it is still running after `timeout` seconds, for example because it traps
+        exits.
         """
         return self._do(
             lambda engine: engine.terminate(target, reason, timeout), "terminate", target, timeout
         )
 
     def crash(self, target: Any, reason: Any = "crash", timeout: float | None = 5.0) -> Any:
-        """Crash a process as if its own code had raised ``Exit(reason)``; return its exit reason once it has ended.
+        """Crash a process as if its own code had raised ``Exit(reason)``; return its exit reason once it has exited.
 
         As after any crash, a server's `terminate` is called, even if it traps exits, and its supervisor acts. Raises
         `NoProcess` or `NotEnded`.
@@ -321,15 +322,15 @@ class Runtime:
     # -- Inspection ---------------------------------------------------------------------------------
 
     def suspend(self, target: Any, timeout: float | None = 5.0) -> Any:
-        """Have a server handle no messages until `resume`; they wait in its mailbox."""
+        """Suspend a server until `resume`; its messages queue up in its mailbox."""
         return self._do(lambda engine: engine.suspend(target, timeout), "suspend", target, timeout)
 
     def resume(self, target: Any, timeout: float | None = 5.0) -> Any:
-        """Have a suspended server continue."""
+        """Resume a suspended server."""
         return self._do(lambda engine: engine.resume(target, timeout), "resume", target, timeout)
 
     def get_state(self, target: Any, timeout: float | None = 5.0) -> Any:
-        """Return a server's state, read between two messages; also while the server is suspended."""
+        """Return a server's state, read between two messages; works while the server is suspended."""
         return self._do(lambda engine: engine.get_state(target, timeout), "get_state", target, timeout)
 
     def replace_state(self, target: Any, value: Any, timeout: float | None = 5.0) -> Any:
@@ -339,7 +340,7 @@ class Runtime:
         )
 
     def trace(self, duration: float = 1.0, limit: int = 10_000) -> Any:
-        """Record every message for `duration` seconds, or until there are `limit` `TraceEvent`; return them."""
+        """Record all messages for `duration` seconds, or up to `limit` events; return them as `TraceEvent` objects."""
         return self._do(lambda engine: engine.trace(duration, limit), "trace")
 
     def start_trace(
@@ -348,13 +349,13 @@ class Runtime:
         """Start recording messages; return the id of the trace, for `read_trace` and `stop_trace`.
 
         The trace ends after `duration` seconds (3600 at most), or when it has `limit` events (10,000 at most). `only`:
-        names or pids of processes; only messages from and to them are recorded. A runtime keeps 8 traces until it ends;
-        a new one replaces the oldest that has ended.
+        names or pids of processes; only messages from and to them are recorded. A runtime keeps 8 traces until it
+        exits; a new one evicts the oldest finished trace.
         """
         return self._call_now(lambda engine: engine.start_trace(duration, limit, only), "start_trace")
 
     def read_trace(self, id: str, since: int = 0) -> Any:
-        """Return a `Trace` with the events after the first `since` ones; it continues. Raises `NoTrace`."""
+        """Return a `Trace` with the events after the first `since` ones; recording continues. Raises `NoTrace`."""
         return self._call_now(lambda engine: engine.read_trace(id, since), "read_trace")
 
     def stop_trace(self, id: str) -> Any:
@@ -362,15 +363,15 @@ class Runtime:
         return self._call_now(lambda engine: engine.stop_trace(id), "stop_trace")
 
     def reload(self, app: Any, timeout: float | None = 5.0, *, crossed: Sequence[Any] = ()) -> Any:
-        """Replace the code of the running application with that of `app`, completely, or raise `ReloadFailed`.
+        """Atomically replace the code of the running application with `app`, or raise `ReloadFailed`.
 
         Servers at the same place in the tree keep their pid and mailbox, and their `code_change` is called. New
         children start; children missing in `app` stop. `timeout`: seconds that each server has to finish its current
         message.
 
-        `crossed`: for a return to an earlier version, the versions since then, the present one included. Servers that
-        they have stopped get their states back, and `ReloadFailed` is raised if a `code_change` of theirs has
-        converted a state and the earlier class has none.
+        `crossed`: for a rollback, the versions after the target, including the current one. Servers that those versions
+        stopped get their states back. `ReloadFailed` is raised if one of them converted a state with `code_change` and
+        the earlier class has no `code_change`.
         """
         return self._do(lambda engine: engine.reload(app, timeout, crossed=crossed), "reload")
 
@@ -383,7 +384,7 @@ class Runtime:
         return self._do(lambda engine: engine.process(target), "process")
 
     def tree(self) -> Any:
-        """Return the supervision tree, as the root's `ProcessInfo`; also after its end."""
+        """Return the supervision tree, as the root's `ProcessInfo`; works after it has exited."""
         if self.asynchronous:
             return self._started.tree()
         try:
@@ -392,7 +393,7 @@ class Runtime:
             return process_info(self._started.root)
 
     def events(self, since: int = 0, kind: str | None = None) -> Any:
-        """Return the events after number `since`, oldest first; also after the end."""
+        """Return the events after number `since`, oldest first; works after the application has exited."""
         if self.asynchronous:
             return self._events(since, kind)
         try:
@@ -411,8 +412,8 @@ class Runtime:
     def snapshot(self) -> Any:
         """Return a picklable copy of all states; with ``asynchronous=True`` immediately, on the event loop.
 
-        Raises `CheckpointFailed` while a part of the tree is ending: the copy would lack the processes that ended
-        first.
+        Raises `CheckpointFailed` while a part of the tree is shutting down: the copy would lack the processes that
+        exited first.
         """
         if self.asynchronous:
             return _snapshot.take(self._started.kernel)
@@ -425,7 +426,7 @@ class Runtime:
 
     @property
     def falling(self) -> bool:
-        """Whether a part of the tree is ending, or a child's exit is not handled yet: no snapshot can be taken now."""
+        """Whether part of the tree is shutting down, or a child's exit is unhandled, so no snapshot can be taken."""
         return self._engine is not None and _snapshot.falling(self._engine.kernel)
 
     async def _take_snapshot(self) -> Any:
@@ -448,7 +449,7 @@ class Runtime:
         return self._do(lambda engine: engine.verb("restart_child", supervisor, id), "restart_child")
 
     def delete_child(self, supervisor: Any, id: Any) -> Any:
-        """Delete a child that does not run; raises `ChildRunning` or `ChildNotFound`."""
+        """Delete a child that is not running; raises `ChildRunning` or `ChildNotFound`."""
         return self._do(lambda engine: engine.verb("delete_child", supervisor, id), "delete_child")
 
     def which_children(self, supervisor: Any) -> Any:
@@ -470,8 +471,8 @@ class Runtime:
 
         The change applies from its next decision on; earlier restarts still count if they fall into the new period.
         Checkpoints contain the change, so it survives a migration and a restart of the OS process. If the supervisor is
-        restarted by its own supervisor, it has the options of its spec again; after a reload, those of the new version.
-        Raises `InvalidSpec`: nothing was changed.
+        restarted by its parent, it reverts to the options in its spec; after a reload, to the options of the new
+        version. Raises `InvalidSpec`, in which case nothing was changed.
         """
         return self._do(
             lambda engine: engine.verb("change_supervisor", supervisor, strategy, max_restarts, max_seconds),
@@ -479,16 +480,16 @@ class Runtime:
         )
 
     def pause_supervision(self, supervisor: Any) -> Any:
-        """Have a supervisor ignore the exits of its children until `resume_supervision`; it still serves requests.
+        """Make a supervisor ignore child exits until `resume_supervision`; it still serves requests.
 
-        Requests such as `restart_child` are carried out, and it can be stopped. Only the running supervisor knows of
-        the pause: whenever it is started again, here or elsewhere, all its children start, and the pause is over.
+        Requests such as `restart_child` are executed, and the supervisor can be stopped. The pause is not persisted:
+        when the supervisor is restarted, on any node, all its children start and the pause is over.
         """
         return self._do(lambda engine: engine.verb("pause_supervision", supervisor), "pause_supervision")
 
     def resume_supervision(self, supervisor: Any) -> Any:
-        """End the pause; first handle the children that have ended meanwhile, and return their ids in start order.
+        """End the pause: handle the children that exited in the meantime, and return their ids in start order.
 
-        Each restart counts for the restart intensity at the time of the decision.
+        Each restart counts towards the restart intensity at the time of the decision.
         """
         return self._do(lambda engine: engine.verb("resume_supervision", supervisor), "resume_supervision")

@@ -53,7 +53,7 @@ class Supervisor:
     }
 )
 def child(target: Any, *args: Any, **options: Any) -> ChildSpec | SupervisorSpec:
-    """Return the spec of a child: a behaviour class or a function, with the arguments of its start.
+    """Return the spec of a child: a behaviour class or a function, with its start arguments.
 
     Options and defaults, as in OTP:
 
@@ -61,7 +61,7 @@ def child(target: Any, *args: Any, **options: Any) -> ChildSpec | SupervisorSpec
     - ``name``: the name under which it is registered; default: none;
     - ``restart``: ``"permanent"`` (default), ``"transient"`` or ``"temporary"`` (the default of a `Task`);
     - ``shutdown``: ``"brutal_kill"``, seconds, or ``"infinity"``; default: 5.0, for supervisors ``"infinity"``;
-    - ``significant``: whether its exit may end the supervisor, see ``auto_shutdown``; default: False.
+    - ``significant``: whether its exit may shut down the supervisor, see ``auto_shutdown``; default: False.
 
     Beyond OTP, ``recover=True`` keeps a GenServer's state: where a supervisor would restart it from ``init``, the whole
     sandbox restarts from its last checkpoint instead. A plain `Runtime` has no checkpoints, and stops.
@@ -115,7 +115,7 @@ def supervisor(children: Any = (), **options: Any) -> SupervisorSpec:
     Options as in OTP, with Elixir's defaults:
 
     - ``strategy``: ``"one_for_one"`` (default), ``"one_for_all"`` or ``"rest_for_one"``;
-    - ``max_restarts`` within ``max_seconds``: 3 in 5.0 s (OTP: 1 in 5 s); after more, it gives up;
+    - ``max_restarts`` within ``max_seconds``: 3 in 5.0 s (OTP: 1 in 5 s); beyond that, the supervisor exits;
     - ``auto_shutdown``: ``"never"`` (default; dynamic supervisors support no other), ``"any_significant"`` or
       ``"all_significant"``;
     - ``kind``: ``"static"`` (default), ``"dynamic"`` with ``max_children`` (None: no limit), or
@@ -145,7 +145,7 @@ def _warn_about_milliseconds(shutdown: Any) -> None:
 
 
 def is_behaviour(value: Any) -> bool:
-    """Tell whether a value is a GenServer or Supervisor class."""
+    """Return whether a value is a GenServer or Supervisor class."""
     return isinstance(value, type) and issubclass(value, GenServer | Supervisor)
 
 

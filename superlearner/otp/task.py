@@ -25,8 +25,8 @@ from superlearner.otp.messages import exit_reason
 class Task:
     """A child that runs a plain or async function once: ``child(Task, fn, *args)``.
 
-    It is ``temporary`` by default: it is not restarted, neither when the function returns (reason ``"normal"``) nor
-    when it raises. ``restart="transient"`` or ``"permanent"`` changes this.
+    It is ``temporary`` by default: it is not restarted, whether the function returns (reason ``"normal"``) or raises.
+    ``restart="transient"`` or ``"permanent"`` changes this.
     """
 
 

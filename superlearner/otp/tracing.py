@@ -44,7 +44,7 @@ class TraceEvent:
 
 
 class Messages(list[TraceEvent]):
-    """What was sent and taken while a trace was taken; as the last line of a cell, a sequence diagram."""
+    """The messages sent and received during a trace; a notebook displays them as a sequence diagram."""
 
     def __init__(self, events: Iterable[TraceEvent] = (), names: Mapping[str, str] | None = None) -> None:
         super().__init__(events)
@@ -70,7 +70,7 @@ class Trace:
     running: bool
     #: Unix time in seconds.
     began: float
-    #: When it ends or has ended: Unix time in seconds.
+    #: When it ends or ended: Unix time in seconds.
     ends: float
     #: Maximum number of events.
     limit: int

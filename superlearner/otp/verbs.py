@@ -1,7 +1,7 @@
 """What a process can do: call, send, link, monitor, spawn and more.
 
-`call`, `receive` and the supervisor verbs must be awaited. The others are plain functions that take effect immediately;
-awaiting them is harmless.
+`call`, `receive` and the supervisor functions must be awaited. The others are plain functions that take effect
+immediately; awaiting them is harmless.
 """
 
 from __future__ import annotations
@@ -40,20 +40,20 @@ def call(
     timeout
         Seconds; None: no limit.
     request_id
-        Only for other sandboxes: a unique text. The request takes effect once, however often it is sent, as with
-        `superlearner.Sandbox.call`. It is sent again automatically if a node or an OS process there is lost.
+        Only for other sandboxes: a unique string. The request takes effect once, however often it is sent, as with
+        `superlearner.Sandbox.call`. It is retried automatically if a node or an OS process there is lost.
 
     Raises
     ------
     NoProcess, CallTimeout, ProcessDied
-        There is no such process; there was no reply in time; the callee ended before it replied.
+        There is no such process; there was no reply in time; the callee exited before it replied.
     NoConnection, SandboxFailed, NotSerializable
-        Only for other sandboxes: the node was lost before the reply; the sandbox was given up; the request cannot be
-        serialised (nothing was sent). While the sandbox restarts or migrates, the call waits.
+        Only for other sandboxes: the node was lost before the reply; the sandbox has failed permanently; the request
+        cannot be serialised (nothing was sent). While the sandbox restarts or migrates, the call waits.
     NotDurable, RequestIdTaken
         Only for other sandboxes: the effect could not be stored; the id belongs to another request.
     NotInProcess
-        The caller is a plain handler, which cannot wait: write ``async def``.
+        The caller is a plain handler, which cannot wait: use ``async def``.
     """
     process = this_process("call")
     if process.task is None and (asyncio.current_task() is None or process.current in {"init", "terminate"}):
@@ -86,7 +86,7 @@ def reply(sender: Sender, value: Any) -> Done:
 
 
 def send_after(target: Any, message: Any, seconds: float) -> Timer:
-    """Send a message after some seconds; a name is looked up at that time."""
+    """Send a message after a delay in seconds; a name is looked up at that time."""
     return this_process("send_after").kernel.send_after(target, message, seconds)
 
 
@@ -145,7 +145,7 @@ def spawn(
     link
         Link it to the caller.
     monitor
-        Send the caller a `Down` when it ends.
+        Send the caller a `Down` when it exits.
     name
         Register it under this name; raises `NameTaken` if the name is in use.
     """
@@ -168,7 +168,7 @@ def spawn(
 
 
 def link(target: Any) -> Done:
-    """Link both processes: when one ends, the other gets its exit signal; ``noproc`` if there is no such process."""
+    """Link both processes: when one exits, the other gets its exit signal; ``noproc`` if there is no such process."""
     process = this_process("link")
     _refuse_remote(process, "link", target)
     try:
@@ -198,7 +198,7 @@ def _signal_self(process: Process, source: Pid, reason: Any, *, by_link: bool = 
 
 
 def unlink(target: Any) -> Done:
-    """Remove the link to a process; its exit signal will not arrive any more."""
+    """Remove the link to a process; its exit signal will no longer arrive."""
     process = this_process("unlink")
     with suppress(NoProcess):  # a dead process has no links
         process.unlink(process.kernel.find(target))
@@ -206,11 +206,11 @@ def unlink(target: Any) -> Done:
 
 
 def monitor(target: Any) -> Ref:
-    """Get a ``Down(ref, pid, reason)`` when `target` ends; immediately, with ``noproc``, if there is no such process.
+    """Get a ``Down(ref, pid, reason)`` when `target` exits; immediately, with ``noproc``, if it does not exist.
 
     For a process of another sandbox, the reason is ``noconnection`` if its node or OS process was lost, or the sandbox
-    was migrated: it continues elsewhere with another pid. If the sandbox is stopped, restarted or destroyed on request,
-    the reason is ``shutdown``.
+    was migrated: the process continues on another node with a new pid. If the sandbox is stopped, restarted or
+    destroyed on request, the reason is ``shutdown``.
     """
     process = this_process("monitor")
     return process.kernel.monitor(process, target)
@@ -243,7 +243,7 @@ def exit_(target: Any, reason: Any = "normal") -> Done:
 
 
 def trap_exit(flag: bool = True) -> Done:
-    """Receive exit signals as `ExitSignal` messages from now on; with False, not any more."""
+    """Receive exit signals as `ExitSignal` messages from now on; False turns this off."""
     this_process("trap_exit").trapping = bool(flag)
     return DONE
 
@@ -259,7 +259,7 @@ def register(name: str, pid: Any = None) -> Done:
 
 
 def unregister(name: str) -> Done:
-    """Free a name; raises `NoProcess` if it is not registered."""
+    """Unregister a name; raises `NoProcess` if it is not registered."""
     this_process("unregister").kernel.unregister(name)
     return DONE
 
@@ -301,7 +301,7 @@ def restart_child(supervisor: Any, id: Any) -> asyncio.Future[Pid | None]:
 
 
 def delete_child(supervisor: Any, id: Any) -> asyncio.Future[None]:
-    """Delete a child that does not run; raises `ChildNotFound` or `ChildRunning`."""
+    """Delete a child that is not running; raises `ChildNotFound` or `ChildRunning`."""
     return _ask("delete_child", supervisor, id)
 
 

@@ -6,34 +6,34 @@ properties:
       nodes:
         type: integer
         minimum: 1
-        description: Nodes of a local cluster when none are named.
+        description: Default number of nodes in a local cluster.
       start-timeout:
         type: [number, string]
         exclusiveMinimum: 0
-        description: Seconds until a local cluster must be ready.
+        description: Seconds to wait for a local cluster to become ready.
       connect-timeout:
         type: [number, string]
         exclusiveMinimum: 0
-        description: Seconds until a connection to a cluster must stand.
+        description: Seconds to wait for a connection to a cluster.
       call-timeout:
         type: [number, string]
         exclusiveMinimum: 0
-        description: Seconds that a call waits for its answer when the caller says nothing else, as in OTP.
+        description: Default number of seconds that a call waits for its reply, as in OTP.
       move-timeout:
         type: [number, string]
         minimum: 0
-        description: Seconds that a planned move may wait for the requests in flight before it is rolled back.
+        description: Seconds that a migration may wait for in-flight requests before it is rolled back.
       lease:
         type: [number, string, "null"]
         minimum: 0.5
-        description: Seconds that a node may answer without being heard of, 0.5 or more; then it stops its sandboxes by itself and is replaced. null = only a node whose end was seen is replaced.
+        description: Seconds that a node may keep serving without a heartbeat, 0.5 or more; after that it stops its own sandboxes and is replaced. null = a node is replaced only when its exit is observed.
       partition:
         enum: [quorum, availability]
-        description: What happens without a majority of the known nodes. quorum = nothing is created, moved or started until it is back; availability = both sides of a cut go on, with two owners.
+        description: What happens without a majority of the known nodes. quorum = nothing is created, migrated or started until the majority is back; availability = both sides of a partition keep serving, so a sandbox can have two owners.
       message-limit:
         type: integer
         minimum: 65536
-        description: Bytes that a message, a reply or an application may have; above it is refused before it is sent.
+        description: Maximum size in bytes of a message, a reply or an application; larger ones are rejected before they are sent.
       request-ids:
         type: object
         additionalProperties: false
@@ -41,34 +41,34 @@ properties:
           limit:
             type: integer
             minimum: 1
-            description: How many requests with ids each sandbox remembers once they have had their effect; the oldest are forgotten first. Each checkpoint carries them, so choose it well above the number of calls that may come between a request and its repetition, and no higher.
+            description: Number of completed request ids that each sandbox remembers for deduplication; the oldest are evicted first. Every checkpoint includes them, so set it well above the number of calls that can arrive between a request and its retry, but no higher.
           age:
             type: [number, string]
             exclusiveMinimum: 0
-            description: Seconds for which they are remembered at most.
+            description: Maximum number of seconds that a request id is remembered.
       labels:
         type: object
         additionalProperties:
           type: string
-        description: What a node says of itself, for the node_selector of sandboxes; read on each worker.
+        description: The labels of a node, matched by the node_selector of sandboxes; read on each worker.
       spares:
         type: integer
         minimum: 0
         description: >-
-          How many OS processes stand by on a node at most, for the sandboxes that it may have to take over; they make
-          that quicker, and take about 5 MB each.
+          Maximum number of spare OS processes on a node, for sandboxes that may fail over to it; they speed up
+          failover and use about 5 MB each.
       state-dir:
         type: [string, "null"]
         description: >-
           The state directory of a cluster whose scheduler is started with --preload superlearner.cluster.preload; the
-          scheduler and all workers must see it. null = the control plane is installed by the first client.
+          scheduler and all workers must be able to access it. null = the control plane is installed by the first client.
       dashboard:
         type: [boolean, integer]
         minimum: 1
         maximum: 65535
         description: >-
-          Whether a local cluster serves Dask's own dashboard, on loopback only (needs Bokeh). A number is its port; else
-          each start chooses one.
+          Whether a local cluster serves Dask's own dashboard, on loopback only (needs Bokeh). A number sets the
+          port; otherwise each start picks one.
       telemetry:
         type: object
         additionalProperties: false
@@ -80,7 +80,7 @@ properties:
           samples:
             type: integer
             minimum: 1
-            description: How many of the newest samples are kept for each node.
+            description: Number of recent samples kept for each node.
       events:
         type: object
         additionalProperties: false
@@ -88,7 +88,7 @@ properties:
           limit:
             type: integer
             minimum: 1
-            description: How many of the newest events are kept in the control plane's memory.
+            description: Number of recent events kept in the control plane's memory.
       health:
         type: object
         additionalProperties: false
@@ -96,31 +96,31 @@ properties:
           processes:
             type: integer
             minimum: 1
-            description: Processes in all sandboxes of a node above which it earns a warning.
+            description: Warning threshold for the total number of processes in a node's sandboxes.
           memory:
             type: integer
             minimum: 1
-            description: Bytes used by a node and its sandboxes above which it earns a warning.
+            description: Warning threshold for the memory used by a node and its sandboxes, in bytes.
           machine-short:
             type: number
             exclusiveMinimum: 0
             maximum: 1
-            description: Share of a machine's memory in use at which its nodes score 50; Dask's workers pause there.
+            description: Fraction of a machine's memory in use at which its nodes score 50; Dask's workers pause at this level.
           machine-full:
             type: number
             exclusiveMinimum: 0
             maximum: 1
-            description: Share of a machine's memory in use above which its nodes are cause for alarm; Dask's workers are ended there.
+            description: Fraction of a machine's memory in use above which its nodes raise an alert; Dask's workers are terminated at this level.
           nearly:
             type: number
             exclusiveMinimum: 0
             exclusiveMaximum: 1
-            description: Share of its memory limit above which a sandbox is cause for alarm.
+            description: Fraction of its memory limit above which a sandbox raises an alert.
           busy:
             type: number
             exclusiveMinimum: 0
             exclusiveMaximum: 1
-            description: Share of the processors in use at which a node or a sandbox scores 50.
+            description: CPU utilisation, as a fraction, at which a node or a sandbox scores 50.
       alerts:
         type: object
         additionalProperties: false
@@ -128,23 +128,23 @@ properties:
           interval:
             type: [number, string]
             exclusiveMinimum: 0
-            description: Seconds between two judgements of everything; what happens is judged at once.
+            description: Seconds between full evaluations of the alert rules; events are evaluated immediately.
           resource-wait:
             type: [number, string]
             minimum: 0
-            description: Seconds that a resource must be above its limit until that is cause for alarm.
+            description: Seconds that a resource must stay above its limit before an alert fires.
           flapping-most:
             type: integer
             minimum: 1
-            description: How often a node or a sandbox may fail within the window without being called flapping.
+            description: Number of times that a node or a sandbox may fail within flapping-window before it counts as flapping.
           flapping-window:
             type: [number, string]
             exclusiveMinimum: 0
-            description: Seconds of that window.
+            description: Length of the flapping window, in seconds.
           keep:
             type: integer
             minimum: 0
-            description: How many alerts that are resolved are kept.
+            description: Number of resolved alerts to keep.
           webhook:
             type: [string, "null"]
-            description: The URL to which each alert is posted as JSON when it fires, is acknowledged or ends; null for none.
+            description: The URL to which each alert is posted as JSON when it fires, is acknowledged or is resolved; null for none.

@@ -48,7 +48,7 @@ def node_health(
     memory: int | None = None,
     thresholds: Thresholds | None = None,
 ) -> NodeHealth:
-    """Judge one node: critical if it is unreachable, a warning if it is silent or above a threshold.
+    """Evaluate one node: critical if it is unreachable, a warning if it is silent or above a threshold.
 
     None is not measured.
 

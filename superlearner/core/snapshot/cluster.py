@@ -1,7 +1,7 @@
 """The cluster snapshot: an immutable value that views and health rules read.
 
-The same value comes from a running cluster, from the journal of one that has ended, and from a simulated one. It has
-the methods of a cluster that only look: ``status nodes sandboxes sandbox groups tree``.
+A snapshot can come from a running cluster, from the journal of a stopped one, or from a simulation. It has the
+read-only methods of `Cluster`: ``status nodes sandboxes sandbox groups tree``.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ _ALIVE = frozenset({"starting", "running", "suspended", "migrating"})
 
 @immutable
 class ClusterSnapshot:
-    """A cluster at one moment.
+    """The state of a cluster at one point in time.
 
     >>> alpha = NodeInfo("alpha", "tls://a", 1, "up", "healthy", joined_at=10.0)
     >>> began = EventWithRows("cluster_started", seq=1, rows=Rows(at=10.0, complete=True))
@@ -50,47 +50,46 @@ class ClusterSnapshot:
     """
 
     cluster: ClusterRow = field(default_factory=ClusterRow)
-    #: The last event that it contains. With the run of the control plane it says which moment this is.
+    #: The sequence number of the last event that it contains. Together with `run`, it identifies the snapshot.
     seq: int = 0
-    #: When that was: Unix time in seconds, by the clock of the control plane.
+    #: The time of that event: Unix time in seconds, by the clock of the control plane.
     at: float = 0.0
     #: Whether it shows real processes.
     real: bool = True
-    #: The faults in force, oldest first.
+    #: The active faults, oldest first.
     faults: tuple[FaultRecord, ...] = ()
     #: The alerts that are pending or firing.
     alerts: tuple[Alert, ...] = ()
-    #: How well the cluster is, without the scores of its nodes and sandboxes; None: it was not judged yet.
+    #: The cluster's health, without the scores of its nodes and sandboxes; None if not evaluated yet.
     health: ClusterScore | None = None
     node_rows: Table[NodeInfo] = field(default_factory=Table)
     sandbox_rows: Table[SandboxInfo] = field(default_factory=Table)
     group_rows: Table[GroupInfo] = field(default_factory=Table)
     tree_rows: Table[trees.Tree] = field(default_factory=Table)
-    #: The newest sample of each node, with ``heard_at``.
+    #: The latest sample of each node, with ``heard_at``.
     measured: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
 
     @property
     def run(self) -> float:
-        """When the control plane began: Unix time in seconds. Each one begins a new run."""
+        """When the control plane started: Unix time in seconds. Each start begins a new run."""
         return self.cluster.run
 
     @property
     def ended(self) -> bool:
-        """Whether the cluster has ended: then nothing in it runs, and `at` is when that was."""
+        """Whether the cluster has stopped. If so, nothing in it is running, and `at` is the time it stopped."""
         return self.cluster.control_plane == "ended"
 
     # -- The next moment ---------------------------------------------------------------------------
 
     def after(self, event: Event) -> ClusterSnapshot:
-        """Return the picture after `event`; an event that it contains already changes nothing.
+        """Return the snapshot after `event`; an event that it already contains changes nothing.
 
-        The events must follow each other without a gap, as they come from ``cluster.subscribe(handler)`` or from a
-        recorded history.
+        The events must be consecutive, as they come from ``cluster.subscribe(handler)`` or from a recorded history.
 
         Raises
         ------
         MissedEvents
-            There are events between this moment and that one.
+            Events between this snapshot and `event` are missing.
         """
         rows = event.rows if isinstance(event, EventWithRows) else None
         if not event.seq and rows is not None and rows.at < self.at:
@@ -103,7 +102,7 @@ class ClusterSnapshot:
         return self.changed(rows, event.seq or self.seq)
 
     def changed(self, rows: Rows, seq: int) -> ClusterSnapshot:
-        """Return the picture with these rows, as it is after the event `seq`."""
+        """Return the snapshot after event `seq`, with these rows applied."""
         before = ClusterSnapshot(real=self.real) if rows.complete else self
         return replace(
             before,
@@ -126,7 +125,7 @@ class ClusterSnapshot:
         )
 
     def rows(self) -> Rows:
-        """Return everything as the rows that lead here from nothing."""
+        """Return the rows that rebuild this snapshot from an empty one."""
         processes = {
             id: trees.TreeRows(tuple(tree.values()), complete=True) for id, tree in self.tree_rows.items()
         }
@@ -144,7 +143,7 @@ class ClusterSnapshot:
         )
 
     def beside(self, other: ClusterSnapshot) -> ClusterSnapshot:
-        """Return this picture with everything that another one shows; the cluster as a whole stays this one."""
+        """Merge the contents of another snapshot into this one; cluster-wide fields are taken from this one."""
         rows = other.rows()
         return self.changed(
             replace(
@@ -162,7 +161,7 @@ class ClusterSnapshot:
     # -- Looking -----------------------------------------------------------------------------------
 
     def status(self, now: float | None = None) -> ClusterStatus:
-        """Return the cluster at a glance."""
+        """Return a summary of the cluster."""
         nodes, row = self.nodes(now), self.cluster
         quorum = can_decide(row.reachable, row.known) and not self.ended
         failed = sum(info.status in {"failed", "lost"} for info in self.sandbox_rows.values())
@@ -184,7 +183,7 @@ class ClusterSnapshot:
         )
 
     def nodes(self, now: float | None = None) -> list[NodeInfo]:
-        """Return the nodes by name, those that are down included, as they are at `now` if nothing happens."""
+        """Return the nodes by name, including those that are down, as of `now` if no further event arrives."""
         carried: defaultdict[str | None, list[str]] = defaultdict(list)
         for info in self.sandbox_rows.values():
             carried[info.node].append(info.id)
@@ -194,7 +193,7 @@ class ClusterSnapshot:
         ]
 
     def sandboxes(self, node: str | None = None, status: str | None = None) -> list[SandboxInfo]:
-        """Return the sandboxes by id, optionally those of one node or of one status."""
+        """Return the sandboxes by id, optionally filtered by node or status."""
         leases = {name: self._lease(row) for name, row in self.node_rows.items()}
         return [
             self._measured(row, leases.get(row.node or ""))
@@ -221,9 +220,9 @@ class ClusterSnapshot:
         return row
 
     def tree(self, sandbox: str) -> ProcessInfo | None:
-        """Return the supervision tree of a sandbox; None where it is not known.
+        """Return the supervision tree of a sandbox; None if it is unknown.
 
-        Of a sandbox that does not run it is the last one, with every process exited.
+        For a sandbox that is not running, this is its last tree, with every process marked as exited.
         """
         row, tree = self.sandbox_rows.get(sandbox), self.tree_rows.get(sandbox, {})
         if row is None or row.status not in _ALIVE or self.ended:
@@ -265,7 +264,7 @@ class ClusterSnapshot:
         return row.lease or LeaseInfo(heard_at, heard_at + surely_over(self.cluster.lease))
 
     def with_measurements(self, row: SandboxInfo) -> SandboxInfo:
-        """Return a sandbox with what was last measured of it, and with the lease of its node."""
+        """Return a sandbox with its latest measurements and the lease of its node."""
         return self._measured(row, self._lease(self.node_rows.get(row.node or "")))
 
     def _measured(self, row: SandboxInfo, lease: LeaseInfo | None) -> SandboxInfo:

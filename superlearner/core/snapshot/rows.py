@@ -15,9 +15,9 @@ from superlearner.core.info import GroupInfo, NodeInfo, Partition, SandboxInfo
 from superlearner.core.link_faults import FaultRecord
 from superlearner.core.snapshot.trees import TreeRows
 
-#: The kind of the events that bring measurements. They are in no log, and have no number.
+#: The kind of the events that carry measurements. They are not logged and have no sequence number.
 MEASURED = "measured"
-#: The kinds of the events by which a client tells its own subscribers of its connection to the control plane.
+#: The event kinds that a client uses to report the state of its control-plane connection to its subscribers.
 RECONNECTING, RECONNECTED, ENDED = "reconnecting", "reconnected", "ended"
 
 
@@ -25,15 +25,15 @@ RECONNECTING, RECONNECTED, ENDED = "reconnecting", "reconnected", "ended"
 class ClusterRow:
     """The cluster as a whole."""
 
-    #: When its control plane began: Unix time in seconds. Each control plane begins a new run.
+    #: When its control plane started: Unix time in seconds. Each control plane begins a new run.
     run: float = 0.0
     address: str = ""
-    #: A client that has lost it says ``reconnecting``, and ``ended``. A history says ``lost`` of the time between the
-    #: last event of a run that was killed and the beginning of the next: it ended some time then.
+    #: A client that has lost its connection reports ``reconnecting``, then ``ended``. A history reports ``lost``
+    #: between the last event of a killed run and the start of the next, because the exact time of the crash is unknown.
     control_plane: Literal["running", "reconnecting", "ended", "lost"] = "running"
     partition: Partition = "quorum"
     lease: float | None = None
-    #: How many of the known nodes are heard of, and how many there are.
+    #: The number of reachable nodes, and the number of known nodes.
     reachable: int = 0
     known: int = 0
     thresholds: Thresholds = field(default_factory=Thresholds)
@@ -41,11 +41,11 @@ class ClusterRow:
 
 @immutable
 class Rows:
-    """New rows by key; None where something is gone. What is left out has not changed."""
+    """Updated rows by key; None marks a deletion. Omitted rows are unchanged."""
 
     #: Unix time in seconds, by the clock of the control plane, which never goes back.
     at: float = 0.0
-    #: Whether this is everything there is: nothing from before it remains.
+    #: Whether these rows replace everything that came before.
     complete: bool = False
     cluster: ClusterRow | None = None
     nodes: Mapping[str, NodeInfo | None] = field(default_factory=dict)
@@ -53,13 +53,13 @@ class Rows:
     groups: Mapping[str, GroupInfo | None] = field(default_factory=dict)
     #: Changes of process trees, by sandbox.
     trees: Mapping[str, TreeRows | None] = field(default_factory=dict)
-    #: All faults in force, oldest first.
+    #: All active faults, oldest first.
     faults: tuple[FaultRecord, ...] | None = None
     #: All alerts that are not resolved.
     alerts: tuple[Alert, ...] | None = None
-    #: How well the cluster is, without the scores of its nodes and sandboxes.
+    #: The cluster's health, without the scores of its nodes and sandboxes.
     health: ClusterScore | None = None
-    #: The newest sample of each node, with ``heard_at``, when the node was last heard of.
+    #: The latest sample of each node, with ``heard_at``, the time of its last heartbeat.
     measured: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
 
 
@@ -67,7 +67,7 @@ class Rows:
 class EventWithRows(Event):
     """An event with the new rows of everything that it changed, for `ClusterSnapshot.after`.
 
-    Events come so to subscribers that have asked for a snapshot, and from recorded histories; the event log has none.
+    Subscribers that requested a snapshot, and recorded histories, get events in this form; the event log has no rows.
     """
 
     rows: Rows = field(default_factory=Rows, repr=False)
@@ -79,7 +79,7 @@ def with_rows(event: Event, rows: Rows) -> EventWithRows:
 
 
 def without_rows(event: Event) -> Event:
-    """Return the event as the event log has it."""
+    """Return the event as it is stored in the event log."""
     return (
         Event(**{name: getattr(event, name) for name in _FIELDS})
         if isinstance(event, EventWithRows)

@@ -31,7 +31,7 @@ class Table(Mapping[str, T], Generic[T]):
             self._buckets, self._length = self._with(rows)
 
     def after(self, changes: Mapping[str, T | None]) -> Table[T]:
-        """Return the table with these rows instead; None removes one."""
+        """Return a copy with these rows replaced; None removes a row."""
         if not changes:
             return self
         table: Table[T] = Table()

@@ -18,11 +18,11 @@ Tree = Mapping[Path, ProcessInfo]
 class TreeRows:
     """What has changed in one process tree."""
 
-    #: The new rows. New siblings come after those that are there.
+    #: The new rows. New siblings come after the existing ones.
     processes: tuple[ProcessInfo, ...] = ()
-    #: The paths of those that are gone.
+    #: The paths of removed processes.
     gone: tuple[Path, ...] = ()
-    #: Whether these are all processes that there are.
+    #: Whether these rows replace the whole tree.
     complete: bool = False
 
 
@@ -37,7 +37,7 @@ def rows_of(root: ProcessInfo) -> Tree:
 
 
 def nested(tree: Tree) -> ProcessInfo | None:
-    """Return the root with everything below it; None of an empty tree."""
+    """Return the root with its descendants; None for an empty tree."""
     below: defaultdict[Path, list[ProcessInfo]] = defaultdict(list)
     for path, row in sorted(
         tree.items(), key=lambda item: -len(item[0])
@@ -49,7 +49,7 @@ def nested(tree: Tree) -> ProcessInfo | None:
 
 
 def changes(before: Tree, now: Tree) -> TreeRows | None:
-    """Return what turns one tree into another; None: nothing does."""
+    """Return the changes that turn one tree into another; None if they are equal."""
     new = {path: row for path, row in now.items() if before.get(path) != row}
     gone = tuple(path for path in before if path not in now)
     if not new and not gone:
