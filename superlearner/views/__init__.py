@@ -1,11 +1,11 @@
-"""Seeing: pure functions from frozen snapshots to pictures, each with a twin in text.
+"""Views of a cluster: pure functions of immutable snapshots, live widgets and charts. Each has a text version.
 
-- `tree`, `nodes`, `sandboxes`, `series`, `faults`, `alerts`, `feed` and `story` take what a cluster, a sandbox or a
-  runtime returned and know nothing else; every picture says whether it is real or simulated.
+- `tree`, `nodes`, `sandboxes`, `series`, `faults`, `alerts`, `feed` and `story` format data returned by a cluster, a
+  sandbox or a runtime, and do no I/O. Every view is labelled as real or simulated.
 - `dashboard`, `Dashboard`, `sandbox_panel` and `watch` are live widgets: the stage of a cluster, or of one sandbox.
 - `series_panel`, `sweep` and `control_panel` are Bokeh charts, the last two with sliders that drive a cluster.
 
-Widgets and charts need the ``lab`` extra and are loaded when they are first used.
+Widgets and charts need the ``lab`` extra and are imported on first use.
 """
 
 from __future__ import annotations

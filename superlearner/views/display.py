@@ -17,7 +17,7 @@ def displayed(subject: Any) -> dict[str, Any]:
     try:
         from superlearner.views.widgets import dashboard, sandbox_panel
     except ModuleNotFoundError as error:
-        advice = f"Its picture needs {error.name}: {install_command('lab')}"
+        advice = f"The dashboard needs {error.name}: {install_command('lab')}"
         return {"text/plain": f"{subject!r}\n{advice}"}
     try:
         shown = sandbox_panel(subject) if hasattr(subject, "cluster") else dashboard(subject)

@@ -106,7 +106,7 @@ def test_a_button_does_what_the_token_allows_and_the_log_says_whose_it_was(serve
         async with page(server.url, server.tokens["read"], sandbox.id) as reader:
             assert reader.traits["selected"] == sandbox.id
             await reader.press("restart", sandbox.id)
-            await reader.says("This takes operate access; yours is read.")
+            await reader.says("This requires operate access; you have read access.")
             assert (await asyncio.to_thread(sandbox.info)).pid == before
         async with page(server.url, server.tokens["operate"], sandbox.id) as reader:
             await reader.press("restart", sandbox.id)
@@ -130,7 +130,7 @@ def test_a_page_shows_what_happened_before_it_was_opened(server, world):
             return [change.get("say", "") for change in opened.records[0]["changes"]]
 
     told = asyncio.run(work())
-    assert any(f"{sandbox.id} runs again" in say for say in told)
+    assert any(f"{sandbox.id} restarted" in say for say in told)
 
 
 def test_a_question_is_asked_of_whoever_may_look_and_a_yes_needs_access(server, world):
@@ -142,7 +142,7 @@ def test_a_question_is_asked_of_whoever_may_look_and_a_yes_needs_access(server, 
             await reader.press("rebalance", "")
             asked = await reader.until(lambda traits: traits["desk"]["armed"])
             await reader.press(asked["desk"]["armed"]["name"], "", answer="yes")
-            await reader.says("This takes operate access; yours is read.")
+            await reader.says("This requires operate access; you have read access.")
 
     asyncio.run(work())
     assert {info.node for info in world.cluster.sandboxes()} == {"alpha"}
@@ -214,7 +214,7 @@ def test_a_page_that_is_opened_after_the_end_of_a_cluster_shows_how_it_ended_or_
             await first.until(lambda traits: "node-0" in traits["view"]["state"]["nodes"])
             await asyncio.to_thread(stop_daemon, clusters[0]._session.connection_info)
             ended = await first.until(lambda traits: traits["view"]["state"]["ended"])
-            assert ended["view"]["state"]["glance"]["text"] == "The cluster has ended."
+            assert ended["view"]["state"]["glance"]["text"] == "The cluster has stopped."
             async with asyncio.timeout(20):
                 while await first.read() is not None:
                     pass

@@ -157,7 +157,7 @@ def test_a_prediction_is_asked_answered_and_compared(q):
     assert q.check("next").outcome == "not tried"
     wrong = q.check("next", events=[DIED, AGAIN])
     assert wrong.outcome == "wrong"
-    assert "runs again" in repr(wrong)
+    assert "restarted" in repr(wrong)
     q.predict("next", "back")
     assert q.check("next", events=[AGAIN]).outcome == "passed"
 

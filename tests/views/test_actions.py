@@ -29,7 +29,7 @@ def reasons(chosen: Chosen, *nodes: NodeInfo, faults=(), unreachable: str = "") 
 
 def test_with_everything_selected_and_well_all_buttons_work_save_that_there_is_nothing_to_heal():
     said = reasons(Chosen(COUNTER, SHOP, BETA), ALPHA, BETA)
-    assert said.pop("heal") == "No fault is in force."
+    assert said.pop("heal") == "There are no active faults."
     assert not any(said.values())
 
 
@@ -45,9 +45,9 @@ def test_with_nothing_selected_only_what_needs_no_target_works_and_the_others_sa
 def test_a_fault_can_be_ended_alone_or_with_all_others_and_a_paused_node_is_not_paused_again():
     said = reasons(Chosen(node=BETA), ALPHA, BETA, faults=[PAUSE])
     assert said["heal"] == said["revert"] == said["partition"] == ""
-    assert said["pause_node"] == "beta is frozen already."
+    assert said["pause_node"] == "beta is already frozen."
     (revert,) = [action for action in actions(Chosen(), [BETA], faults=[PAUSE]) if action.name == "revert"]
-    assert (revert.target, revert.title) == ("pause_node-1", "What ends: node beta is frozen for 5 s")
+    assert (revert.target, revert.title) == ("pause_node-1", "Revert this fault: node beta is frozen for 5 s")
 
 
 def test_an_alert_can_be_acknowledged_once_at_any_time_while_it_is_not_over():
@@ -64,11 +64,9 @@ def test_an_alert_can_be_acknowledged_once_at_any_time_while_it_is_not_over():
 
 def test_the_only_node_is_not_cut_off_drained_or_evened_out():
     said = reasons(Chosen(node=BETA), BETA)
-    assert {said[name] for name in ("partition", "drain", "rebalance")} == {
-        "There is no other node that is up."
-    }
+    assert {said[name] for name in ("partition", "drain", "rebalance")} == {"No other node is up."}
     assert reasons(Chosen(node=replace(BETA, status="draining")), ALPHA, BETA)["drain"] == (
-        "beta is being drained already."
+        "beta is already draining."
     )
 
 
@@ -78,7 +76,7 @@ def test_draining_asks_first_and_says_what_moves():
     desk, todo = Desk().press(Press("drain", "beta", turn=0), offered)
     assert todo is None
     assert desk.status.text == (
-        "Drain node beta? shop, till move to other nodes; then its worker retires for good."
+        "Drain node beta? shop, till will migrate to other nodes; then its worker is permanently retired."
     )
     assert desk.press(Press("drain", "beta", turn=1, answer="yes"), offered)[1].name == "drain"
 
@@ -91,7 +89,7 @@ def test_what_was_confirmed_is_asked_again_when_it_has_become_something_else():
         Press("drain", "beta", turn=1, answer="yes"), actions(Chosen(node=fuller), [ALPHA, fuller])
     )
     assert todo is None
-    assert "shop, till move" in desk.status.text
+    assert "shop, till will migrate" in desk.status.text
 
 
 def test_the_partition_that_is_offered_first_cuts_the_node_off_and_leaves_the_scheduler_with_the_rest():
@@ -104,11 +102,11 @@ def test_the_partition_that_is_offered_first_cuts_the_node_off_and_leaves_the_sc
 
 
 def test_a_process_that_does_not_run_cannot_be_killed():
-    assert reasons(Chosen(BROKEN, SHOP), ALPHA)["kill_process"] == "broken does not run: it is restarting."
+    assert reasons(Chosen(BROKEN, SHOP), ALPHA)["kill_process"] == "broken is not running: it is restarting."
 
 
 def test_a_sandbox_needs_another_node_to_move_to():
-    assert reasons(Chosen(sandbox=SHOP), ALPHA)["move"] == "There is no other node that is up."
+    assert reasons(Chosen(sandbox=SHOP), ALPHA)["move"] == "No other node is up."
 
 
 def test_a_failed_sandbox_can_be_restarted_and_destroyed_but_not_killed_or_moved():
@@ -143,15 +141,15 @@ def test_of_a_sandbox_that_has_failed_the_output_tells_why():
         for story in ((died, failed), (died, refused, failed), ())
     ]
     assert says == [
-        "Its last lines:\nno key",
+        "Recent output:\nno key",
         "It failed (ValueError: no key):\ntill.py, line 7, in init",
-        "It has printed nothing.",
+        "No output.",
     ]
 
 
 def test_a_node_that_is_down_cannot_be_killed_again():
     down = replace(BETA, status="down")
-    assert reasons(Chosen(node=down), ALPHA, down)["kill_node"] == "beta is down already."
+    assert reasons(Chosen(node=down), ALPHA, down)["kill_node"] == "beta is already down."
 
 
 def test_while_the_cluster_cannot_be_asked_no_button_works_but_those_that_heal():
@@ -200,20 +198,20 @@ SUGGESTED = [Suggestion("shop", "alpha", "beta", "alpha is 20% full and beta 0%"
 def test_a_plan_is_shown_before_it_is_carried_out():
     desk, todo = Desk().press(Press("rebalance", "", turn=0), [REBALANCE])
     asked = plan(todo, SUGGESTED)
-    assert asked.text == "Move shop from alpha to beta? alpha is 20% full and beta 0%."
+    assert asked.text == "Migrate shop from alpha to beta? alpha is 20% full and beta 0%."
     desk = desk.done(todo, StatusLine(asked.text, "warn"), then=asked.then)
     desk, todo = desk.press(Press("rebalance_now", "", turn=2, answer="yes"), [REBALANCE])
     assert (todo.name, desk.status.text) == ("rebalance_now", "Rebalancing …")
 
 
 def test_a_plan_without_moves_says_so_and_asks_nothing():
-    assert plan(REBALANCE, []) == "The nodes carry equal shares; nothing needs to move."
+    assert plan(REBALANCE, []) == "The nodes are balanced; nothing needs to migrate."
 
 
 def test_how_far_a_long_action_is_can_be_seen():
     drain = Action("drain", "Node", "Drain", "beta", "Draining node beta", "")
-    assert progress(drain, [replace(BETA, sandboxes=("shop", "till"))], []) == "2 sandboxes still there"
-    assert progress(drain, [ALPHA], []) == "its worker is gone"
+    assert progress(drain, [replace(BETA, sandboxes=("shop", "till"))], []) == "2 sandboxes remaining"
+    assert progress(drain, [ALPHA], []) == "its worker has exited"
     moving = replace(SHOP, status="migrating", move=MoveInfo("alpha", "beta", "quiesce", 0.0))
     move = Action("move", "Sandbox", "Move", "shop", "Moving shop", "")
     assert progress(move, [], [moving, replace(SHOP, id="till")]) == "to beta: quiesce (step 1 of 4)"
@@ -244,13 +242,13 @@ def test_a_yes_counts_unless_more_would_be_lost_than_was_asked():
 def test_a_refused_question_does_nothing():
     desk, _ = Desk().press(Press("kill_node", "beta", turn=0), [KILL_NODE])
     desk, todo = desk.press(Press("kill_node", "beta", turn=1, answer="no"), [KILL_NODE])
-    assert (todo, desk.armed, desk.status.text) == (None, None, "Killing node beta: not done.")
+    assert (todo, desk.armed, desk.status.text) == (None, None, "Killing node beta: cancelled.")
 
 
 def test_a_question_is_dropped_when_something_else_is_chosen():
     desk, _ = Desk().press(Press("kill_node", "beta", turn=0), [KILL_NODE])
     left = desk.turned_away()
-    assert (left.armed, left.status.text) == (None, "Killing node beta: not done.")
+    assert (left.armed, left.status.text) == (None, "Killing node beta: cancelled.")
     assert left.press(Press("kill_node", "beta", turn=1, answer="yes"), [KILL_NODE])[1] is None
 
 
@@ -263,7 +261,7 @@ def test_a_yes_that_nobody_asked_for_only_asks():
 def test_a_click_on_what_has_gone_says_so():
     desk, todo = Desk().press(Press("kill_process", "<a.b.1>", turn=0), [KILL])
     assert todo is None
-    assert "no longer there" in desk.status.text
+    assert "no longer exists" in desk.status.text
 
 
 def test_a_button_that_cannot_work_says_why_when_it_is_clicked_all_the_same():
@@ -282,7 +280,7 @@ def test_the_buttons_have_a_twin_in_text():
     shown = as_dict(Desk(), [KILL, replace(KILL_NODE, reason="It is down.")], real=True)
     assert shown["text"].splitlines() == [
         "[Process: Kill <a.b.2>]",
-        "[Node: Kill beta] not now: It is down.",
+        "[Node: Kill beta] unavailable: It is down.",
         "Ready.",
     ]
 

@@ -132,7 +132,7 @@ def test_a_board_that_is_opened_again_takes_over_and_leaves_the_older_picture_st
     with sandbox_panel(cluster.sandbox("shop")) as newer:
         assert older.closed
         assert not newer.closed
-        assert "stands still" in older.stage.view["note"]
+        assert "no longer updating" in older.stage.view["note"]
         assert older.stage.view["live"] is False
     older.close()
 
@@ -186,7 +186,7 @@ def test_a_page_that_was_loaded_again_gets_the_whole_run(cluster):
 def test_create_move_and_destroy_really_do_it(cluster):
     with Dashboard(cluster) as dashboard:
         press(dashboard, "create")
-        says(dashboard, "It is called shop-2.")
+        says(dashboard, "Its id is shop-2.")
         wait_for(dashboard.stage, lambda view: list(view["state"]["sandboxes"]) == ["shop", "shop-2"])
         home = cluster.sandbox("shop-2").info().node
         select(dashboard, "shop-2")
@@ -207,9 +207,9 @@ def test_a_process_is_looked_into_suspended_and_resumed(cluster):
         press(dashboard, "look")
         says(dashboard, "Its state is ")
         press(dashboard, "output")
-        says(dashboard, "It has printed nothing.")
+        says(dashboard, "No output.")
         press(dashboard, "suspend")
-        says(dashboard, "waits until it is resumed")
+        says(dashboard, "queued until it is resumed")
         assert cluster.sandbox("shop").process("counter").status == "suspended"
         press(dashboard, "resume")
         says(dashboard, "Resuming counter … done")
@@ -220,7 +220,7 @@ def test_an_action_that_fails_says_why_and_whether_it_took_effect(cluster):
         press(dashboard, "move", choice="nowhere")
         desk(dashboard, lambda desk: desk["status"]["tone"] == "bad")
         said = dashboard.stage.desk["status"]["text"]
-        assert "Moving shop failed: There is no node 'nowhere'; nothing was changed." in said
+        assert "Migrating shop failed: There is no node 'nowhere'; nothing was changed." in said
         assert said.count("othing was changed") == 1
 
 
@@ -230,11 +230,11 @@ def test_a_paused_node_is_shown_as_such_and_woken_by_the_button_beside_its_fault
         press(dashboard, "pause_node", choice="30")
         wait_for(dashboard.stage, lambda view: view["state"]["nodes"]["beta"].get("frozen"))
         wait_for(dashboard.stage, lambda view: view["state"]["nodes"]["beta"]["status"] == "suspected")
-        assert "Only 1 of 2 nodes can be reached" in dashboard.text()
+        assert "Only 1 of 2 nodes are reachable" in dashboard.text()
         (fault,) = dashboard.stage.state["faults"]
         dashboard._pressed(Press("revert", fault["key"], turn=0))
         wait_for(dashboard.stage, lambda view: not view["state"]["faults"])
-        says(dashboard, f"Ending {fault['key']} … done in")
+        says(dashboard, f"Reverting {fault['key']} … done in")
         wait_for(dashboard.stage, lambda view: view["state"]["nodes"]["beta"] == {"status": "up"})
 
 
@@ -268,7 +268,7 @@ def test_a_partition_without_a_majority_is_told_refuses_and_heals_while_somethin
         said = dashboard.stage.desk["status"]["text"]
         assert said.startswith("Creating a sandbox failed: Only 1 of 2 nodes can be reached: no quorum.")
         press(dashboard, "heal")
-        says(dashboard, "1 fault ended.")
+        says(dashboard, "1 fault reverted.")
         wait_for(dashboard.stage, lambda view: "Only" not in view["state"]["glance"]["text"])
 
 
@@ -280,7 +280,7 @@ def test_a_plan_is_shown_before_it_is_carried_out_and_draining_asks_and_says_wha
         press(dashboard, "rebalance")
         desk(dashboard, lambda desk: desk["armed"] is not None)
         planned = cluster.rebalance()
-        assert f"Move {planned[0].sandbox} from delta to" in dashboard.stage.desk["status"]["text"]
+        assert f"Migrate {planned[0].sandbox} from delta to" in dashboard.stage.desk["status"]["text"]
         dashboard._pressed(Press("rebalance_now", "", dashboard.stage.desk["turn"], answer="yes"))
         says(dashboard, "Rebalancing … done in")
         assert cluster.rebalance() == []
@@ -288,7 +288,7 @@ def test_a_plan_is_shown_before_it_is_carried_out_and_draining_asks_and_says_wha
         press(dashboard, "drain")
         desk(dashboard, lambda desk: desk["armed"] is not None)
         press(dashboard, "drain", answer="yes")
-        says(dashboard, "its worker is retired")
+        says(dashboard, "its worker was retired")
         wait_for(dashboard.stage, lambda view: list(view["state"]["nodes"]) == ["alpha", "beta"])
         assert "job-" in dashboard.stage.desk["status"]["text"]
     for number in range(2):
@@ -327,7 +327,7 @@ def test_each_part_of_a_dashboard_is_a_live_widget_with_text(cluster):
         assert "shop" in dashboard.sandboxes.text()
         assert "counter" in panel.tree.text()
         assert "counter" in panel.tree.svg()
-        assert "What happened to shop" in panel.feed.text()
+        assert "Events of shop" in panel.feed.text()
         assert "(real)" in dashboard.alerts.text()
         dashboard.nodes.selected = "beta"
         wait_for(dashboard.actions, lambda view: view["for"] == "@beta")
@@ -357,7 +357,7 @@ def test_a_recorded_run_is_shown_from_its_journal(tmp_path):
     journal.close()
     shown = sl.dashboard(sl.open_history(tmp_path))
     assert shown.text() == "(real) All is well.\nalpha: up"
-    assert [change["say"] for change in shown.view["record"]["changes"]] == ["● Node alpha has joined."]
+    assert [change["say"] for change in shown.view["record"]["changes"]] == ["● Node alpha joined."]
     assert "Call rate (real)" in shown.charts.text()
     shown.close()
 
@@ -369,4 +369,4 @@ def test_a_manager_without_a_cluster_is_shown_as_well(kind):
         with Dashboard(manager) as dashboard:
             wait_for(dashboard.stage, lambda view: "local.shop" in process(view)["pid"])
             reasons = {button["name"]: button["reason"] for button in dashboard.stage.desk["buttons"]}
-            assert reasons["move"] == "There is no other node that is up."
+            assert reasons["move"] == "No other node is up."

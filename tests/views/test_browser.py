@@ -103,7 +103,7 @@ def create_starts_a_sandbox_whose_tree_appears(page, cluster):
         page.locator(f"{thing('@' + name)}[data-status=up]").wait_for()
     assert page.locator(".sl-stage .origin").inner_text() == "real"
     page.click("[data-action=create]")
-    wait_for_status(page, "It is called shop.")
+    wait_for_status(page, "Its id is shop.")
     page.locator(f"{thing('shop/counter')}[data-status=up]").wait_for()
     picture(page, "1-created")
     assert cluster.sandbox("shop").call("counter", "increment") == 1
@@ -165,12 +165,12 @@ def a_frozen_node_is_told_until_it_is_woken_by_the_button_beside_its_fault(page,
     page.click(thing(f"@{home}"))
     page.select_option("[data-choice=pause_node]", "")  # until healed
     page.click("[data-action=pause_node]")
-    headline(page, f"{home} is frozen; its shop moves in")
+    headline(page, f"{home} is frozen; shop will fail over in")
     picture(page, "5-frozen")
-    headline(page, f"{home} is frozen; its shop runs on")
+    headline(page, f"{home} is frozen; shop is now running on")
     page.locator(".sl-stage .wrong [data-key^=node_failure]").get_by_role("button").click()
     page.locator(".sl-stage .wrong [data-key^=node_failure][data-known=true]").wait_for()
-    page.locator(".sl-stage .wrong [data-key^=pause_node]").get_by_role("button", name="End").click()
+    page.locator(".sl-stage .wrong [data-key^=pause_node]").get_by_role("button", name="Revert").click()
     page.locator(f"{thing('@' + home)}[data-status=up]").wait_for()
     assert cluster.chaos.faults() == []
 
@@ -189,7 +189,7 @@ def the_stage_is_live_after_the_end_of_the_scheduler_and_after_a_reload(page, cl
 
 def after_a_restart_of_the_kernel_the_picture_says_that_it_is_old(page):
     page.evaluate("jupyterapp.shell.currentWidget.sessionContext.session.kernel.restart()")
-    headline(page, "The kernel has ended.")
+    headline(page, "The kernel has stopped.")
     assert page.locator(".sl-stage .clock").inner_text() == "last known"
     picture(page, "7-restarted")
 
@@ -250,7 +250,7 @@ def test_one_click_opens_the_dashboard_in_a_tab_of_its_own(cluster, tmp_path):
         assert page.locator("iframe").count() == 1
         with killed_scheduler(cluster):
             tab.locator("h2", has_text="Reconnecting").wait_for()
-        tab.locator("h2", has_text="The scheduler had ended; all runs again").wait_for()
+        tab.locator("h2", has_text="The scheduler restarted; everything is running again").wait_for()
         page.wait_for_function("jupyterapp.restored.then(() => true)")
         page.goto(f"{url}/lab")
         tab.locator("[data-thing='shop/counter'][data-status=up]").wait_for()

@@ -159,7 +159,7 @@ def test_bad_arguments_are_refused():
             (lambda: series_panel(cluster, ["cups"]), "choose one or more of calls"),
             (lambda: series_panel(cluster, window=0), "positive number"),
             (lambda: series_panel("shop"), "pass a cluster"),
-            (lambda: Series("shop", [1, 2], [1]), "as many y"),
+            (lambda: Series("shop", [1, 2], [1]), "must have the same length"),
             (lambda: Series("shop", [1], [1], "pie"), "choose one of line"),
         ]:
             with pytest.raises(sl.InvalidSpec, match=message):

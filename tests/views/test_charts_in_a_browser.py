@@ -63,7 +63,7 @@ def test_charts_stream_while_a_cell_runs_and_respond_to_the_reader(tmp_path):
         page.wait_for_function(f"{model('Restarts', 'cursor')}?.visible")
         calls.click(position=position(calls, at, 1))
         page.wait_for_function(f"Math.abs({model('Restarts', 'cursor')}.location - {at}) < 500")
-        moment = page.get_by_role("slider", name="Moment").get_attribute("aria-valuenow")
+        moment = page.get_by_role("slider", name="Time", exact=True).get_attribute("aria-valuenow")
         assert float(moment) == pytest.approx(at / 1000, abs=0.5)
 
         # All time axes zoom together.

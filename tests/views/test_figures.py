@@ -112,19 +112,19 @@ def go_to(page, share: float) -> None:
 
 def test_each_figure_is_told_at_the_cursor_and_what_was_not_measured_is_a_dash(page):
     go_to(page, 0.2)
-    assert figure(page, "processor").locator("b").inner_text() == "80 %"
+    assert figure(page, "CPU").locator("b").inner_text() == "80 %"
     assert figure(page, "network").locator("b").inner_text() == "–"
     go_to(page, 0.7)  # beta is silent: the most is that of alpha
-    assert figure(page, "processor").locator("b").inner_text() == "5.0 %"
+    assert figure(page, "CPU").locator("b").inner_text() == "5.0 %"
     assert figure(page, "calls").locator("b").inner_text() == "50/s"
     page.get_by_role("slider").press("End")  # beta is lost
-    assert figure(page, "processor").locator("b").inner_text() == "5.0 %"
+    assert figure(page, "CPU").locator("b").inner_text() == "5.0 %"
 
 
 def test_a_busy_sandbox_says_what_it_uses(page):
     told = page.locator(".stage [data-thing=hall] text").last
     go_to(page, 0.2)
-    assert told.text_content() == "cpu 80 % · epoch 1"
+    assert told.text_content() == "CPU 80 % · epoch 1"
     go_to(page, 0.7)  # beta is silent
     assert told.text_content() == "epoch 1"
 
@@ -156,21 +156,21 @@ def test_the_mouse_reads_another_moment_and_the_cursor_stays(page):
     cursor = page.locator(".clock").inner_text()
     box = page.locator(".figures > svg").bounding_box()
     page.mouse.move(box["x"] + 90 + (box["width"] - 90) * 0.2, box["y"] + 10)
-    assert figure(page, "processor").locator("b").inner_text() == "80 %"
+    assert figure(page, "CPU").locator("b").inner_text() == "80 %"
     assert page.locator(".clock").inner_text() == cursor
     page.mouse.move(0, 0)
-    assert figure(page, "processor").locator("b").inner_text() == "5.0 %"
+    assert figure(page, "CPU").locator("b").inner_text() == "5.0 %"
 
 
 def test_a_row_opens_by_the_keyboard_to_one_for_each_thing(page):
     go_to(page, 0.7)
-    figure(page, "processor").focus()
+    figure(page, "CPU").focus()
     page.keyboard.press("ArrowDown")
     page.keyboard.press("ArrowUp")
     page.keyboard.press("Enter")
-    assert figure(page, "processor").get_attribute("aria-label") == "processor, alpha 5.0 %, beta –"
+    assert figure(page, "CPU").get_attribute("aria-label") == "CPU, alpha 5.0 %, beta –"
     page.keyboard.press("Enter")
-    assert figure(page, "processor").get_attribute("aria-expanded") == "false"
+    assert figure(page, "CPU").get_attribute("aria-expanded") == "false"
 
 
 def test_tables_sort_and_filter_at_the_moment_of_the_cursor(page):
@@ -179,7 +179,7 @@ def test_tables_sort_and_filter_at_the_moment_of_the_cursor(page):
     names = page.locator("table[aria-label=nodes] tbody th")
     names.first.wait_for()
     assert names.all_inner_texts() == ["alpha", "beta"]
-    page.locator("table[aria-label=nodes] thead").get_by_text("processor").click()
+    page.locator("table[aria-label=nodes] thead").get_by_text("cpu").click()
     assert names.all_inner_texts() == ["beta", "alpha"]
     page.get_by_placeholder("Filter").fill("hall")
     (row,) = page.locator("table[aria-label=sandboxes] tbody tr").all_inner_texts()
@@ -208,10 +208,10 @@ def test_the_filter_takes_words_and_columns_and_says_how_it_reads_them(page):
     go_to(page, 0.2)
     page.locator("details.tables").evaluate("one => { one.open = true }")
     page.get_by_placeholder("Filter").fill("node:beta running")
-    page.get_by_text("Rows with “beta” as node and “running”.").wait_for()
+    page.get_by_text("Rows matching “beta” in node and “running”.").wait_for()
     assert (shown(page, "sandboxes"), shown(page, "nodes")) == (["hall"], [])
     page.get_by_placeholder("Filter").fill("planet:beta")  # no column: it may be a part of a name
-    page.get_by_text("Rows with “planet:beta”. There is no column “planet”.").wait_for()
+    page.get_by_text("Rows matching “planet:beta”. There is no column “planet”.").wait_for()
     assert shown(page, "sandboxes") == []
     page.get_by_placeholder("Filter").fill("")
 
@@ -276,7 +276,7 @@ def test_the_keyboard_zooms_around_the_moment_and_back(page):
 def test_the_measurements_are_saved_as_csv(page):
     page.locator("details.tables").evaluate("one => { one.open = true }")
     with page.expect_download() as download:
-        page.get_by_text("Save measurements as CSV").click()
+        page.get_by_text("Save metrics as CSV").click()
     with Path(download.value.path()).open(encoding="utf-8", newline="") as file:
         rows = list(csv.DictReader(file))
     shop = [row for row in rows if row["name"] == "shop"]
@@ -303,7 +303,7 @@ def test_a_quiet_time_is_played_faster(page):
 
 def test_what_a_process_was_doing_opens_below_its_end(page):
     page.locator(".log summary").click()
-    page.get_by_text("It handled call 'milk'; its state was {'tea': 2}.").wait_for()
+    page.get_by_text("It was handling call 'milk'; its state was {'tea': 2}.").wait_for()
     inside = page.locator(".reel").bounding_box()
     word = page.locator(".log summary").bounding_box()
     assert inside["y"] - 1 <= word["y"] <= inside["y"] + inside["height"] - word["height"]
@@ -330,7 +330,7 @@ def test_a_process_that_fails_again_and_again_has_one_line_which_stays_open_whil
     lines.last.get_by_text("what it was doing").click()
     page.get_by_role("slider").press("End")
     assert lines.count() == 3
-    assert lines.last.get_by_text("It handled call 'milk'").is_visible()
+    assert lines.last.get_by_text("It was handling call 'milk'").is_visible()
     lines.last.get_by_text("what it was doing").click()
     page.get_by_role("slider").press("Home")
     page.get_by_role("slider").press("End")

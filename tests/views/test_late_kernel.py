@@ -143,14 +143,14 @@ def test_the_actions_hide_nothing(page, chosen):
 
 def test_a_cluster_that_has_ended_is_not_live_and_offers_nothing(page):
     page.evaluate("""() => {
-        const { view } = traits, glance = { tone: "wrong", text: "The cluster has ended.", advice: "Begin one." };
+        const { view } = traits, glance = { tone: "wrong", text: "The cluster has stopped.", advice: "Begin one." };
         const alerts = [{ key: "a-1", text: "Node beta has failed.", known: null }];
         const rows = { ended: true, glance, alerts }, state = { ...view.state, ...rows };
         traits.past = "It ended.";
         traits.view = { ...view, state, n: 2, changes: [{ n: 2, at: state.at, rows }] };
         heard["change:view"]();
     }""")
-    page.locator("h2", has_text="The cluster has ended.").wait_for()
+    page.locator("h2", has_text="The cluster has stopped.").wait_for()
     assert page.locator(".clock").inner_text() == "last known"
     assert page.locator(".wrong li").inner_text() == "▲ Node beta has failed."
     assert page.locator(".wrong button").count() == 0
@@ -162,9 +162,9 @@ def test_a_picture_whose_kernel_has_ended_is_not_live_and_offers_nothing(page):
     page.locator("[data-thing=hall]").click()
     page.locator(".actions button").first.wait_for()
     page.evaluate("kernelIs(null, 'restarting')")
-    page.locator("h2", has_text="The kernel has ended.").wait_for()
+    page.locator("h2", has_text="The kernel has stopped.").wait_for()
     assert page.locator(".clock").inner_text() == "last known"
-    assert page.locator(".advice").inner_text().endswith("Run the cell again for a live picture.")
+    assert page.locator(".advice").inner_text().endswith("Run the cell again for a live view.")
     assert page.locator(".actions button").count() == 0
 
 
@@ -226,6 +226,6 @@ def test_a_change_of_one_sandbox_leaves_the_others_alone(page):
 def test_choosing_a_node_shows_all_its_sandboxes(page):
     more = {f"box-{i}": {"node": "alpha", "epoch": 1, "status": "running"} for i in range(40)}
     page.evaluate(TELL_SANDBOXES, more)
-    page.locator(".more", has_text="more that run").click()
+    page.locator(".more", has_text="more running").click()
     page.locator("[data-thing=box-39]").wait_for()
     assert page.locator(".sandbox").count() == 42

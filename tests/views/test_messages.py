@@ -27,4 +27,4 @@ def test_a_trace_of_a_runtime_knows_the_names():
 
 
 def test_a_trace_without_messages_says_so():
-    assert "No message was sent." in diagram([], {})
+    assert "No messages were sent." in diagram([], {})

@@ -228,8 +228,8 @@ HELD = LeaseInfo(heard_at=43_384.12, ends_at=43_387.245)
 def test_a_silent_node_shows_since_when_and_when_its_lease_has_surely_ended():
     silent = replace(ALPHA, status="suspected", lease=replace(HELD, suspected=True))
     (card,) = nodes([silent], real=True, now=100.0, tz=UTC).cards
-    assert (card.symbol, card.status, card.lease) == ("?", "suspected", "ends 12:03:07.245")
-    assert card.trouble == "Silent since 12:03:04.120; its lease has surely ended at 12:03:07.245."
+    assert (card.symbol, card.status, card.lease) == ("?", "suspected", "expires 12:03:07.245")
+    assert card.trouble == "No heartbeat since 12:03:04.120; its lease expires by 12:03:07.245."
     assert f"alpha: {card.trouble}" in nodes([silent], real=True, now=100.0, tz=UTC).text()
 
 
@@ -271,12 +271,12 @@ def test_what_is_done_to_a_node_on_purpose_stands_on_its_card():
 def test_each_fault_in_force_tells_what_on_whom_and_since_when():
     view = faults([PAUSE, PARTITION], real=True, tz=UTC)
     assert view.text().splitlines() == [
-        "2 faults in force (real)",
+        "2 active faults (real)",
         "12:03:04.120 ▲ node alpha is frozen for 5 s [pause_node-1]",
-        "12:03:05.000 ▲ the cluster falls apart into alpha | scheduler, beta [partition-2]",
+        "12:03:05.000 ▲ the cluster is partitioned into alpha | scheduler, beta [partition-2]",
     ]
     assert [row["key"] for row in view.as_dict()["rows"]] == ["pause_node-1", "partition-2"]
-    assert faults([], real=False).text() == "0 faults in force (simulated)"
+    assert faults([], real=False).text() == "0 active faults (simulated)"
     frozen = FaultRecord("pause_sandbox-3", "pause_sandbox", {"sandbox": "shop", "seconds": None}, at=0.0)
     assert faults([frozen], real=True).rows[0].what == "shop is frozen"
 
@@ -300,11 +300,11 @@ def test_alerts_tell_how_bad_since_when_and_who_knows_beside_the_score_and_what_
         "→ a",
         "→ b",
         "→ c",
-        "→ And 2 more: cluster.health() tells all.",
+        "→ And 2 more: see cluster.health().",
         "✕ critical since 12:03:04.120: Node beta cannot be reached. [node_failure-1]",
         (
             "✕ critical since 12:03:04.120: Node beta cannot be reached. [node_failure-3] "
-            "ann knows since 12:03:10.000 (on it)."
+            "acknowledged by ann at 12:03:10.000 (on it)."
         ),
         "▲ warning, pending since 11:56:40.000: Node beta is full. [resource_exhaustion-2]",
     ]
@@ -325,7 +325,7 @@ def test_a_score_that_nobody_has_measured_is_a_dash_and_never_a_number():
 
 def test_a_row_shows_the_lease_beside_its_epoch():
     (row,) = sandboxes([replace(SHOP, lease=replace(HELD, suspected=True))], real=True, now=0.0, tz=UTC).rows
-    assert (row.epoch, row.lease) == ("2", "ends 12:03:07.245")
+    assert (row.epoch, row.lease) == ("2", "expires 12:03:07.245")
 
 
 def test_a_row_shows_how_far_a_move_is_and_then_how_it_went():

@@ -89,5 +89,5 @@ def test_a_page_whose_cluster_and_server_have_ended_says_what_starts_them(page, 
     page.route_web_socket("**/live*", end)
     with served(tmp_path) as server:
         page.goto(f"http://127.0.0.1:{server.server_port}/dashboard.html")
-        page.locator("h2", has_text="The cluster has ended.").wait_for()
+        page.locator("h2", has_text="The cluster has stopped.").wait_for()
         page.locator(".advice", has_text="superlearner lab").wait_for()

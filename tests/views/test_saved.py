@@ -32,7 +32,7 @@ def test_the_run_of_a_cluster_that_has_ended_is_saved_as_a_page(tmp_path, monkey
     done = CliRunner().invoke(main, ["history", "--save", str(tmp_path / "run.html")])
     assert done.exit_code == 0, done.output
     view = run_of((tmp_path / "run.html").read_text("utf-8"))["view"]
-    assert (view["real"], view["state"]["glance"]["text"]) == (True, "The cluster has ended.")
+    assert (view["real"], view["state"]["glance"]["text"]) == (True, "The cluster has stopped.")
 
 
 def test_a_simulated_run_is_saved_as_such(tmp_path):

@@ -67,8 +67,8 @@ def test_a_well_cluster_says_so_and_shows_each_process_where_it_lives():
         "All is well.",
         "alpha: up",
         "  shop: running, epoch 1",
-        "    root: one_for_one, runs, <a.shop.1>",
-        "      counter: runs, <a.shop.2>",
+        "    root: one_for_one, running, <a.shop.1>",
+        "      counter: running, <a.shop.2>",
         "beta: up",
         "gamma: up",
     ]
@@ -125,7 +125,7 @@ RESTARTING = told("sandbox_restarting", 3, 12.0, ELSEWHERE, sandbox="shop", node
 def test_a_lost_node_keeps_the_outline_of_what_it_carried_until_it_joins_again():
     assert glance(LOST) == "alpha is lost."
     state = stage(*after(LOST, RESTARTING))
-    assert state["glance"]["text"] == "alpha is lost; its shop starts on beta."
+    assert state["glance"]["text"] == "alpha is lost; shop is starting on beta."
     assert state["left"] == {"shop": {"node": "alpha", "epoch": 1}}
     joined = told("node_joined", 4, 13.0, Rows(at=13.0, nodes={"alpha": node("alpha")}), node="alpha")
     assert stage(*after(LOST, RESTARTING, joined))["left"] == {}
@@ -164,16 +164,16 @@ BROKE_OFF = told("run_ended", 2, 20.0, detail={"last_heard": 15.0})
     ("events", "said"),
     [
         ([restarted(2, 11.0, [1, 4])], "All is well."),
-        ([restarted(2, 11.0, None)], "All runs, but shop began with a fresh state."),
+        ([restarted(2, 11.0, None)], "Everything is running, but shop restarted from scratch."),
         ([restarted(2, 11.0, None, unused=True)], "All is well."),
-        ([GAVE_UP, restarted(3, 11.5, [1, 4])], "root in shop gave up after too many restarts; shop runs again."),
+        ([GAVE_UP, restarted(3, 11.5, [1, 4])], "root in shop gave up after too many restarts; shop restarted."),
         (
             [GAVE_UP, restarted(3, 11.5, None)],
-            "root in shop gave up after too many restarts; shop runs again, with a fresh state.",
+            "root in shop gave up after too many restarts; shop restarted from scratch.",
         ),
-        ([BROKE_OFF], "The scheduler had ended; all runs again."),
+        ([BROKE_OFF], "The scheduler restarted; everything is running again."),
         ([BROKE_OFF, restarted(3, 21.0, None)],
-         "The scheduler had ended; all runs again, but shop with a fresh state."),
+         "The scheduler restarted; everything is running again, but shop restarted from scratch."),
         ([restarted(2, 11.0, None), told("cluster_stopped", 3, 12.0)], "All is well."),
         ([restarted(2, 11.0, None), told("node_joined", 3, 700.0, node="beta")], "All is well."),
         ([EXITED, AGAIN, told("node_joined", 4, 700.0, node="beta")], "All is well."),
@@ -194,8 +194,8 @@ def test_a_process_that_fails_again_and_again_is_told_until_it_has_run_for_as_lo
     assert glance(*fails[:2]) == "counter in shop died."
     again = told("process_restarted", 5, 19.1, **FAILING, detail={"path": ["counter"]})
     now = stage(*after(*fails, again))["glance"]
-    assert now["text"] == "counter in shop fails again and again."
-    assert now["advice"] == "KeyError: 'tea'. The events say what it was doing."
+    assert now["text"] == "counter in shop keeps crashing."
+    assert now["advice"] == "KeyError: 'tea'. The event log shows what it was doing."
     assert glance(*fails, again, told("node_measured", 6, 27.5)) == "All is well again."
     record = Record(WELL)
     changes = record.follow([*fails, again], after(*fails, again)[0])
@@ -253,8 +253,8 @@ def test_a_sandbox_that_does_not_answer_says_so_until_it_does():
         told("sandbox_responsive", 3, 12.0, sandbox="shop"),
     )
     state = stage(*after(silent))
-    assert state["glance"]["text"] == "shop does not answer."
-    assert "shop: does not answer, epoch 1" in text(state)
+    assert state["glance"]["text"] == "shop is not responding."
+    assert "shop: not responding, epoch 1" in text(state)
     assert glance(silent, heard) == "All is well again."
     sample = {"sandboxes": {"shop": {"responsive": False, "processes": 2}}}
     assert stage(WELL.changed(Rows(measured={"alpha": sample}), 2))["sandboxes"]["shop"]["status"] == "stuck"
@@ -263,14 +263,14 @@ def test_a_sandbox_that_does_not_answer_says_so_until_it_does():
 def test_a_long_queue_is_told_before_anybody_is_alarmed():
     slow = replace(COUNTER, mailbox=20)
     now = stage(WELL.changed(Rows(trees={"shop": TreeRows((slow,))}), 2))["glance"]
-    assert now["text"] == "20 messages wait for counter in shop."
+    assert now["text"] == "20 messages are queued for counter in shop."
 
 
 def test_a_suspended_process_is_told_with_what_to_do():
     held = replace(COUNTER, status="suspended")
     now = stage(WELL.changed(Rows(trees={"shop": TreeRows((held,))}), 2))["glance"]
-    assert now["text"] == "counter in shop is suspended; its callers wait."
-    assert now["advice"] == "Choose counter and resume it."
+    assert now["text"] == "counter in shop is suspended; its callers are waiting."
+    assert now["advice"] == "Select counter and resume it."
 
 
 def test_a_restart_of_the_scheduler_stays_on_the_time_axis_also_when_its_events_bring_no_rows():
@@ -283,12 +283,12 @@ def test_a_restart_of_the_scheduler_stays_on_the_time_axis_also_when_its_events_
     )
     changes = record.follow([Event("run_ended", 2, 20.0, detail={"last_heard": 15.0}), *storm, lost], began)
     assert [change["mark"]["word"] for change in changes if "mark" in change] == [
-        "scheduler ended",
-        "fresh state",
+        "scheduler exited",
+        "state reset",
     ]
     assert changes[0]["off"] == 15.0
     assert set(changes[-1]["rows"]["nodes"]) == {"alpha", "beta", "gamma"}  # their bars begin again
-    assert record.state["glance"]["text"].startswith("The scheduler had ended")
+    assert record.state["glance"]["text"].startswith("The scheduler restarted")
 
 
 def test_a_frozen_node_says_what_will_move_and_when():
@@ -296,7 +296,7 @@ def test_a_frozen_node_says_what_will_move_and_when():
     silent = node("alpha", "suspected", lease=LeaseInfo(11.0, 14.0, suspected=True))
     state = stage(WELL.changed(Rows(at=12.0, nodes={"alpha": silent}, faults=(frozen,)), 2))
     assert state["nodes"]["alpha"] == {"status": "suspected", "frozen": True, "lease": [11.0, 14.0]}
-    assert text(state, now=12.0).startswith("alpha is frozen; its shop moves in 2 s.")
+    assert text(state, now=12.0).startswith("alpha is frozen; shop will fail over in 2 s.")
 
 
 SLOW = FaultRecord("delay-1", "delay", {"a": "alpha", "b": "beta", "seconds": 0.2}, 1.0)
@@ -311,7 +311,7 @@ FAILED = SandboxInfo("shop", "failed", reason="ValueError: no key.")
 
 def test_what_is_said_of_a_failed_sandbox_tells_why():
     now = stage(WELL.changed(Rows(sandboxes={"shop": FAILED}), 2))["glance"]
-    assert now["advice"] == "ValueError: no key. Mend that, then restart shop."
+    assert now["advice"] == "ValueError: no key. Fix the cause, then restart shop."
 
 
 def test_an_alert_about_a_node_is_the_same_on_the_panel_of_one_sandbox():
@@ -326,16 +326,16 @@ def test_an_alert_about_a_node_is_the_same_on_the_panel_of_one_sandbox():
 @pytest.mark.parametrize(
     ("rows", "said"),
     [
-        (Rows(cluster=ClusterRow(run=1.0, reachable=1, known=3)), "Only 1 of 3 nodes can be reached: nothing is"),
-        (Rows(cluster=ClusterRow(run=1.0, control_plane="ended")), "The cluster has ended."),
-        (Rows(sandboxes={"shop": FAILED}), "shop has failed and stays down."),
-        (Rows(sandboxes={"shop": MOVING}), "shop moves to beta; its callers wait."),
+        (Rows(cluster=ClusterRow(run=1.0, reachable=1, known=3)), "Only 1 of 3 nodes are reachable: no sandbox"),
+        (Rows(cluster=ClusterRow(run=1.0, control_plane="ended")), "The cluster has stopped."),
+        (Rows(sandboxes={"shop": FAILED}), "shop failed and will not be restarted."),
+        (Rows(sandboxes={"shop": MOVING}), "shop is migrating to beta; its callers are waiting."),
         (
             Rows(faults=(FaultRecord("cut-1", "cut", {"links": [["alpha", "beta"], ["beta", "alpha"]]}, 1.0),)),
-            "alpha exchanges nothing with beta; calls between them wait.",
+            "alpha is cut off from beta; calls between them are blocked.",
         ),
         (Rows(sandboxes={"shop": replace(SHOP, status="stopped")}), "shop is stopped."),
-        (Rows(faults=(SLOW,)), "In force: between alpha and beta messages travel 0.2 s longer."),
+        (Rows(faults=(SLOW,)), "Active fault: messages between alpha and beta are delayed by 0.2 s."),
         (Rows(alerts=(KNOWN,)), "All else is well."),
     ],
 )  # fmt: skip
@@ -381,7 +381,7 @@ def test_a_failure_brings_what_the_process_was_doing():
     detail = {**EXITED.detail, "message": "call 'milk'", "state": "{'tea': 2}"}
     failed = replace(EXITED, reason="KeyError: 'milk'", detail=detail)
     (change,) = Record(WELL).follow([failed], after(failed)[0])
-    assert change["doing"] == ["It handled call 'milk'; its state was {'tea': 2}."]
+    assert change["doing"] == ["It was handling call 'milk'; its state was {'tea': 2}."]
 
 
 def test_events_that_cannot_be_continued_lead_to_the_newest_moment_at_once():

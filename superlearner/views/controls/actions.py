@@ -119,8 +119,8 @@ def actions(
         Whether the cluster has ended: then there is only a way to connect again.
     """
     if ended:
-        doing, title = "Connecting", "Finds the cluster that runs on this machine now, or starts one"
-        return (Action("connect", "Cluster", "Connect again", "", doing, title),)
+        doing, title = "Connecting", "Connect to the cluster running on this machine, or start one"
+        return (Action("connect", "Cluster", "Reconnect", "", doing, title),)
     up = sorted((node for node in nodes if node.status == "up"), key=lambda node: node.name)
     made = (
         *_process_actions(chosen),
@@ -131,7 +131,14 @@ def actions(
     if unreachable:
         made = tuple(action if action.urgent else replace(action, reason=unreachable) for action in made)
     reverts = (
-        Action("revert", "Fault", "End", fault.id, f"Ending {fault.id}", f"What ends: {what(fault)}")
+        Action(
+            "revert",
+            "Fault",
+            "Revert",
+            fault.id,
+            f"Reverting {fault.id}",
+            f"Revert this fault: {what(fault)}",
+        )
         for fault in faults
     )
     knows = (
@@ -152,17 +159,17 @@ def _process_actions(chosen: Chosen) -> tuple[Action, ...]:
     elif sandbox.status not in SHOWS_ITSELF:
         why = f"{sandbox.id} is {sandbox.status}."
     elif process.pid is None:
-        why = f"{name} does not run: it is {mark(process.status).word}."
+        why = f"{name} is not running: it is {mark(process.status).word}."
     else:
         why = ""
     target = (process.pid or "") if process else ""
     return (
         Action("kill_process", "Process", "Kill", target, f"Killing process {name} {target}".rstrip(),
-               "End this process with reason kill", why, name),
-        Action("resume", "Process", "Resume", target, f"Resuming {name}", "It takes its messages again", why, name)
+               "Terminate this process with reason kill", why, name),
+        Action("resume", "Process", "Resume", target, f"Resuming {name}", "Resume handling messages", why, name)
         if process is not None and process.status == "suspended" else
-        Action("suspend", "Process", "Suspend", target, f"Suspending {name}", "Its messages wait", why, name),
-        Action("look", "Process", "Look inside", target, f"Looking into {name}", "Shows its state", why, name),
+        Action("suspend", "Process", "Suspend", target, f"Suspending {name}", "Pause message handling", why, name),
+        Action("look", "Process", "Inspect", target, f"Inspecting {name}", "Show its state", why, name),
     )  # fmt: skip
 
 
@@ -178,16 +185,16 @@ def _sandbox_actions(sandbox: SandboxInfo | None, up: Sequence[NodeInfo]) -> tup
         Action("create", "Sandbox", "Create", "", "Creating a sandbox", "Start the sample shop in a new sandbox",
                "" if up else "No node is up."),
         Action("output", "Sandbox", "Output", target, f"Reading the output of {target}",
-               "Shows what it printed last", "" if sandbox and sandbox.status in DOWN else idle),
+               "Show its most recent output", "" if sandbox and sandbox.status in DOWN else idle),
         Action("restart", "Sandbox", "Restart", target, f"Restarting {target}",
-               "Its OS process starts again from its newest checkpoint", none),
-        Action("move", "Sandbox", "Move", target, f"Moving {target}", "It goes to another node, with its state",
+               "Restart its OS process from the latest checkpoint", none),
+        Action("move", "Sandbox", "Migrate", target, f"Migrating {target}", "Migrate it to another node with its state",
                idle or ("" if others else ALONE),
-               choices=(("auto", "to any"), *((node.name, f"to {node.name}") for node in others))),
+               choices=(("auto", "to any node"), *((node.name, f"to {node.name}") for node in others))),
         Action("kill_sandbox", "Sandbox", "Kill", target, f"Killing sandbox {target}",
-               f"Its OS process ends at once; the cluster starts it again{_all_lost(lost)}", idle, affected=lost),
+               f"Its OS process is killed immediately; the cluster restarts it{_all_lost(lost)}", idle, affected=lost),
         Action("destroy", "Sandbox", "Destroy", target, f"Destroying {target}",
-               "It ends for good, with its state and its checkpoints", none),
+               "This permanently deletes it, with its state and checkpoints", none),
     )  # fmt: skip
 
 
@@ -196,26 +203,26 @@ def _node_actions(
 ) -> tuple[Action, ...]:
     node = chosen.node
     target = node.name if node else ""
-    down = f"{target} is down already." if node and node.status == "down" else ""
+    down = f"{target} is already down." if node and node.status == "down" else ""
     why = down if node else "Select a node first."
-    paused = f"{target} is frozen already." if node and frozen(target, faults) else ""
+    paused = f"{target} is already frozen." if node and frozen(target, faults) else ""
     others = [other for other in nodes if other.name != target]
     alone = "" if others else ALONE
-    draining = f"{target} is being drained already." if node and node.status == "draining" else ""
+    draining = f"{target} is already draining." if node and node.status == "draining" else ""
     free = "" if any(other.status == "up" for other in others) else ALONE
     lost = _unsaved(chosen.carried)
     return (
         Action("pause_node", "Node", "Freeze", target, f"Freezing node {target}",
-               "Its worker process freezes (SIGSTOP); past its lease it is replaced", paused or why,
+               "Freeze its worker process (SIGSTOP); it is replaced if its lease expires", paused or why,
                choices=PAUSES),
         Action("partition", "Node", "Partition", target, f"Cutting node {target} off",
-               "The links between the two groups stop carrying anything, until healed", why or alone,
+               "Block all traffic between the groups until healed", why or alone,
                choices=sides(target)),
         Action("drain", "Node", "Drain", target, f"Draining node {target}",
-               f"{_gives(node)}; then its worker retires for good", why or draining or free,
+               f"{_gives(node)}; then its worker is permanently retired", why or draining or free,
                affected=node.sandboxes if node else ()),
         Action("kill_node", "Node", "Kill", target, f"Killing node {target}",
-               f"Its OS process ends at once; its sandboxes start elsewhere{_all_lost(lost)}", why, affected=lost),
+               f"Its OS process is killed immediately; its sandboxes fail over{_all_lost(lost)}", why, affected=lost),
     )  # fmt: skip
 
 
@@ -238,8 +245,9 @@ def _all_lost(ids: Sequence[str]) -> str:
 
 def _gives(node: NodeInfo | None) -> str:
     carried = node.sandboxes if node else ()
-    moves = "move" if len(carried) > 1 else "moves"
-    return f"{', '.join(carried) or 'It carries nothing, so nothing'} {moves} to other nodes"
+    return (
+        f"{', '.join(carried)} will migrate to other nodes" if carried else "It has no sandboxes to migrate"
+    )
 
 
 def _cluster_actions(
@@ -247,16 +255,16 @@ def _cluster_actions(
 ) -> tuple[Action, ...]:
     return (
         # First, so that no other button comes to lie where it was.
-        Action("heal", "Cluster", "Heal", "", "Healing", "Ends every fault, whoever made it",
-               "" if faults else "No fault is in force."),
-        Action("rebalance", "Cluster", "Rebalance", "", "Planning moves",
-               "Shows which sandboxes should move so that the nodes carry equal shares; then asks",
+        Action("heal", "Cluster", "Heal", "", "Healing", "Revert all faults, including those injected by other clients",
+               "" if faults else "There are no active faults."),
+        Action("rebalance", "Cluster", "Rebalance", "", "Planning migrations",
+               "Show the migrations that would balance the nodes, then ask for confirmation",
                "" if len(up) > 1 else ALONE, shown=fmt.count(len(nodes), "node")),
     )  # fmt: skip
 
 
 #: Why nothing can be moved.
-ALONE = "There is no other node that is up."
+ALONE = "No other node is up."
 
 
 def sides(node: str) -> tuple[tuple[str, str], ...]:
@@ -323,9 +331,9 @@ def moves(plan: Sequence[Suggestion]) -> str:
 def plan(action: Action, suggested: Sequence[Suggestion]) -> str | Question:
     """Ask whether the moves of a dry run are to be made; say so when there are none."""
     if not suggested:
-        return "The nodes carry equal shares; nothing needs to move."
-    now = replace(action, name="rebalance_now", label="Move", target="", doing="Rebalancing")
-    return Question(f"Move {moves(suggested)}? {suggested[0].reason}.", now)
+        return "The nodes are balanced; nothing needs to migrate."
+    now = replace(action, name="rebalance_now", label="Migrate", target="", doing="Rebalancing")
+    return Question(f"Migrate {moves(suggested)}? {suggested[0].reason}.", now)
 
 
 def progress(action: Action, nodes: Sequence[NodeInfo], sandboxes: Sequence[SandboxInfo]) -> str:
@@ -334,7 +342,7 @@ def progress(action: Action, nodes: Sequence[NodeInfo], sandboxes: Sequence[Sand
         case "drain":
             left = [len(node.sandboxes) for node in nodes if node.name == action.target]
             return (
-                f"{fmt.count(left[0], 'sandbox', 'sandboxes')} still there" if left else "its worker is gone"
+                f"{fmt.count(left[0], 'sandbox', 'sandboxes')} remaining" if left else "its worker has exited"
             )
         case "move":
             return "".join(moving(info.move) for info in sandboxes if info.id == action.target and info.move)

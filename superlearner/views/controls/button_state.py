@@ -81,10 +81,10 @@ class Desk:
         action = next((a for a in known if (a.name, a.target) == (press.name, press.target)), None)
         if action is None:
             return replace(
-                on, status=StatusLine("Nothing was done: what you clicked is no longer there.", "warn")
+                on, status=StatusLine("Nothing was done: what you clicked no longer exists.", "warn")
             ), None
         if press.answer == "no":
-            return replace(on, status=StatusLine(f"{action.doing}: not done.", "quiet")), None
+            return replace(on, status=StatusLine(f"{action.doing}: cancelled.", "quiet")), None
         if action.reason:
             return replace(on, status=StatusLine(action.reason, "warn")), None
         if action.dangerous and not (press.answer == "yes" and self._asked(action)):
@@ -108,7 +108,7 @@ class Desk:
         """Return the state after something else was chosen: a question about what was chosen before is dropped."""
         if self.armed is None or self.armed.group not in {"Process", "Sandbox", "Node"}:
             return self
-        status = StatusLine(f"{self.armed.doing}: not done.", "quiet")
+        status = StatusLine(f"{self.armed.doing}: cancelled.", "quiet")
         return replace(self, turn=self.turn + 1, armed=None, status=status)
 
     def done(self, action: Action, status: StatusLine, *, then: Action | None = None) -> Desk:
@@ -165,7 +165,7 @@ def text(status: str, offered: Sequence[Action]) -> str:
     """Return the buttons and the status line as text."""
     lines = [
         f"[{action.group}: {action.label}{' ' + action.target if action.target else ''}]"
-        + (f" not now: {action.reason}" if action.reason else "")
+        + (f" unavailable: {action.reason}" if action.reason else "")
         for action in offered
     ]
     return "\n".join([*lines, status])

@@ -44,7 +44,7 @@ def carry_out(
             cluster.sandbox(sandbox).kill(target)
         case "suspend":
             cluster.sandbox(sandbox).suspend(target)
-            return "What is sent to it waits until it is resumed."
+            return "Its messages are queued until it is resumed."
         case "resume":
             cluster.sandbox(sandbox).resume(target)
         case "look":
@@ -57,7 +57,7 @@ def carry_out(
             cluster.sandbox(target).restart()
         case "move":
             moved: Migration = cluster.sandbox(target).migrate(choice or "auto")
-            return f"It runs on {moved.target}; {size(moved.bytes)} moved, callers waited {seconds(moved.pause)}."
+            return f"Now running on {moved.target}; {size(moved.bytes)} copied, callers waited {seconds(moved.pause)}."
         case "kill_sandbox":
             cluster.chaos.kill_sandbox(target)
         case "destroy":
@@ -69,23 +69,23 @@ def carry_out(
         case "rebalance":
             return act.plan(action, cluster.rebalance(dry_run=True))
         case "rebalance_now":
-            return f"Moved {act.moves(cluster.rebalance(dry_run=False))}."
+            return f"Migrated {act.moves(cluster.rebalance(dry_run=False))}."
         case "pause_node":
             cluster.chaos.pause_node(target, float(choice) if choice else None)
         case "partition":
             nodes = [info.name for info in cluster.nodes()]
             cluster.chaos.partition(act.groups(choice, target, nodes))
         case "heal":
-            return f"{count(len(cluster.chaos.heal()), 'fault')} ended."
+            return f"{count(len(cluster.chaos.heal()), 'fault')} reverted."
         case "revert":
             ended = [fault.revert() for fault in cluster.chaos.faults() if fault.id == target]
-            return "" if any(ended) else "It had ended already."
+            return "" if any(ended) else "The fault was no longer active."
         case "acknowledge":
             from superlearner.arsenal.ops import user
 
             return _acknowledge(cluster, target, who or user())
         case _:
-            raise AssertionError(f"{action.name} is no action on a cluster")
+            raise AssertionError(f"{action.name} is not a cluster action")
     return ""
 
 
@@ -93,16 +93,12 @@ def _last_lines(output: str, most: int = 15) -> str:
     r"""Return the last lines of what a sandbox printed, each on a line of its own.
 
     >>> _last_lines("one\ntwo\nthree\n", most=2)
-    'Its last lines:\ntwo\nthree'
+    'Recent output:\ntwo\nthree'
     >>> _last_lines("")
-    'It has printed nothing.'
+    'No output.'
     """
     lines = output.rstrip().splitlines()[-most:]
-    return (
-        "\n".join(["Its last lines:", *(shorten(line, 200) for line in lines)])
-        if lines
-        else "It has printed nothing."
-    )
+    return "\n".join(["Recent output:", *(shorten(line, 200) for line in lines)]) if lines else "No output."
 
 
 def _last_words(story: Sequence[Event]) -> str:
@@ -124,7 +120,7 @@ def _acknowledge(cluster: Any, alert: str, who: str) -> str:
             with suppress(NoAlert):  # it has just ended
                 cluster.acknowledge_alert(other.id, who)
     cluster.acknowledge_alert(alert, who)
-    return "It goes on while its cause lasts."
+    return "The alert stays active until its cause is resolved."
 
 
 def _drain(cluster: Any, node: str) -> str:
@@ -135,7 +131,7 @@ def _drain(cluster: Any, node: str) -> str:
         if info.id in moved:
             homes.setdefault(info.node, []).append(info.id)
     went = [f"{names(ids, 'sandbox', 'sandboxes')} to {home}" for home, ids in homes.items()]
-    return f"{'Moved ' + ', '.join(went) if went else 'It carried nothing'}; its worker is retired."
+    return f"{'Migrated ' + ', '.join(went) if went else 'It hosted no sandboxes'}; its worker was retired."
 
 
 def _create(cluster: Any) -> str:
@@ -145,4 +141,4 @@ def _create(cluster: Any) -> str:
     names = ("shop", *(f"shop-{number}" for number in range(2, len(taken) + 3)))
     id = next(name for name in names if name not in taken)
     cluster.create_sandbox(id, sample_app.shop())
-    return f"It is called {id}."
+    return f"Its id is {id}."

@@ -26,7 +26,7 @@ class Counter(GenServer):
             case "value":
                 return Reply(state, state)
             case _:
-                raise ValueError(f'{request!r} is not known: ask "increment" or "value"')
+                raise ValueError(f'unknown request {request!r}: use "increment" or "value"')
 
 
 class Printer(GenServer):

@@ -108,11 +108,11 @@ class Chart(anywidget.AnyWidget):  # type: ignore[misc]
     Parameters
     ----------
     plots
-        What to show at first.
+        The initial plots.
     height
         The height of each figure in pixels, with its title and axes.
     on_tap
-        Called with the key of a point that was clicked, on a thread of the kernel. It must not block.
+        Called with the key of a point that was clicked, on a kernel thread. It must not block.
     """
 
     _esm = (_STATIC / "chart.js").read_text("utf-8")
@@ -143,7 +143,7 @@ class Chart(anywidget.AnyWidget):  # type: ignore[misc]
         self.show(plots)
 
     def show(self, plots: Iterable[Plot]) -> None:
-        """Replace the plots. The reader's zoom, and anything added to the figures, is kept."""
+        """Replace the plots. The zoom level and anything added to the figures are kept."""
         with self._lock:
             self.plots = tuple(plots)
             self._publish(self.templates)

@@ -69,7 +69,9 @@ class Series:
         _require("style", self.style, get_args(Style))
         count = len(self.x)
         if len(self.y) != count or not {len(self.keys), len(self.notes)} <= {0, count}:
-            raise InvalidSpec(f"Series {self.label!r} has {count} x values: give as many y, keys and notes.")
+            raise InvalidSpec(
+                f"Series {self.label!r} has {count} x values: y, keys and notes must have the same length."
+            )
 
 
 @immutable
@@ -236,4 +238,4 @@ def _format(value: Any) -> str:
 
 def _require(name: str, value: str, choices: tuple[str, ...]) -> None:
     if value not in choices:
-        raise InvalidSpec(f"{name}={value!r} is not known: choose one of {', '.join(choices)}.")
+        raise InvalidSpec(f"{name}={value!r} is not valid: choose one of {', '.join(choices)}.")

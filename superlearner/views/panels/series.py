@@ -91,18 +91,18 @@ class SeriesPanel(Board):
         return series(self.metrics(), real=self.real).csv()
 
     def metrics(self) -> dict[str, list[Any]]:
-        """Return the newest samples of each node, as ``cluster.metrics()`` does; of a recorded run, all."""
+        """Return each node's recent samples, like ``cluster.metrics()``; for a recorded run, all samples."""
         samples = self._cluster.metrics() if self._recorded else self._cluster.picture.samples
         return {node: list(kept) for node, kept in sorted(samples.items())}
 
     @property
     def events(self) -> list[Event]:
-        """The newest events; of a recorded run, all."""
+        """The most recent events; for a recorded run, all events."""
         return self._cluster.events() if self._recorded else super().events
 
     @property
     def note(self) -> str:
-        """Why live charts may be out of date."""
+        """Why the live charts may be out of date; empty if they are current."""
         return "" if self._recorded else super().note
 
     def show_placement(self, sandbox: str) -> None:
@@ -125,7 +125,7 @@ class SeriesPanel(Board):
         return ipywidgets.VBox([self.chart])
 
     def changed(self) -> None:
-        """Collect new events now: in a restart storm the picture would drop some before the next drawing."""
+        """Collect new events now: in a restart storm the snapshot would drop some before the next redraw."""
         self._collect()
         super().changed()
 
@@ -137,7 +137,7 @@ class SeriesPanel(Board):
                 self._pending.extend(reversed(new))
 
     def draw(self, snapshot: ClusterSnapshot) -> None:
-        """Add what is new to the charts."""
+        """Add new data to the charts."""
         with self._lock:
             timeline, snapshot = (
                 self._timeline,
@@ -208,6 +208,6 @@ def series_panel(
     sandboxes
         The ids of the sandboxes to include, which need not exist yet. By default all.
     window
-        The seconds that a live time axis shows.
+        The length of the live time axis, in seconds.
     """
     return SeriesPanel(cluster, metrics, sandboxes=sandboxes, window=window)

@@ -28,7 +28,7 @@ _LABELS = {
     "supervisor_gave_up": "gives up",
     "checkpoint_stored": "checkpoint",
     "node_suspected": "silent",
-    "fault_reverted": "fault ends",
+    "fault_reverted": "fault reverted",
     "alert_firing": "alert",
 }
 _FAULTS = {"pause_node": "frozen", "pause_sandbox": "frozen", "drop": "message loss", "": "killed"}

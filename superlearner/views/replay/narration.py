@@ -33,7 +33,8 @@ def narrate(event: Event, restart: Event | None, who: str) -> str | None:
         case "sandbox_moving":
             return f"{who} starts migrating from {node} to {detail.get('target')}."
         case "sandbox_copying":
-            return f"{who} is paused while {fmt.size(detail.get('bytes'))} of state go to {detail.get('target')}."
+            size = fmt.size(detail.get("bytes"))
+            return f"{who} is paused while {size} of state is copied to {detail.get('target')}."
         case "node_suspected":
             return f"The scheduler gets no heartbeats from {node}, but must wait until its lease expires."
         case "node_recovered":
@@ -52,7 +53,7 @@ def _exit(event: Event) -> str:
     if was_wanted(event):
         return f"is stopped by {by}" if by else f"exits{why(event)}"
     if by:
-        return f"dies of an exit signal from {by}{why(event)}"
+        return f"is killed by an exit signal from {by}{why(event)}"
     return "is killed" if event.reason == "killed" else f"crashes{why(event)}"
 
 

@@ -429,16 +429,16 @@ def _sandbox_text(
     id: str, sandbox: Mapping[str, Any], processes: Iterable[tuple[int, dict[str, Any]]]
 ) -> list[str]:
     word = {
-        "ended": "its OS process has ended",
+        "ended": "its OS process exited",
         "gone": "lost with its node",
-        "stuck": "does not answer",
+        "stuck": "not responding",
     }.get(sandbox["status"], sandbox["status"])
     if sandbox.get("target"):
-        word = f"moves to {sandbox['target']}"
+        word = f"migrating to {sandbox['target']}"
     why = f" ({sandbox['why']})" if sandbox.get("why") else ""
     lines = [f"  {id}: {word}{why}, epoch {sandbox['epoch']}"]
     for depth, process in processes:
-        words = [process["status"] if process["status"] != "up" else process.get("value", "runs")]
+        words = [process["status"] if process["status"] != "up" else process.get("value", "running")]
         if process.get("restarts"):
             words.append(f"restarted {process['restarts']}×")
         if process.get("strategy"):

@@ -349,9 +349,9 @@ def _mark(event: Event, snapshot: ClusterSnapshot) -> dict[str, Any] | None:
                 {"word": str(event.name), "nodes": [event.node], "end": True} if how.tone == "bad" else None
             )
         case "run_ended":
-            return {"word": "scheduler ended", "nodes": list(snapshot.node_rows), "end": True}
+            return {"word": "scheduler exited", "nodes": list(snapshot.node_rows), "end": True}
         case "sandbox_restarted" if is_fresh(event):
-            return {"word": "fresh state", "nodes": [event.node], "end": True}
+            return {"word": "state reset", "nodes": [event.node], "end": True}
         case "supervisor_gave_up":
             return {"word": f"{event.name} gave up", "nodes": [event.node], "end": True}
         case "healed":

@@ -172,7 +172,7 @@ def _description(info: ProcessInfo) -> str:
     if info.behaviour:
         parts.append(f"runs {info.behaviour}")
     if info.current:
-        parts.append(f"is in {info.current}")
+        parts.append(f"currently in {info.current}")
     if info.restarts:
         parts.append(count(info.restarts, "restart"))
     if info.mailbox:

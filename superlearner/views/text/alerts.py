@@ -47,7 +47,7 @@ class AlertRow:
 
 @immutable
 class AlertsView:
-    """The alerts that are not over, those that fire first, and the health of the cluster."""
+    """The unresolved alerts, firing ones first, and the cluster's health score."""
 
     real: bool
     rows: tuple[AlertRow, ...]
@@ -60,7 +60,7 @@ class AlertsView:
     note: str = ""
 
     def text(self) -> str:
-        """Return all of it as lines of text."""
+        """Return the view as lines of text."""
         heading = f"{fmt.count(len(self.rows), 'alert')}, health {self.score} of 100 ({origin(self.real)})"
         lines = [
             f"{row.symbol} {row.word} since {row.since}: {row.what} [{row.key}]"
@@ -97,22 +97,22 @@ def alerts(
     Parameters
     ----------
     known
-        The alerts; those that are resolved are left out: the feed tells of them.
+        The alerts. Resolved alerts are omitted; they appear in the feed.
     health
-        The scores; None: they were not asked for yet.
+        The health scores, or None if they have not been fetched yet.
     real
-        Whether they are of a real cluster. There is no default: a picture must know.
+        Whether the cluster is real or simulated. Required, because every view is labelled with it.
     tz
-        The time zone of the clock; the reader's own unless given.
+        The time zone for timestamps; local time by default.
     note
-        A remark on the picture itself, shown with it.
+        A caveat to show with the view.
     """
     rows = tuple(_row(alert, tz) for alert in active(known))
     score = None if health is None else health.score
     advice = () if health is None else health.advice
     shown = list(advice[:ADVICE])
     if len(advice) > ADVICE:
-        shown.append(f"And {len(advice) - ADVICE} more: cluster.health() tells all.")
+        shown.append(f"And {len(advice) - ADVICE} more: see cluster.health().")
     why = "" if health is None else health.why
     return AlertsView(real, rows, fmt.number(score), _tone(score), why, tuple(shown), note)
 
@@ -128,7 +128,7 @@ def _row(alert: Alert, tz: tzinfo | None) -> AlertRow:
     if alert.state == "pending":
         word, tone = f"{word}, pending", "quiet"
     who = alert.acknowledged
-    known = "" if who is None else f"{who.by} knows since {fmt.clock(who.at, tz)}"
+    known = "" if who is None else f"acknowledged by {who.by} at {fmt.clock(who.at, tz)}"
     if who is not None and who.note:
         known += f" ({who.note})"
     return AlertRow(alert.id, symbol, word, tone, alert.summary, fmt.clock(alert.since, tz), known)

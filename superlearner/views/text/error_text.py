@@ -24,10 +24,10 @@ def why_old(picture: LivePicture) -> str:
     """Return why a picture may be old; empty while it is live."""
     plane = picture.snapshot.cluster.control_plane
     if plane == "ended":
-        return f"It ended at {clock(picture.snapshot.at)}. `superlearner start` begins another."
+        return f"The cluster stopped at {clock(picture.snapshot.at)}. Run `superlearner start` to start a new one."
     if plane == "reconnecting":
         return f"This is the last known state: the control plane was lost at {clock(picture.snapshot.at)}."
     silent = time.monotonic() - picture.heard_at
     if picture.snapshot.seq and silent > SILENCE:
-        return f"This is the last known state: nothing was heard from the control plane for {silent:.0f} s."
+        return f"This is the last known state: no update from the control plane for {silent:.0f} s."
     return ""

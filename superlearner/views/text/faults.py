@@ -4,7 +4,7 @@
 >>> from superlearner.core.link_faults import FaultRecord
 >>> frozen = FaultRecord("pause_node-1", "pause_node", {"node": "alpha", "seconds": 5.0}, at=43_384.12)
 >>> print(faults([frozen], real=True, tz=UTC).text())
-1 fault in force (real)
+1 active fault (real)
 12:03:04.120 ▲ node alpha is frozen for 5 s [pause_node-1]
 """
 
@@ -35,7 +35,7 @@ class FaultRow:
 
 @immutable
 class FaultsView:
-    """The faults in force, oldest first."""
+    """The active faults, oldest first."""
 
     real: bool
     rows: tuple[FaultRow, ...]
@@ -43,7 +43,7 @@ class FaultsView:
 
     def text(self) -> str:
         """Return the list as lines of text."""
-        heading = f"{fmt.count(len(self.rows), 'fault')} in force ({origin(self.real)})"
+        heading = f"{fmt.count(len(self.rows), 'active fault')} ({origin(self.real)})"
         lines = [f"{row.since} ▲ {row.what} [{row.key}]" for row in self.rows]
         return "\n".join([heading, *([self.note] if self.note else []), *lines])
 
@@ -63,13 +63,13 @@ def faults(active: Iterable[AnyFault], *, real: bool, tz: tzinfo | None = None, 
     Parameters
     ----------
     active
-        The faults that act now, oldest first.
+        The active faults, oldest first.
     real
-        Whether they really act. There is no default: a picture must know.
+        Whether the cluster is real or simulated. Required, because every view is labelled with it.
     tz
-        The time zone of the clock; the reader's own unless given.
+        The time zone for timestamps; local time by default.
     note
-        A remark on the picture itself, shown with it.
+        A caveat to show with the view.
     """
     rows = tuple(FaultRow(fault.id, fault.kind, what(fault), fmt.clock(fault.at, tz)) for fault in active)
     return FaultsView(real, rows, note)
@@ -97,7 +97,7 @@ def made(detail: Mapping[str, Any], whom: str = "") -> str:
     >>> made({"signal": "SIGKILL"}, "shop"), made({"fault": "pause_node", "seconds": 2.0}, "node alpha")
     ('SIGKILL to shop', 'node alpha is frozen for 2 s')
     >>> made({"fault": "cut", "a": "alpha", "b": "beta", "one_way": True})
-    'from alpha to beta nothing passes'
+    'the link from alpha to beta is cut'
     """
     kind, seconds = str(detail.get("fault")), detail.get("seconds")
     if "signal" in detail:
@@ -107,22 +107,22 @@ def made(detail: Mapping[str, Any], whom: str = "") -> str:
         return f"{whom} is frozen{lasts}"
     if kind == "partition":
         groups = " | ".join(", ".join(map(str, group)) for group in detail.get("groups") or ())
-        return f"the cluster falls apart into {groups}"
+        return f"the cluster is partitioned into {groups}"
     ends = (
         _between(detail) if not detail.get("one_way") else f"from {_end(detail, 'a')} to {_end(detail, 'b')}"
     )
     match kind:
         case "cut":
-            return f"{ends} nothing passes"
+            return f"the link {ends} is cut"
         case "delay":
-            return f"{ends} messages travel {seconds:g} s longer"
+            return f"messages {ends} are delayed by {seconds:g} s"
         case "slow":
-            return f"{ends} only {fmt.size(detail.get('bytes_per_second'))} pass per second"
+            return f"the link {ends} is limited to {fmt.size(detail.get('bytes_per_second'))}/s"
         case "drop":
-            return f"{ends} {detail.get('probability'):.0%} of the messages break their connection"
+            return f"{detail.get('probability'):.0%} of messages {ends} are dropped, breaking the connection"
         case "flap":
             cut, open_ = detail.get("cut_for"), detail.get("open_for")
-            return f"{ends} nothing passes for {cut:g} s, then all for {open_:g} s, and so on"
+            return f"the link {ends} is flapping: down for {cut:g} s, then up for {open_:g} s"
         case _:
             return f"{kind} {whom}".rstrip()
 
@@ -130,8 +130,8 @@ def made(detail: Mapping[str, Any], whom: str = "") -> str:
 def ended(detail: Mapping[str, Any]) -> str:
     """Say which fault has ended."""
     if detail.get("fault") == "partition":
-        return "The partition is over."
-    return f"The fault {_between(detail)} is over ({detail.get('fault')})."
+        return "The partition was healed."
+    return f"The fault {_between(detail)} was reverted ({detail.get('fault')})."
 
 
 def _between(detail: Mapping[str, Any]) -> str:

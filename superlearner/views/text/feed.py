@@ -4,7 +4,7 @@
 >>> from superlearner.core.history import Event
 >>> died = Event("process_exited", seq=1, at=43_384.12, sandbox="shop", name="counter", reason="killed")
 >>> print(feed([died], real=True, tz=UTC).text())
-What happened (real)
+Events (real)
 12:03:04.120 ✕ shop/counter died (killed).
 """
 
@@ -42,7 +42,7 @@ class FeedEntry:
 
 @immutable
 class FeedView:
-    """The newest lines, oldest first."""
+    """The most recent events as sentences, oldest first."""
 
     title: str
     real: bool
@@ -70,27 +70,27 @@ def feed(
     events: Iterable[Event],
     *,
     real: bool,
-    title: str = "What happened",
+    title: str = "Events",
     limit: int = LIMIT,
     tz: tzinfo | None = None,
     note: str = "",
 ) -> FeedView:
-    """Turn events, oldest first, into sentences; an exit and the restart it led to are told as one.
+    """Turn events, oldest first, into sentences; an exit and the resulting restart share one sentence.
 
     Parameters
     ----------
     events
-        What ``cluster.events()`` or ``rt.events()`` returned.
+        The result of ``cluster.events()`` or ``rt.events()``.
     real
-        Whether these things really happened. There is no default: a picture must know.
+        Whether the events are real or simulated. Required, because every view is labelled with it.
     title
         The heading.
     limit
-        How many lines are kept, the newest ones.
+        The maximum number of lines; the most recent are kept.
     tz
-        The time zone of the clock; the reader's own unless given.
+        The time zone for timestamps; local time by default.
     note
-        A remark on the picture itself, shown with it.
+        A caveat to show with the view.
     """
     entries = [
         FeedEntry(
@@ -114,5 +114,5 @@ def _more(event: Event) -> str:
     facts += [f"node {event.node}"] if event.node else []
     facts += [f"epoch {event.epoch}"] if event.epoch is not None else []
     facts += [f"pid {event.pid}"] if event.pid else []
-    facts += [f"because of {event.cause}"] if event.cause else []
+    facts += [f"caused by {event.cause}"] if event.cause else []
     return ", ".join(facts)

@@ -57,7 +57,7 @@ class NodeCard:
 
 @immutable
 class NodesView:
-    """All cards, in the order of the names."""
+    """One card per node, sorted by name."""
 
     real: bool
     cards: tuple[NodeCard, ...]
@@ -119,17 +119,17 @@ def nodes(
     infos
         The nodes.
     real
-        Whether these are real machines' processes. There is no default: a picture must know.
+        Whether the nodes are real or simulated. Required, because every view is labelled with it.
     now
-        The time of the snapshot, Unix seconds; ages are counted from it.
+        The time of the snapshot, in Unix seconds; ages are relative to it.
     status
-        ``cluster.status()``, for the line that sums it up.
+        ``cluster.status()``, for the summary line.
     faults
-        ``cluster.chaos.faults()``, for what is done to the nodes on purpose.
+        ``cluster.chaos.faults()``, to mark the nodes with injected faults.
     note
-        A remark on the picture itself, shown with it.
+        A caveat to show with the view.
     tz
-        The time zone of the clock; the reader's own unless given.
+        The time zone for timestamps; local time by default.
     """
     cards = tuple(_card(info, now, faults, tz) for info in sorted(infos, key=lambda info: info.name))
     if status is None:
@@ -158,11 +158,11 @@ def lease(held: LeaseInfo | None, tz: tzinfo | None = None) -> str:
 
     >>> from datetime import UTC
     >>> lease(LeaseInfo(0.0, 3.1)), lease(LeaseInfo(0.0, 43_384.12, suspected=True), UTC), lease(None)
-    ('held', 'ends 12:03:04.120', '–')
+    ('held', 'expires 12:03:04.120', '–')
     """
     if held is None:
         return fmt.UNKNOWN
-    return f"ends {fmt.clock(held.ends_at, tz)}" if held.suspected else "held"
+    return f"expires {fmt.clock(held.ends_at, tz)}" if held.suspected else "held"
 
 
 def _trouble(info: NodeInfo, cut: Sequence[str], tz: tzinfo | None) -> str:
@@ -170,7 +170,7 @@ def _trouble(info: NodeInfo, cut: Sequence[str], tz: tzinfo | None) -> str:
     said = []
     if info.lease is not None and info.lease.suspected:
         since, over = fmt.clock(info.lease.heard_at, tz), fmt.clock(info.lease.ends_at, tz)
-        said.append(f"Silent since {since}; its lease has surely ended at {over}.")
+        said.append(f"No heartbeat since {since}; its lease expires by {over}.")
     if info.reason is not None:
         said.append(f"Lost: {info.reason}.")
     if cut:
@@ -188,7 +188,7 @@ def _card(info: NodeInfo, now: float, faults: Sequence[AnyFault], tz: tzinfo | N
     cut = cut_off(info.name, faults)
     flags = ["paused"] if frozen(info.name, faults) else []
     flags += ["cut off"] if SCHEDULER in cut else []
-    words = [status.word, *flags, health.word, f"cpu {fmt.percent(cpu)}", f"memory {fmt.size(memory)}"]
+    words = [status.word, *flags, health.word, f"CPU {fmt.percent(cpu)}", f"memory {fmt.size(memory)}"]
     return NodeCard(
         key=info.name,
         name=info.name,

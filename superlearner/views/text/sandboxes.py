@@ -4,7 +4,7 @@
 >>> shop = SandboxInfo("shop", "running", node="alpha", pid=77, epoch=2, created_at=90.0, restarts=1)
 >>> print(sandboxes([shop], real=True, now=100.0).text())
 1 sandbox (real)
-sandbox  status     node   epoch  lease  restarts  memory  cpu  checkpoint  age     last move
+sandbox  status     node   epoch  lease  restarts  memory  cpu  checkpoint  age     last migration
 shop     ▶ running  alpha  2      –      1         –       –    none yet    10.0 s  –
 """
 
@@ -33,7 +33,7 @@ COLUMNS = (
     ("cpu", "cpu"),
     ("checkpoint", "checkpoint"),
     ("age", "age"),
-    ("move", "last move"),
+    ("move", "last migration"),
 )
 
 #: The steps of a move; `MoveInfo` tells of the first two, the others follow at once with the end of the second.
@@ -67,7 +67,7 @@ class SandboxRow:
 
 @immutable
 class SandboxesView:
-    """The whole table, in the order of the ids."""
+    """One row per sandbox, sorted by id."""
 
     real: bool
     rows: tuple[SandboxRow, ...]
@@ -100,20 +100,20 @@ class SandboxesView:
 def sandboxes(
     infos: Sequence[SandboxInfo], *, real: bool, now: float, note: str = "", tz: tzinfo | None = None
 ) -> SandboxesView:
-    """Turn the infos of all sandboxes into rows, sorted by id so that a row keeps its place.
+    """Turn ``cluster.sandboxes()`` into rows, sorted by id so that a row keeps its place.
 
     Parameters
     ----------
     infos
-        One `SandboxInfo` each.
+        One `SandboxInfo` per sandbox.
     real
-        Whether these are real sandboxes. There is no default: a picture must know.
+        Whether the sandboxes are real or simulated. Required, because every view is labelled with it.
     now
-        The time of the snapshot, Unix seconds; ages are counted from it.
+        The time of the snapshot, in Unix seconds; ages are relative to it.
     note
-        A remark on the picture itself, shown with it.
+        A caveat to show with the view.
     tz
-        The time zone of the clock; the reader's own unless given.
+        The time zone for timestamps; local time by default.
     """
     return SandboxesView(
         real, tuple(_row(info, now, tz) for info in sorted(infos, key=lambda info: info.id)), note
@@ -143,7 +143,7 @@ def _row(info: SandboxInfo, now: float, tz: tzinfo | None) -> SandboxRow:
         move=move,
         reason="" if info.reason is None else str(info.reason),
         description=f"sandbox {info.id}: {look.word} on {where}, {fmt.count(info.restarts, 'restart')}"
-        + (f", moving {move}" if info.move else ""),
+        + (f", migrating {move}" if info.move else ""),
     )
 
 

@@ -110,12 +110,12 @@ def doing(event: Event) -> list[str]:
 
     >>> trace = 'File "/home/ann/shop.py", line 7, in handle_call\n    return state[what]\n           ~~~~~^^^^^^'
     >>> doing(Event("process_exited", detail={"message": "call 'milk'", "state": "{'tea': 2}", "traceback": trace}))
-    ["It handled call 'milk'; its state was {'tea': 2}.", 'shop.py, line 7, in handle_call: return state[what]']
+    ["It was handling call 'milk'; its state was {'tea': 2}.", 'shop.py, line 7, in handle_call: return state[what]']
     """
     detail, lines = event.detail, []
     if message := detail.get("message"):
         state = detail.get("state")
-        lines = [f"It handled {message}{f'; its state was {state}' if state else ''}."]
+        lines = [f"It was handling {message}{f'; its state was {state}' if state else ''}."]
     for file, line, function, code in _STEP.findall(str(detail.get("traceback", "")))[-STEPS:]:
         where = f"{file}, line {line}, in {function}" if file else f"Line {line}, in {function}"
         lines.append(fmt.shorten(f"{where}: {code}" if code else where, 160))
@@ -153,37 +153,41 @@ def _process(event: Event, companion: Event | None) -> Said | None:
         case "process_exited":
             return _exited(event, companion)
         case "restart_scheduled" if event.name or event.pid:
-            return Said("↻", "warn", f"{name} ended{why(event)}; {_again(event)}.")
+            return Said("↻", "warn", f"{name} exited{why(event)}; {_again(event)}.")
         case "process_restarted":
-            return Said("↻", "good", f"{name} runs again{_as(event.pid)}{_which(detail)}.")
+            return Said("↻", "good", f"{name} restarted{_as(event.pid)}{_which(detail)}.")
         case "start_failed" if event.name or event.pid:
-            return Said("✕", "bad", f"{name} could not start{why(event)}.")
+            return Said("✕", "bad", f"{name} failed to start{why(event)}.")
         case "supervisor_gave_up":
             child = detail.get("child")
-            last = f", last that of {child}" if child else ""
-            over = f" more than {_budget(detail)}" if _budget(detail) else ""
-            return Said("✕", "bad", f"{name} gave up: too many restarts,{over}{last}{why(event)}.")
+            last = f"; the last child to exit was {child}" if child else ""
+            over = f"more than {_budget(detail)}" if _budget(detail) else "too many restarts"
+            return Said("✕", "bad", f"{name} gave up after {over}{last}{why(event)}.")
         case "decision_postponed":
-            text = f"{name} ended{why(event)}; its supervisor {detail.get('supervisor')} is paused and leaves it down."
-            return Said("▲", "warn", text)
+            paused = f"its supervisor {detail.get('supervisor')} is paused and will not restart it yet"
+            return Said("▲", "warn", f"{name} exited{why(event)}; {paused}.")
         case "supervision_paused":
-            return Said("▲", "warn", f"{name} is paused: who ends below it stays down.")
+            return Said("▲", "warn", f"{name} is paused: children that exit are not restarted.")
         case "supervision_resumed":
             ended_meanwhile = len(detail.get("decides_on", ()))
-            on = f", on {fmt.count(ended_meanwhile, 'child', 'children')} first" if ended_meanwhile else ""
-            return Said("●", "good", f"{name} decides again{on}.")
+            on = (
+                f", starting with {fmt.count(ended_meanwhile, 'child', 'children')} that exited"
+                if ended_meanwhile
+                else ""
+            )
+            return Said("●", "good", f"{name} resumed supervision{on}.")
         case "supervisor_changed":
-            return Said("●", "quiet", f"{name} has other options: {_options(detail)}.")
+            return Said("●", "quiet", f"{name} was reconfigured: {_options(detail)}.")
         case "name_registered":
-            return Said("·", "quiet", f"{event.name!r} is now the name of {event.pid}.")
+            return Said("·", "quiet", f"{event.pid} registered the name {event.name!r}.")
         case "name_freed":
-            return Said("·", "quiet", f"{event.name!r} is free again; it was the name of {event.pid}.")
+            return Said("·", "quiet", f"The name {event.name!r} was released by {event.pid}.")
         case "state_on_self":
             kept = ", ".join(f"self.{attribute}" for attribute in detail.get("attributes", ()))
-            loss = "begins anew where the state comes from a checkpoint"
-            return Said("▲", "warn", f"{name} keeps {kept} outside of its state: that {loss}.")
+            loss = "is reset on restore from a checkpoint"
+            return Said("▲", "warn", f"{name} keeps {kept} outside its state; such data {loss}.")
         case "process_orphaned":
-            return Said("▲", "warn", f"{name} did not let itself be ended; it was left behind.")
+            return Said("▲", "warn", f"{name} could not be terminated and was abandoned.")
         case _:
             return None
 
@@ -191,11 +195,11 @@ def _process(event: Event, companion: Event | None) -> Said | None:
 def _exited(event: Event, companion: Event | None) -> Said:
     name, wanted = who(event), was_wanted(event)
     if companion is not None and wanted:
-        return Said("↻", "warn", f"{name} ended{_ended(event)}; {_again(companion)}.")
+        return Said("↻", "warn", f"{name} exited{_ended(event)}; {_again(companion)}.")
     if companion is not None:
         return Said("✕", "bad", f"{name} died{_ended(event)}; {_again(companion)}.")
     if wanted:
-        return Said("■", "quiet", f"{name} ended{_ended(event)}.")
+        return Said("■", "quiet", f"{name} exited{_ended(event)}.")
     return Said("✕", "bad", f"{name} died{_ended(event)}.")
 
 
@@ -229,8 +233,8 @@ def _again(event: Event) -> str:
     supervisor = event.detail.get("supervisor")
     by = f"its supervisor {supervisor}" if supervisor else "its supervisor"
     others = [str(child) for child in event.detail.get("starts") or () if child != event.detail.get("child")]
-    them = f"it again, with {', '.join(others)}" if others else "it again"
-    return f"{by} starts {them}{_in(event)}{_which(event.detail)}"
+    them = f"it along with {', '.join(others)}" if others else "it"
+    return f"{by} will restart {them}{_in(event)}{_which(event.detail)}"
 
 
 def _in(event: Event) -> str:
@@ -250,7 +254,7 @@ def _budget(detail: Mapping[str, Any]) -> str:
     most, window = detail.get("max_restarts"), detail.get("max_seconds")
     if not isinstance(most, int) or not isinstance(window, int | float):
         return ""
-    return f"{most} in {window:g} s"
+    return f"{fmt.count(most, 'restart')} in {window:g} s"
 
 
 def _as(pid: str | None) -> str:
@@ -264,22 +268,20 @@ def _sandbox(event: Event) -> Said | None:
     epoch = f" (epoch {event.epoch})" if event.epoch is not None else ""
     match event.kind:
         case "sandbox_created":
-            return Said("◔", "busy", f"{id} is created{on}{epoch}.")
+            return Said("◔", "busy", f"{id} was created{on}{epoch}.")
         case "sandbox_kept_local":
-            return Said("●", "good", f"{id} runs on this machine, outside of any cluster{why(event)}.")
+            return Said("●", "good", f"{id} is running locally, outside any cluster{why(event)}.")
         case "sandbox_not_kept":
-            text = (
-                f"{event.sandbox} runs, but would not come back if the whole cluster were killed{why(event)}."
-            )
+            text = f"{event.sandbox} is running, but would not be restored after a full cluster crash{why(event)}."
             return Said("▲", "warn", text)
         case "sandbox_not_restored":
-            return Said("✕", "bad", f"{id} cannot be brought back{why(event)}; its files are kept.")
+            return Said("✕", "bad", f"{id} could not be restored{why(event)}; its files were kept.")
         case "sandbox_started":
-            return Said("●", "good", f"{id} runs{on}{epoch}.")
+            return Said("●", "good", f"{id} started{on}{epoch}.")
         case "sandbox_exited":
             # Why its OS process has ended was told when that happened.
             if detail.get("gave_up"):
-                return Said("✕", "bad", f"{id} ended too often{on}.")
+                return Said("✕", "bad", f"{id} exceeded its restart limit{on}.")
             return Said("✕", "bad", f"{id} is down{on}{'' if event.reason == 'shutdown' else why(event)}.")
         case "restart_scheduled":
             left = (
@@ -287,42 +289,44 @@ def _sandbox(event: Event) -> Said | None:
                 if isinstance(detail.get("left"), int)
                 else ""
             )
-            return Said("↻", "warn", f"{id} is started again{_in(event)}{why(event)}{left}.")
+            return Said("↻", "warn", f"{id} will restart{_in(event)}{why(event)}{left}.")
         case "sandbox_restarting" if "no quorum" in str(event.reason):  # that is what it had to wait for
-            return Said("↻", "warn", f"{id} starts again{on}{epoch}: there is a quorum again.")
+            return Said("↻", "warn", f"{id} is restarting{on}{epoch} now that quorum is restored.")
         case "sandbox_restarting":
-            return Said("↻", "warn", f"{id} starts again{on}{epoch}{why(event)}.")
+            return Said("↻", "warn", f"{id} is restarting{on}{epoch}{why(event)}.")
         case "sandbox_restarted":
-            return Said("↻", "good", f"{id} runs again{on}{epoch}{_restored(event)}{why(event)}.")
+            return Said("↻", "good", f"{id} restarted{on}{epoch}{_restored(event)}{why(event)}.")
         case "sandbox_moving":
             return Said(
-                "⇄", "busy", f"{id} comes to rest, to move from {event.node} to {detail.get('target')}."
+                "⇄", "busy", f"{id} is pausing to migrate from {event.node} to {detail.get('target')}."
             )
         case "sandbox_copying":
             much, where = fmt.size(detail.get("bytes")), detail.get("target")
-            return Said("⇄", "busy", f"{id} is at rest; {much} of state go to {where}, where it starts.")
+            return Said("⇄", "busy", f"{id} is paused while {much} of state is copied to {where}.")
         case "sandbox_moved":
             pause = fmt.seconds(detail.get("pause"))
             what = f"{fmt.size(detail.get('bytes'))} of state, callers waited {pause}"
             where = f"from {detail.get('source')} to {detail.get('target')}"
-            return Said("⇄", "good", f"{id} has moved {where}{epoch}: {what}.")
+            return Said("⇄", "good", f"{id} migrated {where}{epoch}: {what}.")
         case "move_completed":
-            went = f"calls sent on to {detail.get('target')}: {detail.get('buffered')}"
-            return Said("⇄", "good", f"Nothing of {id} is left on {detail.get('source')}; {went}.")
+            went = f"calls forwarded to {detail.get('target')}: {detail.get('buffered')}"
+            return Said(
+                "⇄", "good", f"The migration of {id} from {detail.get('source')} is complete; {went}."
+            )
         case "move_rolled_back":
             return Said(
                 "▲",
                 "warn",
-                f"The move of {id} to {detail.get('target')} was given up{why(event)}; it serves on.",
+                f"The migration of {id} to {detail.get('target')} was rolled back{why(event)}; it keeps serving.",
             )
         case "sandbox_lost":
-            return Said("?", "bad", f"{id} is lost for now{why(event)}; it starts when a node can take it.")
+            return Said("?", "bad", f"{id} is lost{why(event)}; it will restart when a node can host it.")
         case "sandbox_failed":
-            return Said("✕", "bad", f"{id} has failed and stays down{why(event)}.")
+            return Said("✕", "bad", f"{id} failed and will not be restarted{why(event)}.")
         case "sandbox_stopped":
-            return Said("■", "quiet", f"{id} has ended and stays down{why(event)}.")
+            return Said("■", "quiet", f"{id} stopped and will not be restarted{why(event)}.")
         case "sandbox_destroyed":
-            return Said("■", "quiet", f"{id} was destroyed; nothing of it is left.")
+            return Said("■", "quiet", f"{id} was destroyed, along with its state.")
         case _:
             return _odd(event, on, epoch)
 
@@ -332,17 +336,19 @@ def _odd(event: Event, on: str, epoch: str) -> Said | None:
     id, detail = event.sandbox, event.detail
     match event.kind:
         case "start_failed":
-            return Said("✕", "bad", f"{id} could not start{on}{why(event)}.")
+            return Said("✕", "bad", f"{id} failed to start{on}{why(event)}.")
         case "placement_refused":
-            return Said("✕", "bad", f"No node can take {id}{why(event)}.")
+            return Said("✕", "bad", f"No node can host {id}{why(event)}.")
         case "stale_instance":
-            return Said("▲", "warn", f"An old instance of {id}{on}{epoch} was heard of, and is stopped.")
+            return Said(
+                "▲", "warn", f"A stale instance of {id}{on}{epoch} was detected and is being stopped."
+            )
         case "stale_checkpoint":
-            return Said("▲", "warn", f"A checkpoint of {id} from an epoch that is over{on} was refused.")
+            return Said("▲", "warn", f"A checkpoint of {id} from a stale epoch{on} was rejected.")
         case "checkpoint_stored":
             copies = fmt.count(len(detail.get("nodes") or ()), "node")
             return Said(
-                "·", "quiet", f"A checkpoint of {id} is stored on {copies} ({fmt.size(detail.get('size'))})."
+                "·", "quiet", f"A checkpoint of {id} was stored on {copies} ({fmt.size(detail.get('size'))})."
             )
         case "checkpoint_failed" | "checkpoint_refused" | "checkpoint_incomplete":
             how = event.kind.removeprefix("checkpoint_")
@@ -354,18 +360,18 @@ def _odd(event: Event, on: str, epoch: str) -> Said | None:
             return Said("●", "good", f"Checkpoints of {id} can be written to the state directory again.")
         case "host_exited":
             because = why(replace(event, reason=detail.get("because", event.reason)))
-            return Said("✕", "bad", f"The OS process of {id} ended{on}{because}{_last_line(detail)}.")
+            return Said("✕", "bad", f"The OS process of {id} exited{on}{because}{_last_line(detail)}.")
         case "events_dropped":
             number = fmt.count(detail.get("dropped") or 0, "event")
-            return Said("▲", "warn", f"{id} tells of too much at once; {number} of it{on} were not recorded.")
+            return Said("▲", "warn", f"{id} is emitting events too fast{on}; {number} dropped.")
         case "sandbox_unresponsive":
-            return Said("▲", "warn", f"{id} does not answer{on}.")
+            return Said("▲", "warn", f"{id} is not responding{on}.")
         case "sandbox_responsive":
-            return Said("●", "good", f"{id} answers again{on}.")
+            return Said("●", "good", f"{id} is responding again{on}.")
         case "fault_injected":
-            return Said("▲", "warn", f"A fault on purpose: {made(detail, str(id))}{on}.")
+            return Said("▲", "warn", f"Fault injected: {made(detail, str(id))}{on}.")
         case "fault_reverted":
-            return Said("●", "good", f"{id} is not frozen any more.")
+            return Said("●", "good", f"{id} is no longer frozen.")
         case _:
             return None
 
@@ -373,20 +379,20 @@ def _odd(event: Event, on: str, epoch: str) -> Said | None:
 def _last_line(detail: Mapping[str, Any]) -> str:
     """Quote the last line that a process wrote before its end."""
     last = last_words(str(detail.get("output") or ""))
-    return f"; the last it wrote was {fmt.shorten(last, 80)!r}" if last else ""
+    return f"; its last output was {fmt.shorten(last, 80)!r}" if last else ""
 
 
 def _restored(event: Event) -> str:
     """Say from which checkpoint a sandbox has its state back, and how old that is."""
     taken = event.detail.get("restored_at")
-    old = f", which is {fmt.seconds(max(0.0, event.at - taken))} old" if taken else ""
+    old = f", taken {fmt.seconds(max(0.0, event.at - taken))} earlier" if taken else ""
     match event.detail.get("restored"):
         case [int(epoch), int(seq)] | (int(epoch), int(seq)):
-            return f", with its state of checkpoint {epoch}.{seq}{old}"
+            return f" from checkpoint {epoch}.{seq}{old}"
         case None if event.detail.get("unused"):
-            return "; it had handled no message, so nothing is lost"
+            return "; it had handled no messages, so nothing was lost"
         case None if "restored" in event.detail:
-            return ", with a fresh state: there was no checkpoint"
+            return " from scratch: there was no checkpoint"
         case _:
             return ""
 
@@ -396,26 +402,26 @@ def _group(event: Event) -> Said | None:
     names = ", ".join(map(str, detail.get("starts") or ()))
     match event.kind:
         case "group_created":
-            return Said("◔", "busy", f"Group {id} is made; its strategy is {detail.get('strategy')}.")
+            return Said("◔", "busy", f"Group {id} was created with strategy {detail.get('strategy')}.")
         case "group_restarting" if "member" in detail:
-            what = f"{detail['member']} ended{why(event)}; it starts {names}{_which(detail)}"
+            what = f"{detail['member']} exited{why(event)}; restarting {names}{_which(detail)}"
             return Said("↻", "warn", f"Group {id}: {what}.")
         case "group_restarting":
-            return Said("↻", "warn", f"Group {id}: all of it starts anew{why(event)}: {names or 'nobody'}.")
+            return Said("↻", "warn", f"Group {id} is restarting all members{why(event)}: {names or 'none'}.")
         case "group_failed":
-            return Said("✕", "bad", f"Group {id} has given up, and all its sandboxes stay down{why(event)}.")
+            return Said("✕", "bad", f"Group {id} gave up; its sandboxes will not be restarted{why(event)}.")
         case "group_restored" if detail.get("status") == "failed":
             return Said(
-                "✕", "bad", f"Group {id} is known again: it had given up{why(event)}, and stays down."
+                "✕", "bad", f"Group {id} was restored, but it had given up{why(event)} and stays down."
             )
         case "group_restored":
-            text = f"Group {id} is back after the end of its control plane; its strategy is {detail.get('strategy')}."
+            text = f"Group {id} was restored after a control plane restart, with strategy {detail.get('strategy')}."
             return Said("◔", "busy", text)
         case "group_not_restored":
-            text = f"Group {id} cannot be brought back{why(event)}; its sandboxes go on alone."
+            text = f"Group {id} could not be restored{why(event)}; its sandboxes run independently."
             return Said("▲", "warn", text)
         case "group_not_kept":
-            text = f"Group {id} would not come back as it is if the whole cluster were killed{why(event)}."
+            text = f"Group {id} would not be restored in its current form after a full cluster crash{why(event)}."
             return Said("▲", "warn", text)
         case "group_destroyed":
             return Said("■", "quiet", f"Group {id} was destroyed, with all its sandboxes.")
@@ -443,11 +449,11 @@ def _alert(event: Event) -> Said | None:
             tone: Tone = "bad" if event.detail.get("severity") == "critical" else "warn"
             return Said("▲", tone, f"Alert: {event.reason}")
         case "alert_resolved":
-            return Said("●", "good", f"An alert is over: {event.reason}")
+            return Said("●", "good", f"Alert resolved: {event.reason}")
         case "alert_acknowledged":
-            return Said("·", "quiet", f"{event.detail.get('by')} knows of an alert: {event.reason}")
+            return Said("·", "quiet", f"{event.detail.get('by')} acknowledged an alert: {event.reason}")
         case "alert_not_sent":
-            return Said("▲", "warn", f"Alert {event.detail.get('id')} could not be posted{why(event)}.")
+            return Said("▲", "warn", f"Alert {event.detail.get('id')} could not be delivered{why(event)}.")
         case _:
             return None
 
@@ -460,77 +466,79 @@ def _node(event: Event) -> Said | None:
             return Said("●", "good", "The cluster has started.")
         case "run_ended":
             ago = fmt.seconds(max(0.0, event.at - event.detail.get("last_heard", event.at)))
-            before = f"was not stopped, but broke off; it was last heard of {ago} ago"
-            return Said("✕", "bad", f"The run before this one {before}.")
+            before = f"did not shut down cleanly; it was last active {ago} ago"
+            return Said("✕", "bad", f"The previous run {before}.")
         case "cluster_stopped":
             return Said("■", "quiet", "The cluster was stopped.")
         case "journal_failed" if aside := event.detail.get("set_aside"):
-            return Said("▲", "warn", f"The journal was damaged{why(event)}; it is kept as {aside}.")
+            return Said("▲", "warn", f"The journal was corrupt{why(event)}; it was moved to {aside}.")
         case "journal_failed":
             return Said(
                 "▲",
                 "warn",
-                f"The journal cannot be written{why(event)}; events are kept in memory meanwhile.",
+                f"The journal cannot be written{why(event)}; events are buffered in memory for now.",
             )
         case "journal_recovered":
             missing = event.detail.get("missing")
-            lacks = (
-                f"; {fmt.count(missing, 'event')} of its past are lost" if missing else ", and lacks nothing"
-            )
-            return Said("●", "good", f"The journal is written again{lacks}.")
+            lacks = f"; {fmt.count(missing, 'event')} lost" if missing else "; no events were lost"
+            return Said("●", "good", f"The journal is writable again{lacks}.")
         case "operation_registered":
             return Said(
                 "●", "good", f"The operation {event.name} was registered: {event.detail.get('route')}."
             )
         case "operation_removed":
-            return Said("■", "quiet", f"The operation {event.name} is gone{why(event)}.")
+            return Said("■", "quiet", f"The operation {event.name} was removed{why(event)}.")
         case "operation_called":
             outcome = event.detail.get("outcome", "ok")
-            failed = "" if outcome == "ok" else f", without success: {outcome}"
-            return Said("·", "quiet", f"{event.detail.get('who', 'Somebody')} called {event.name}{failed}.")
+            failed = "" if outcome == "ok" else f", which failed: {outcome}"
+            return Said("·", "quiet", f"{event.detail.get('who', 'A client')} called {event.name}{failed}.")
         case "healed":
             number = fmt.count(len(event.detail.get("faults") or ()), "fault")
-            return Said("●", "good", f"All is healed: {number} ended.")
+            return Said("●", "good", f"Cluster healed: {number} reverted.")
         case "fault_injected":
             whom = who(event) if event.node else "the scheduler"
-            return Said("▲", "warn", f"A fault on purpose: {made(event.detail, whom)}.")
+            return Said("▲", "warn", f"Fault injected: {made(event.detail, whom)}.")
         case "fault_reverted" if event.node is None:
             return Said("●", "good", ended(event.detail))
         case _ if event.node is None:
             return _group(event)
         case "node_joined":
-            return Said("●", "good", f"Node {event.node} has joined.")
+            return Said("●", "good", f"Node {event.node} joined.")
         case "node_lost" if event.reason == "it has left" and not event.detail.get("sandboxes"):
-            return Said("■", "quiet", f"Node {event.node} has left, with nothing on it.")
+            return Said("■", "quiet", f"Node {event.node} left; it hosted no sandboxes.")
         case "node_lost":
             carried = event.detail.get("sandboxes")
             with_it = (
-                f"; it carried {fmt.count(carried, 'sandbox', 'sandboxes')}"
+                f"; it hosted {fmt.count(carried, 'sandbox', 'sandboxes')}"
                 if isinstance(carried, int)
                 else ""
             )
-            return Said("✕", "bad", f"Node {event.node} is lost{why(event)}{with_it}.")
+            return Said("✕", "bad", f"Node {event.node} was lost{why(event)}{with_it}.")
         case "node_failed":
-            return Said("✕", "bad", f"Node {event.node} cannot carry sandboxes{why(event)}.")
+            return Said("✕", "bad", f"Node {event.node} cannot host sandboxes{why(event)}.")
         case "node_suspected":
             silent = event.detail.get("silent")
             long = f" for {fmt.seconds(silent)}" if isinstance(silent, int | float) else ""
-            return Said("?", "warn", f"Node {event.node} is silent{long}; it gets nothing new.")
+            return Said(
+                "?", "warn", f"Node {event.node} has sent no heartbeat{long}; it gets no new sandboxes."
+            )
         case "node_draining":
-            return Said("▷", "warn", f"Node {event.node} gives its sandboxes away and gets no new ones.")
+            return Said(
+                "▷", "warn", f"Node {event.node} is draining: its sandboxes migrate and it gets no new ones."
+            )
         case "node_drained":
             return Said("■", "good", f"Node {event.node} is empty and can be retired.")
         case "drain_failed":
             return Said("✕", "bad", f"Node {event.node} could not be drained{why(event)}.")
         case "node_recovered":
-            return Said("●", "good", f"Node {event.node} is heard of again, within its lease.")
+            return Said("●", "good", f"Node {event.node} resumed heartbeats before its lease expired.")
         case "node_fenced":
             return Said(
-                "■", "warn", f"Node {event.node} has stopped all its sandboxes by itself{why(event)}."
+                "■", "warn", f"Node {event.node} fenced itself and stopped all its sandboxes{why(event)}."
             )
         case "node_forgotten":
-            return Said("■", "quiet", f"Node {event.node} belongs to the cluster no longer.")
+            return Said("■", "quiet", f"Node {event.node} was removed from the cluster.")
         case "fault_reverted":
-            return Said("●", "good", f"Node {event.node} is not frozen any more.")
+            return Said("●", "good", f"Node {event.node} is no longer frozen.")
         case _:
             return None

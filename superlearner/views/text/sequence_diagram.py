@@ -68,11 +68,11 @@ def name_of(pid: str, names: Mapping[str, str]) -> str:
 def text(events: Sequence[TraceEvent], names: Mapping[str, str]) -> str:
     """Return the messages as lines."""
     if not events:
-        return "No message was sent."
+        return "No messages were sent."
     start = min(event.at for event in events)
     return "\n".join(
         f"{after(start, message.first.at)}  {name_of(message.ends[0], names)} → {name_of(message.ends[1], names)}  "
-        f"{message.first.form} {message.first.message}" + ("" if message.received else "  (not taken)")
+        f"{message.first.form} {message.first.message}" + ("" if message.received else "  (not received)")
         for message in messages(events)
     )
 

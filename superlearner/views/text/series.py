@@ -4,8 +4,8 @@
 >>> shown = series(samples, real=True)
 >>> print(shown.text())
 The last 2.0 s (real)
-       figure          now
-alpha  processor   ▁█  50 %
+       metric          now
+alpha  CPU         ▁█  50 %
 alpha  memory      ▁▁  64.0 MiB
 alpha  network         –
 alpha  loop delay      –
@@ -34,7 +34,7 @@ _COLUMNS = ("cpu", "memory", "network", "delay", "calls", "latency")
 Write = Callable[[float | None], str]
 #: The figures of nodes and of sandboxes: name, key in a sample, and how a value is written.
 _NODES: tuple[tuple[str, str, Write], ...] = (
-    ("processor", "cpu", fmt.percent),
+    ("CPU", "cpu", fmt.percent),
     ("memory", "memory", fmt.size),
     ("network", "network", fmt.rate),
     ("loop delay", "delay", fmt.seconds),
@@ -55,7 +55,7 @@ class SeriesView:
     note: str = ""
 
     def text(self) -> str:
-        """Return each series as small bars of text, with its newest figure."""
+        """Return each series as a text sparkline, with its latest value."""
         times = [sample["at"] for samples in self.metrics.values() for sample in samples]
         if not times:
             return f"No samples yet ({origin(self.real)})" + (f"\n{self.note}" if self.note else "")
@@ -66,10 +66,10 @@ class SeriesView:
             for values in [[sample.get(key) for sample in samples]]
         ]
         heading = f"The last {fmt.seconds(max(times) - min(times))} ({origin(self.real)})"
-        return "\n".join(filter(None, (heading, self.note, fmt.table(("", "figure", "", "now"), rows))))
+        return "\n".join(filter(None, (heading, self.note, fmt.table(("", "metric", "", "now"), rows))))
 
     def csv(self) -> str:
-        """Return all samples as CSV, with the units of ``cluster.metrics()``; what was not measured is empty."""
+        """Return all samples as CSV, with the units of ``cluster.metrics()``; missing values are empty."""
         written = io.StringIO()
         rows = csv.writer(written, lineterminator="\n")
         rows.writerow(("at", "kind", "name", *_COLUMNS, "utc"))
@@ -93,16 +93,16 @@ class SeriesView:
 
 
 def series(metrics: Mapping[str, Samples], *, real: bool, note: str = "") -> SeriesView:
-    """Show ``cluster.metrics()``, or that of a recorded run.
+    """Return a view of ``cluster.metrics()``, or of a recorded run's metrics.
 
     Parameters
     ----------
     metrics
-        For each node its samples, oldest first.
+        The samples of each node, oldest first.
     real
-        Whether these were measured. There is no default: a picture must know.
+        Whether the samples are real or simulated. Required, because every view is labelled with it.
     note
-        A remark on the picture itself, shown with it.
+        A caveat to show with the view.
     """
     return SeriesView(real, metrics, note)
 

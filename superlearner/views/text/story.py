@@ -22,18 +22,18 @@ from superlearner.views.text.status_marks import origin
 
 
 def story(events: Sequence[Event], *, title: str, real: bool, tz: tzinfo | None = None) -> str:
-    """Tell `events`, oldest first, as text that reads from top to bottom.
+    """Return `events` as a chronological log, one sentence per event.
 
     Parameters
     ----------
     events
         The events of one sandbox, process or node.
     title
-        Whose story it is.
+        The name of that sandbox, process or node.
     real
-        Whether these things really happened. There is no default: a story must know.
+        Whether the events are real or simulated. Required, because the heading is labelled with it.
     tz
-        The time zone of the first line; the reader's own unless given.
+        The time zone of the first line; local time by default.
     """
     if not events:
         return f"The story of {title} ({origin(real)}): nothing has happened yet."

@@ -22,18 +22,22 @@ def glance(state: State, reachable: int, known: int) -> Told:
     >>> hall = {"node": "beta", "status": "running"}
     >>> frozen = {"nodes": {"beta": {"status": "up", "frozen": True, "lease": [1.0, 4.0]}}, "sandboxes": {"hall": hall}}
     >>> glance({**frozen, "processes": {}, "left": {}, "alerts": [], "ended": False}, reachable=1, known=1)
-    {'tone': 'busy', 'text': 'beta is frozen; its hall moves in {left}.', 'until': 4.0}
+    {'tone': 'busy', 'text': 'beta is frozen; hall will fail over in {left}.', 'until': 4.0}
     """
     if state["ended"]:
-        return {"tone": "wrong", "text": "The cluster has ended.", "advice": "superlearner start begins one."}
+        return {
+            "tone": "wrong",
+            "text": "The cluster has stopped.",
+            "advice": "Run superlearner start to start one.",
+        }
     if not state["nodes"]:
         return {"tone": "busy", "text": "No node has joined yet."}
     if not has_quorum(reachable, known):
-        reached = f"Only {reachable} of {known} nodes can be reached"
+        reached = f"Only {reachable} of {known} nodes are reachable"
         return {
             "tone": "wrong",
-            "text": f"{reached}: nothing is started or moved.",
-            "advice": "Heal what is broken, or wait until more than half of the nodes are back.",
+            "text": f"{reached}: no sandbox can start or migrate.",
+            "advice": "Heal the faults, or wait until more than half of the nodes are back.",
         }
     found = (line for look in _LOOKS for line in look(state))
     again = " again" if state.get("lately", {}).get("trouble") else ""
@@ -56,14 +60,16 @@ def _on(state: State, node: str) -> list[str]:
 def _silent_nodes(state: State) -> Iterator[Told]:
     for name, node in state["nodes"].items():
         if node["status"] == "fenced":
-            yield {"tone": "busy", "text": f"{name} woke up too late: it may not answer, and joins anew."}
+            yield {
+                "tone": "busy",
+                "text": f"{name} is fenced: its lease expired, so it must rejoin before it can serve calls.",
+            }
         elif node["status"] != "down" and "lease" in node:
             carried, word = _on(state, name), "frozen" if node.get("frozen") else "silent"
-            verb = "moves" if len(carried) == 1 else "move"
             then = (
-                f"; its {names(carried, 'sandbox', 'sandboxes')} {verb} in {{left}}"
+                f"; {names(carried, 'sandbox', 'sandboxes')} will fail over in {{left}}"
                 if carried
-                else "; it is given up in {left}"
+                else "; it will be declared lost in {left}"
             )
             yield {"tone": "busy", "text": f"{name} is {word}{then}.", "until": node["lease"][1]}
 
@@ -82,21 +88,21 @@ def _lost_nodes(state: State) -> Iterator[Told]:
             continue
         homes = sorted({str(state["sandboxes"][id]["node"] or "no node") for id in gone})
         run = all(state["sandboxes"][id]["status"] == "running" for id in gone)
-        verb = ("run" if run else "start") + ("s" if len(gone) == 1 else "")
-        told = f"its {names(gone, 'sandbox', 'sandboxes')} {verb} on {names(homes, 'node', 'nodes')}"
+        verb = ("is " if len(gone) == 1 else "are ") + ("now running" if run else "starting")
+        told = f"{names(gone, 'sandbox', 'sandboxes')} {verb} on {names(homes, 'node', 'nodes')}"
         yield {"tone": "busy", "text": f"{name} is {word}; {told}."}
 
 
 def _failed(state: State) -> Iterator[Told]:
     for id, sandbox in state["sandboxes"].items():
         if sandbox["status"] == "failed":
-            why = str(sandbox.get("why") or "it has ended").rstrip(".")
-            advice = f"{why[:1].upper()}{why[1:]}. Mend that, then restart {id}."
-            yield {"tone": "wrong", "text": f"{id} has failed and stays down.", "advice": advice}
+            why = str(sandbox.get("why") or "it exited").rstrip(".")
+            advice = f"{why[:1].upper()}{why[1:]}. Fix the cause, then restart {id}."
+            yield {"tone": "wrong", "text": f"{id} failed and will not be restarted.", "advice": advice}
         elif sandbox["status"] == "lost":
             yield {
                 "tone": "wrong",
-                "text": f"{id} waits for a node that can take it.",
+                "text": f"{id} is waiting for a node that can host it.",
                 "advice": "Add a node.",
             }
 
@@ -105,17 +111,17 @@ def _sandboxes(state: State) -> Iterator[Told]:
     for id, sandbox in state["sandboxes"].items():
         match sandbox["status"]:
             case "migrating":
-                text = f"{id} moves to {sandbox.get('target')}; its callers wait."
+                text = f"{id} is migrating to {sandbox.get('target')}; its callers are waiting."
             case "gone":
                 text = f"{sandbox['node']} is lost, and {id} with it."
             case "ended":
-                text = f"The OS process of {id} has ended; it starts again."
+                text = f"The OS process of {id} exited and is restarting."
             case "restarting":
-                text = f"{id} starts again on {sandbox['node'] or 'no node'}."
+                text = f"{id} is restarting on {sandbox['node'] or 'no node'}."
             case "starting":
-                text = f"{id} starts on {sandbox['node']}."
+                text = f"{id} is starting on {sandbox['node']}."
             case "suspended":
-                text = f"{id} is suspended; its callers wait."
+                text = f"{id} is suspended; its callers are waiting."
             case "stopped":
                 text = f"{id} is stopped."
             case _:
@@ -126,18 +132,18 @@ def _sandboxes(state: State) -> Iterator[Told]:
 def _failing(state: State) -> Iterator[Told]:
     for key, why in state.get("lately", {}).get("failing", {}).items():
         if process := state["processes"].get(key):
-            text = f"{process['name']} in {key.partition('/')[0]} fails again and again."
+            text = f"{process['name']} in {key.partition('/')[0]} keeps crashing."
             yield {
                 "tone": "wrong",
                 "text": text,
-                "advice": f"{why.rstrip('.')}. The events say what it was doing.",
+                "advice": f"{why.rstrip('.')}. The event log shows what it was doing.",
             }
 
 
 def _storm(state: State) -> Iterator[Told]:
     if state.get("lately", {}).get("storm"):
         text = "Many processes died within a minute."
-        yield {"tone": "wrong", "text": text, "advice": "The events say why, and which of them run again."}
+        yield {"tone": "wrong", "text": text, "advice": "The event log shows why, and which ones restarted."}
 
 
 def _processes(state: State) -> Iterator[Told]:
@@ -149,41 +155,49 @@ def _processes(state: State) -> Iterator[Told]:
 def _suspended(state: State) -> Iterator[Told]:
     for key, process in state["processes"].items():
         if process["status"] == "suspended":
-            text = f"{process['name']} in {key.partition('/')[0]} is suspended; its callers wait."
-            yield {"tone": "wrong", "text": text, "advice": f"Choose {process['name']} and resume it."}
+            text = f"{process['name']} in {key.partition('/')[0]} is suspended; its callers are waiting."
+            yield {"tone": "wrong", "text": text, "advice": f"Select {process['name']} and resume it."}
 
 
 def _links(state: State) -> Iterator[Told]:
     for name, node in state["nodes"].items():
         if node.get("apart"):
-            text = f"{name} exchanges nothing with {node['apart']}; calls between them wait."
-            yield {"tone": "wrong", "text": text, "advice": "Heal ends every fault."}
+            text = f"{name} is cut off from {node['apart']}; calls between them are blocked."
+            yield {"tone": "wrong", "text": text, "advice": "Press Heal to revert all faults."}
 
 
 def _stuck(state: State) -> Iterator[Told]:
     for id, sandbox in state["sandboxes"].items():
         if sandbox["status"] == "stuck":
-            advice = f"Choose {id} and press Output, which tells what blocks it."
-            yield {"tone": "wrong", "text": f"{id} does not answer.", "advice": advice}
+            advice = f"Select {id} and press Output to see what is blocking it."
+            yield {"tone": "wrong", "text": f"{id} is not responding.", "advice": advice}
 
 
 def _queues(state: State) -> Iterator[Told]:
     for key, process in state["processes"].items():
         if (waiting := process.get("mailbox", 0)) >= QUEUE:
-            text = f"{waiting} messages wait for {process['name']} in {key.partition('/')[0]}."
-            advice = "It handles one at a time: let it do less for each, or share the work."
+            text = f"{waiting} messages are queued for {process['name']} in {key.partition('/')[0]}."
+            advice = "It handles one message at a time: do less per message, or spread the work over more processes."
             yield {"tone": "wrong", "text": text, "advice": advice}
 
 
 def _alerts(state: State) -> Iterator[Told]:
     for alert in state["alerts"]:
         if not alert["known"]:
-            yield {"tone": "wrong", "text": str(alert["text"]), "advice": "Acknowledge it if you know of it."}
+            yield {
+                "tone": "wrong",
+                "text": str(alert["text"]),
+                "advice": "Acknowledge the alert if you are aware of it.",
+            }
 
 
 def _in_force(state: State) -> Iterator[Told]:
     for fault in state["faults"]:
-        yield {"tone": "wrong", "text": f"In force: {fault['text']}.", "advice": "Heal ends every fault."}
+        yield {
+            "tone": "wrong",
+            "text": f"Active fault: {fault['text']}.",
+            "advice": "Press Heal to revert all faults.",
+        }
 
 
 def _known(state: State) -> Iterator[Told]:
@@ -191,7 +205,7 @@ def _known(state: State) -> Iterator[Told]:
         yield {
             "tone": "well",
             "text": "All else is well.",
-            "advice": f"{alert['known']} knows: {alert['text']}",
+            "advice": f"Acknowledged by {alert['known']}: {alert['text']}",
         }
 
 
@@ -199,21 +213,29 @@ def _lately(state: State) -> Iterator[Told]:
     """Tell what was lost, when all runs again."""
     if not (lately := state.get("lately")):
         return
-    fresh, lost = lately["fresh"], "What was not in a checkpoint is lost."
+    fresh, lost = lately["fresh"], "State that was not checkpointed is lost."
     for id, name in lately["gave_up"].items():
-        how = ", with a fresh state" if id in fresh else ""
-        advice = f"The events say why what is below {name} ended."
+        how = " from scratch" if id in fresh else ""
+        advice = f"The event log shows why the children of {name} exited."
         yield {
             "tone": "wrong",
-            "text": f"{name} in {id} gave up after too many restarts; {id} runs again{how}.",
+            "text": f"{name} in {id} gave up after too many restarts; {id} restarted{how}.",
             "advice": f"{advice} {lost}" if how else advice,
         }
     them = names(fresh, "sandbox", "sandboxes")
     if lately["again"]:
-        but = f", but {them} with a fresh state" if fresh else ""
-        yield {"tone": "busy", "text": f"The scheduler had ended; all runs again{but}.", "advice": lost}
+        but = f", but {them} restarted from scratch" if fresh else ""
+        yield {
+            "tone": "busy",
+            "text": f"The scheduler restarted; everything is running again{but}.",
+            "advice": lost,
+        }
     elif fresh:
-        yield {"tone": "busy", "text": f"All runs, but {them} began with a fresh state.", "advice": lost}
+        yield {
+            "tone": "busy",
+            "text": f"Everything is running, but {them} restarted from scratch.",
+            "advice": lost,
+        }
 
 
 #: What is looked for, the most important first.

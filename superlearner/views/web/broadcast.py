@@ -115,7 +115,7 @@ class Broadcast:
             finally:
                 stop()
         except Exception:
-            logger.exception("superlearner: the dashboard's pages end")
+            logger.exception("superlearner: the dashboard stopped updating its pages")
             self._end()
         self._following, self.news = None, ""
 
@@ -235,7 +235,7 @@ class Page:
         wanted = shared().get(OPERATIONS[action.name]).access if action.name in OPERATIONS else "read"
         if allows(self.caller.access, wanted):
             return ""
-        return f"This takes {wanted} access; yours is {self.caller.access}."
+        return f"This requires {wanted} access; you have {self.caller.access} access."
 
     def _check(self, action: Action) -> None:
         """Refuse what the reader may not do, also where it follows from something that they may."""

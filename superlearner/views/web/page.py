@@ -103,7 +103,7 @@ def recorded(
     record
         What `superlearner.views.stage.playback.Record.as_dict` returned.
     real
-        Whether real processes ran. There is no default: a picture must know.
+        Whether real processes ran. Required, because every view is labelled with it.
     note
         A remark on the record itself.
     at

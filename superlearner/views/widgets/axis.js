@@ -21,7 +21,7 @@ class Axis {
     sheet.put("defs", "defs", {}).innerHTML ||= `<pattern id="${this.id}-time" width="6" height="6" patternUnits="userSpaceOnUse"
       patternTransform="rotate(45)"><path d="M0 0V6" stroke="var(--line)" opacity=".7"/></pattern>`;
     const ruler = sheet.put("ruler", "rect", { class: "ruler", x: gutter, y: 0, width: width - gutter, height: 14, rx: 2 });
-    sheet.put("zoom", "title", {}, "Drag over the times to zoom", ruler);
+    sheet.put("zoom", "title", {}, "Drag along the time axis to zoom", ruler);
     // What is new must not cover what is there: bars lie behind, words before them.
     const [back, way, front, top] = ["back", "way", "front", "top"].map(name => sheet.put(name, "g", {}));
     Object.assign(this, { back, way, front });

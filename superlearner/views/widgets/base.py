@@ -26,7 +26,7 @@ class Picture(anywidget.AnyWidget):  # type: ignore[misc]
         return str(self.view.get("text", ""))
 
     def svg(self) -> str | None:
-        """Return what is shown as a still picture, None where text says it better."""
+        """Return what is shown as an SVG image, or None if there is only a text version."""
         return None
 
     def _repr_mimebundle_(self, **kwargs: Any) -> tuple[dict[str, Any], dict[str, Any]] | None:

@@ -46,15 +46,15 @@ class Board:
     # -- For the subclass ------------------------------------------------------------------------------
 
     def arrange(self) -> ipywidgets.Widget:
-        """Return the pictures in one box."""
+        """Return the widgets in one box."""
         raise NotImplementedError
 
     def draw(self, snapshot: ClusterSnapshot) -> None:
-        """Show what the cluster is like."""
+        """Draw a snapshot of the cluster."""
         raise NotImplementedError
 
     def changed(self) -> None:
-        """Ask for a drawing. Runs on the connection's thread after every change, so it must not wait."""
+        """Request a redraw. Runs on the connection's thread after every change, so it must not block."""
         self._live.draw()
 
     def text(self) -> str:
@@ -64,37 +64,37 @@ class Board:
     # -- Its life --------------------------------------------------------------------------------------
 
     def begin(self) -> None:
-        """Take over from an older board of the same thing, draw once, then stay live."""
+        """Replace any older view of the same subject, draw once, then keep updating."""
         with _LIVE_LOCK:
             older, _LIVE[self._subject] = _LIVE.get(self._subject), self
         if older is not None:
-            older.retire("This picture stands still: the same one was opened again below.")
+            older.retire("This view is no longer updating: it was opened again below.")
         self.watch(self._cluster)
         self._draw()
         # Only now are there other threads: this one has been the only writer so far.
         self._live.start()
 
     def watch(self, cluster: Any) -> None:
-        """Follow a cluster, instead of the one so far."""
+        """Switch to another cluster."""
         self._stop_watching()
         self._cluster = cluster
         self._stop_watching = cluster.picture.watch(self.changed)
 
     def retire(self, note: str) -> None:
-        """Stop being live, but leave the pictures where they are, with a note."""
+        """Stop updating, but keep the widgets visible with a note."""
         self._end()
         for picture in self._pictures:
             if picture.comm is not None:
                 picture.view = {**picture.view, "note": note, "live": False}
 
     def close(self) -> None:
-        """End the threads, the subscription and the widgets. Safe to call twice."""
+        """Release the threads, the subscription and the widgets. Safe to call twice."""
         self._end()
         close_widget(self.widget)
 
     @property
     def closed(self) -> bool:
-        """Whether it has stopped being live."""
+        """Whether it has stopped updating."""
         return self._live.closed
 
     def _end(self) -> None:
@@ -114,12 +114,12 @@ class Board:
 
     @property
     def events(self) -> list[Event]:
-        """The newest events, in the order of the log."""
+        """The most recent events, in log order."""
         return list(self._cluster.picture.events)
 
     @property
     def note(self) -> str:
-        """Why the picture may be old; empty while it is live."""
+        """Why the view may be out of date; empty while it is live."""
         return why_old(self._cluster.picture) or self._trouble
 
     def _draw(self) -> None:
@@ -176,5 +176,5 @@ def refuse_async(source: Any, what: str) -> None:
     """Refuse an object whose methods must be awaited: boards ask from threads of their own."""
     if getattr(source, "asynchronous", False):
         raise InvalidSpec(
-            f"{what} needs a cluster whose methods block: write superlearner.connect() without asynchronous=True."
+            f"{what} needs a blocking cluster: call superlearner.connect() without asynchronous=True."
         )

@@ -26,17 +26,17 @@ class Sheet {
   }
 }
 
-const WORDS = { up: "", suspected: "? silent", down: "✕ lost", fenced: "■ fenced", draining: "gives its sandboxes away", joining: "joins" };
-const NOTES = { died: "✕ died", stopped: "■ stopped", exited: "■ ended", restarting: "↻ waits", suspended: "‖ suspended", gone: "" };
-const SANDBOX = { stuck: "? does not answer", ended: "✕ OS process ended", gone: "✕ lost", starting: "starting", restarting: "starting", failed: "✕ failed",
-  stopped: "■ stopped", lost: "? waits for a node", suspended: "‖ suspended" };
+const WORDS = { up: "", suspected: "? silent", down: "✕ lost", fenced: "■ fenced", draining: "draining", joining: "joining" };
+const NOTES = { died: "✕ died", stopped: "■ stopped", exited: "■ exited", restarting: "↻ restarting", suspended: "‖ suspended", gone: "" };
+const SANDBOX = { stuck: "? not responding", ended: "✕ OS process exited", gone: "✕ lost", starting: "starting", restarting: "starting", failed: "✕ failed",
+  stopped: "■ stopped", lost: "? waiting for a node", suspended: "‖ suspended" };
 //: What became of a prediction: a word, and what is in the ring.
 const MARKED = { predicted: ["predicted", "M0 0h.01"], true: ["as you said", "M-3 0l2 2.5l4-5"], false: ["not as you said", "M-3-1.5h6m-6 3h6m-1-5l-4 7"] };
 const shorten = (text, width) => text.length > width ? `${text.slice(0, Math.max(1, width - 1))}…` : text;
 const ending = (text, width) => text.length > width ? `…${text.slice(-Math.max(1, width - 1))}` : text; // ids of sandboxes differ there
 
 /** What is said of the state of a sandbox; nothing of one that runs. */
-const phaseOf = ({ phase, status }) => phase ? (phase === "start" ? "state travels" : "at rest") : SANDBOX[status] ?? "";
+const phaseOf = ({ phase, status }) => phase ? (phase === "start" ? "copying state" : "paused") : SANDBOX[status] ?? "";
 /** The attributes of what can be chosen. */
 const thing = (key, chosen, label, states) => ({ "data-thing": key, role: "button", "aria-label": label, "aria-pressed": chosen === key,
   tabindex: chosen === key ? 0 : -1, class: ["thing", chosen === key && "chosen", ...states].filter(Boolean).join(" ") });
@@ -117,11 +117,11 @@ class Scene {
     const { x, y, w } = this.where.nodes[name], { now } = this.view, down = node.status === "down";
     const [heard, ends] = node.lease ?? [0, 0];
     const left = down || node.status === "fenced" ? 0 : node.lease ? Math.max(0, Math.min(1, (ends - now) / (ends - heard))) : 1;
-    const lease = !node.lease ? "" : left ? `lease ends in ${Math.max(0, ends - now).toFixed(1)} s` : "lease over";
+    const lease = !node.lease ? "" : left ? `lease expires in ${Math.max(0, ends - now).toFixed(1)} s` : "lease expired";
     const state = node.frozen ? "frozen" : WORDS[node.status] ?? node.status;
     const apart = node.apart && !(this.view.compact && this.where.wide) ? `✕ cut off from ${node.apart}` : "";
     const words = [state, lease, apart].filter(Boolean).join(" · ");
-    const load = this.view.samples.figure("node", name, 0, now), cpu = load === null ? "" : `cpu ${Math.round(load)} %`;
+    const load = this.view.samples.figure("node", name, 0, now), cpu = load === null ? "" : `CPU ${Math.round(load)} %`;
     const told = thing(`@${name}`, this.view.chosen, `node ${name}, ${words || "up"}`, [node.status, node.frozen && "frozen"]);
     const group = this.sheet.put(`node ${name}`, "g", { ...told, "data-status": node.status });
     const add = (part, tag, attributes, text) => this.sheet.put(`node ${name} ${part}`, tag, attributes, text, group);

@@ -12,12 +12,12 @@ const written = (write, value) => value === null || Number.isNaN(value) ? "–" 
 //: Of what, its place in a sample, how it is written, and the least value that fills the height of a row: small noise stays small.
 //: A row shows the greatest value of all nodes or sandboxes, or their sum.
 const FIGURES = [
-  { name: "processor", kind: "node", place: 0, write: percent, least: 100, title: "Share of the machine's processors that each node uses" },
-  { name: "memory", kind: "node", place: 1, write: size, least: 2 ** 26, title: "Memory of each node with its sandboxes" },
-  { name: "network", kind: "node", place: 2, write: value => `${size(value)}/s`, least: 2 ** 20, title: "Traffic of each node's machine" },
-  { name: "loop delay", kind: "node", place: 3, write: lasting, least: .1, title: "The longest that each node's event loop was late" },
-  { name: "calls", kind: "sandbox", place: 2, write: often, least: 10, sum: true, title: "Calls that the sandboxes answer" },
-  { name: "latency", kind: "sandbox", place: 3, write: lasting, least: .1, title: "Time that the slowest call to each sandbox took" },
+  { name: "CPU", kind: "node", place: 0, write: percent, least: 100, title: "CPU usage of each node, as a share of its machine" },
+  { name: "memory", kind: "node", place: 1, write: size, least: 2 ** 26, title: "Memory usage of each node, including its sandboxes" },
+  { name: "network", kind: "node", place: 2, write: value => `${size(value)}/s`, least: 2 ** 20, title: "Network traffic of each node's machine" },
+  { name: "loop delay", kind: "node", place: 3, write: lasting, least: .1, title: "Maximum event loop delay of each node" },
+  { name: "calls", kind: "sandbox", place: 2, write: often, least: 10, sum: true, title: "Calls handled per second" },
+  { name: "latency", kind: "sandbox", place: 3, write: lasting, least: .1, title: "Latency of the slowest call to each sandbox" },
 ];
 //: The height of a row; below an open one are at most so many things: those with the greatest values.
 const HIGH = 28, PARTS = 8;
@@ -34,7 +34,7 @@ class Figures {
     this.svg.addEventListener("pointerleave", () => this.point(null, redraw));
     this.buttons = FIGURES.map(({ name, title }, i) => make("button", { class: "figure", title, "aria-expanded": "false", tabindex: i ? -1 : 0,
       onclick: () => { this.open = this.open === name ? "" : name; redraw(); } }, make("span", {}, name), make("b")));
-    this.element = make("div", { class: "figures", role: "group", "aria-label": "Measured over time", onkeydown: event => this.keys(event) }, this.svg, ...this.buttons);
+    this.element = make("div", { class: "figures", role: "group", "aria-label": "Metrics over time", onkeydown: event => this.keys(event) }, this.svg, ...this.buttons);
   }
 
   /** Read the figures where the mouse is; null: at the cursor. */
@@ -97,7 +97,7 @@ class Figures {
       y += HIGH;
       if (!open) continue;
       const shown = of.length > PARTS ? [...of].sort((a, b) => b.most - a.most).slice(0, PARTS).sort((a, b) => inOrder(a.name, b.name)) : of;
-      if (shown.length) sheet.put("scale", "text", { class: "small soft halo right", x: width - 6, y: y + 11 }, `to ${figure.write(most)}`);
+      if (shown.length) sheet.put("scale", "text", { class: "small soft halo right", x: width - 6, y: y + 11 }, `max ${figure.write(most)}`);
       for (const { name, steps } of shown) {
         const mine = chosen[figure.kind === "node" ? 1 : 0] === name;
         this.line(`${figure.name} ${name}`, steps, { y, most, gutter, width, mine });
@@ -107,7 +107,7 @@ class Figures {
         y += HIGH;
       }
       if (of.length > PARTS) {
-        sheet.put("more", "text", { class: "small soft", x: gutter, y: y + 12 }, `and ${of.length - PARTS} with less`);
+        sheet.put("more", "text", { class: "small soft", x: gutter, y: y + 12 }, `and ${of.length - PARTS} more with lower values`);
         y += 18;
       }
     }
@@ -170,7 +170,7 @@ class Figures {
       const value = written(figure.write, !known.length ? null : figure.sum ? known.reduce((sum, one) => sum + one) : Math.max(...known)), open = this.open === figure.name;
       say(button.lastChild, value);
       button.setAttribute("aria-expanded", open);
-      button.setAttribute("aria-label", `${figure.name}, ${open && told[figure.name] ? told[figure.name].join(", ") : `${figure.sum ? "all" : "at most"} ${value}`}`);
+      button.setAttribute("aria-label", `${figure.name}, ${open && told[figure.name] ? told[figure.name].join(", ") : `${figure.sum ? "total" : "max"} ${value}`}`);
       Object.assign(button.style, { top: `${y}px`, width: `${gutter - 4}px`, height: `${HIGH}px` });
     }
   }

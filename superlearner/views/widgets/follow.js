@@ -1,6 +1,6 @@
 // The page of a server: the traits are the server's, over a WebSocket, which is opened anew for as long as the page is.
 const traits = { marks: {}, saves: true }, listeners = {}, main = document.querySelector("main");
-const LOST = "Its server does not answer. If this lasts, start it again: with superlearner lab, or superlearner serve.";
+const LOST = "The server is not responding. If this persists, restart it with superlearner lab or superlearner serve.";
 let socket, shown = false;
 const tell = (name, content) => { for (const listener of listeners[name] ?? []) listener(content); };
 const model = {

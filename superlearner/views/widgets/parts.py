@@ -29,7 +29,7 @@ class Part(Picture):
         return str(self._current().get("text", ""))
 
     def svg(self) -> str | None:
-        """Return a supervision tree as a still picture; None for other parts."""
+        """Return a supervision tree as an SVG image; None for other parts."""
         view = self._read()
         return tree_svg(view) if isinstance(view, TreeView) else None
 

@@ -83,10 +83,10 @@ function places(state, width, chosen, room = 0, whole = "", compact = false) {
     const processes = grown[id] ?? NONE, rows = treeRows(processes, w), why = whyOf(one) ? WHY : 0;
     (here.get(nodeOf(one)) ?? away).push({ key: id, id, one, processes, rows, why, h: TITLE + why + rows.reduce((sum, { h }) => sum + h, 6) });
     if (one.phase === "start" && here.has(one.source))
-      here.get(one.source).push({ key: `${id} source`, id, ghost: "moving out", epoch: one.epoch, h: FOLDED });
+      here.get(one.source).push({ key: `${id} source`, id, ghost: "migrating", epoch: one.epoch, h: FOLDED });
   }
   for (const [id, { node, epoch }] of Object.entries(state.left))
-    here.get(node)?.push({ key: `${id} left`, id, ghost: "ended", epoch, h: FOLDED });
+    here.get(node)?.push({ key: `${id} left`, id, ghost: "stopped", epoch, h: FOLDED });
   const nodes = {}, bodies = [];
   const bottoms = Array(columns).fill(TOP);
   const lay = (items, x, y, last, name) => {
@@ -102,7 +102,7 @@ function places(state, width, chosen, room = 0, whole = "", compact = false) {
       y += h + (item.folded || item.ghost ? 4 : 8);
       if (item.key === open && !chosen.startsWith("@")) y += last && item === items.at(-1) ? Math.max(0, room - BELOW) : room;
     }
-    if (hidden) { bodies.push({ key: `more ${name}`, more: name, note: `and ${hidden} more that run`, x, y, w, h: 20 }); y += 24; }
+    if (hidden) { bodies.push({ key: `more ${name}`, more: name, note: `and ${hidden} more running`, x, y, w, h: 20 }); y += 24; }
     return y;
   };
   names.forEach((name, i) => {
@@ -116,7 +116,7 @@ function places(state, width, chosen, room = 0, whole = "", compact = false) {
   let next = Math.max(...bottoms);
   if (away.length) {
     next += 10;
-    bodies.push({ key: "away", note: "on no node", across: columns * (w + GAP) - GAP, x: -10, y: next + 4, w, h: 20 });
+    bodies.push({ key: "away", note: "not placed", across: columns * (w + GAP) - GAP, x: -10, y: next + 4, w, h: 20 });
     away.sort((a, b) => inOrder(a.id, b.id)); // over the whole width: they belong to no column
     const top = next + 28, share = Math.ceil(away.length / columns);
     for (let i = 0; i * share < away.length; i++)

@@ -8,7 +8,7 @@ class SandboxBody {
 
   /** Draw it, unless all that it shows is as before. */
   draw({ id, one, processes, rows, folded, w, h }, { chosen, marks, moves, samples, now }) {
-    const load = samples.figure("sandbox", id, 1, now), hot = load >= HOT ? `cpu ${Math.round(load * 100)} %` : "";
+    const load = samples.figure("sandbox", id, 1, now), hot = load >= HOT ? `CPU ${Math.round(load * 100)} %` : "";
     const drawn = [one, processes, rows, folded, w, h, chosen.split("/")[0] === id ? chosen : "", marks?.[id], hot];
     if (drawn.every((part, i) => part === this.drawn[i])) return;
     Object.assign(this, { drawn, chosen, marks: marks?.[id], moves });
@@ -28,7 +28,7 @@ class SandboxBody {
   /** What its processes do, in the line of the title, which leaves so much room. */
   summary(id, processes, w, title) {
     const busy = processes.filter(process => process.status !== "up").length;
-    const told = busy ? `${busy} of ${processes.length} do not run` : processes.filter(process => process.value !== undefined)
+    const told = busy ? `${busy} of ${processes.length} not running` : processes.filter(process => process.value !== undefined)
       .map(process => `${process.name} ${process.value}`).join(", ") || `${processes.length} processes`;
     const room = Math.floor((w - 20 - id.length * 8) / 5.8);
     if (room >= Math.min(told.length, 20)) this.sheet.put("folded", "text", { class: "small soft", x: 20 + id.length * 8, y: 17 }, shorten(told, room), title);
@@ -55,7 +55,7 @@ class SandboxBody {
     const { id, name, status, value, restarts, pid } = process, known = this.sheet.kept.get(id), chosen = this.chosen === id;
     const look = `${status} ${value} ${restarts} ${pid} ${x} ${y} ${chosen}`;
     if (known?.dataset.look === look) { this.sheet.used.add(id); return; }
-    const words = [name, value ?? (status === "up" ? "runs" : status), restarts ? `restarted ${restarts} times` : ""].filter(Boolean).join(", ");
+    const words = [name, value ?? (status === "up" ? "running" : status), restarts ? `restarted ${restarts} times` : ""].filter(Boolean).join(", ");
     const made = this.sheet.put(id, "rect", { ...thing(id, this.chosen, words, ["cell", status === "died" ? "died" : `p-${status}`]),
       "data-look": look, "data-pid": pid ?? "", "data-status": status, x, y, width: CELL - 3, height: CELL - 3 });
     if (known && pid && this.pids.get(id) !== pid && this.moves && !still.matches)
@@ -67,7 +67,7 @@ class SandboxBody {
     const key = process.id, supervisor = process.type === "supervisor";
     const value = process.status === "up" ? process.value ?? "" : "", name = process.name;
     const note = [NOTES[process.status] || "", process.restarts && process.status === "up" ? `↻ ${process.restarts}` : "",
-      supervisor ? process.strategy ?? "" : "", process.mailbox ? `${process.mailbox} wait` : ""].filter(Boolean).join("  ");
+      supervisor ? process.strategy ?? "" : "", process.mailbox ? `${process.mailbox} queued` : ""].filter(Boolean).join("  ");
     const said = this.marks?.[name], [word, sign] = MARKED[said] ?? [""];
     const most = w - x - 12 - (note ? 14 + note.length * 6 : 0) - (said ? 32 + word.length * 5.8 : 0);
     const natural = supervisor ? 24 + name.length * 7 : Math.max(118, 44 + (name.length + value.length) * 6.8);

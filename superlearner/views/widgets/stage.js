@@ -55,9 +55,9 @@ function render({ model, el }) {
       $.speed = make("select", { "aria-label": "Speed", onchange: () => { view.speed = Number($.speed.value); } },
         ...SPEEDS.map(speed => make("option", { value: speed, selected: speed === 1 }, `${speed}×`))),
       $.spans = make("span", { class: "spans", role: "group", "aria-label": "Length of the time axis" })),
-    $.time = make("div", { class: "time", role: "slider", tabindex: 0, "aria-label": "Moment", "aria-keyshortcuts": "Plus - Escape" }, axis),
+    $.time = make("div", { class: "time", role: "slider", tabindex: 0, "aria-label": "Time", "aria-keyshortcuts": "Plus - Escape" }, axis),
     $.figures = make("div"),
-    make("div", { class: "told" }, make("div", { class: "reel" }, $.log = make("ul", { class: "log", "aria-label": "What happened" })),
+    make("div", { class: "told" }, make("div", { class: "reel" }, $.log = make("ul", { class: "log", "aria-label": "Events" })),
       $.wrong = make("ul", { class: "wrong", "aria-label": "Alerts and faults" })),
     make("div", { class: "charts" }), $.placement = make("div"), $.tables = make("div"));
   root.dataset.part = model.get("part") ?? "";
@@ -169,7 +169,7 @@ function render({ model, el }) {
   const pressed = () => performance.now() - view.pressed < PRESSED;
   function drawStage() {
     if (!widths.get(root) || pressed()) return;
-    const at = now(), glance = lost() && !view.state.ended ? { text: view.kernelEnded ? "The kernel has ended." : "Reconnecting …" } : view.state.glance, left = Math.max(1, Math.ceil((glance.until ?? at) - at));
+    const at = now(), glance = lost() && !view.state.ended ? { text: view.kernelEnded ? "The kernel has stopped." : "Reconnecting …" } : view.state.glance, left = Math.max(1, Math.ceil((glance.until ?? at) - at));
     root.classList.toggle("past", lost());
     say($.head, glance.text.replace("{left}", `${left} s`));
     say($.status, glance.text.replace(" in {left}", ""));
@@ -218,7 +218,7 @@ function render({ model, el }) {
   const folded = (summary, lines = []) => !lines.length ? "" : make("details", { ontoggle: ({ target }) => target.firstChild.scrollIntoView({ block: "nearest" }) },
     make("summary", {}, summary), ...lines.map(line => make("div", {}, line)));
   /** A line of the list. What is made where the old lines are known would keep them all, by what its button remembers. */
-  const lineOf = ([first, ...more]) => make("li", { "data-n": first.n, "data-of": more.length }, make("button", { title: "Show this moment", tabindex: -1, onclick: () => go(first.at, first.n) },
+  const lineOf = ([first, ...more]) => make("li", { "data-n": first.n, "data-of": more.length }, make("button", { title: "Go to this event", tabindex: -1, onclick: () => go(first.at, first.n) },
     clock(first.at, .001)), make("span", {}, first.say, folded("what it was doing", first.doing), folded(`and ${more.length} more`, more.slice(-LOG).map(({ say }) => say))));
   function log() {
     const shown = run.told(view.shown, LOG), key = shown.map(lines => `${lines[0].n}+${lines.length}`).join();
@@ -237,7 +237,7 @@ function render({ model, el }) {
     });
     $.log.querySelector("[tabindex='0']")?.setAttribute("tabindex", -1);
     $.log.querySelector("li:last-child button")?.setAttribute("tabindex", 0); // one Tab stop: the newest
-    if (!shown.length) $.log.append(make("li", { class: "soft" }, "Nothing has happened since this was opened."));
+    if (!shown.length) $.log.append(make("li", { class: "soft" }, "No events since this view was opened."));
   }
   function wrong() {
     const { alerts, faults, ended: over } = view.state, able = view.mode === "live" && !over && model.get("desk").buttons.length > 0;
@@ -246,9 +246,9 @@ function render({ model, el }) {
     $.wrong.dataset.key = key;
     const button = (name, target, label) => !able ? "" : make("button", { class: "framed", "data-action": name, onclick: () => press(name, target) }, label);
     $.wrong.replaceChildren(
-      ...faults.map(one => make("li", { "data-key": one.key }, make("span", {}, `In force: ${one.text}`), button("revert", one.key, "End"))),
+      ...faults.map(one => make("li", { "data-key": one.key }, make("span", {}, `Active fault: ${one.text}`), button("revert", one.key, "Revert"))),
       ...alerts.map(one => make("li", { "data-key": one.key, "data-known": Boolean(one.known) }, make("span", {}, `▲ ${one.text}`),
-        one.known ? make("span", { class: "soft" }, `${one.known} knows`) : button("acknowledge", one.key, "Acknowledge"))));
+        one.known ? make("span", { class: "soft" }, `acknowledged by ${one.known}`) : button("acknowledge", one.key, "Acknowledge"))));
   }
 
   // ---- What can be done, at the thing that is chosen. ------------------------------------------------------------
@@ -269,7 +269,7 @@ function render({ model, el }) {
     const old = !desk.turn || ["good", "quiet"].includes(desk.status.tone) && performance.now() - view.since > SAID + READ * desk.status.text.length;
     const asks = desk.armed, atThing = asks && ["Node", "Process", "Sandbox"].includes(asks.group); // there the question stands
     const advice = old || atThing && view.open ? view.state.glance.advice ?? "" : desk.status.text;
-    say($.advice, view.mode === "live" ? model.get("view").note || advice : ended() ? "Recorded." : "This is the past. Live returns to now.");
+    say($.advice, view.mode === "live" ? model.get("view").note || advice : ended() ? "Recorded." : "You are viewing the past. Press Live to return to the present.");
     $.advice.classList.toggle("wrong", desk.status.tone === "bad" && view.mode === "live");
     const waits = view.open && desk.for !== view.chosen && performance.now() - view.opened > BUSY;
     const why = whyOf(view.state.sandboxes[view.chosen] ?? {}); // the whole of it; in the picture there is little room
@@ -286,8 +286,8 @@ function render({ model, el }) {
       const name = view.chosen.replace("@", "").split("/").at(-1) || "root";
       const question = atThing ? [make("p", {}, desk.status.text), ...yes] : [];
       $.bar.replaceChildren(make("b", {}, name), ...(why && !question.length ? [make("p", {}, why)] : []), ...(question.length ? question : desk.for === view.chosen ? mine.map(one => buttonOf(one))
-        : waits ? [make("p", {}, "What can be done comes when the cell that runs has ended.")] : []));
-      $.bar.setAttribute("aria-label", `What to do with ${name}`);
+        : waits ? [make("p", {}, "Actions become available when the running cell finishes.")] : []));
+      $.bar.setAttribute("aria-label", `Actions for ${name}`);
       const again = had && root.querySelector(`.sure, [data-action="${had}"]`);
       if (again) again.focus(); else if (inside) { $.bar.focus(); view.enters ||= Boolean(had); } // they come back in a moment
     }
@@ -419,7 +419,7 @@ function render({ model, el }) {
   const kernel = model.widget_manager?.kernel, kernelIs = (_, status) => {
     if (ended() || view.kernelEnded || !KERNEL_ENDED.includes(status)) return;
     view.kernelEnded = Date.now() / 1000;
-    const note = "This is the last known state. Run the cell again for a live picture.";
+    const note = "This is the last known state. Run the cell again for a live view.";
     model.set("desk", { ...model.get("desk"), buttons: [], armed: null });
     model.set("past", note);
     model.set("view", { ...model.get("view"), changes: [], note });

@@ -84,17 +84,17 @@ class StageWidget(Picture):
 
     @property
     def state(self) -> dict[str, Any]:
-        """The newest moment."""
+        """The latest cluster state."""
         state: dict[str, Any] = self.view["state"]
         return state
 
     def text(self) -> str:
-        """Return the newest moment in words."""
+        """Return the latest state as text."""
         lines = [text(self.state), self.view.get("note"), predictions.told(self.marks)]
         return f"({origin(self.view['real'])}) " + "\n".join(filter(None, lines))
 
     def svg(self) -> str:
-        """Return the newest moment as a still picture."""
+        """Return the latest state as an SVG image."""
         return still(self.state, real=self.view["real"])
 
 
@@ -200,8 +200,8 @@ class StageBoard(Board):
 
     @property
     def feed(self) -> Part:
-        """The newest events."""
-        title = f"What happened to {self._only}" if self._only else "What happened"
+        """The most recent events."""
+        title = f"Events of {self._only}" if self._only else "Events"
         return self._part("feed", lambda _: feed(self._own_events(), real=self.real, title=title))
 
     def _part(
@@ -234,13 +234,13 @@ class StageBoard(Board):
         return super()._repr_mimebundle_(**kwargs)
 
     def watch(self, cluster: Any) -> None:
-        """Follow another cluster, with the charts."""
+        """Switch the stage and the charts to another cluster."""
         super().watch(cluster)
         if self._charts is not None:
             self._charts.watch(cluster)
 
     def retire(self, note: str) -> None:
-        """Stop being live, with the charts."""
+        """Stop updating the stage and the charts."""
         super().retire(note)
         if self._charts is not None:
             self._charts.retire(note)
@@ -248,12 +248,12 @@ class StageBoard(Board):
     def text(self) -> str:
         """Return everything that is shown, as text."""
         scores = self._record.scores(self._only)
-        placed = f"Why it is there:\n{placement.text(scores)}" if scores else ""
+        placed = f"Placement scores:\n{placement.text(scores)}" if scores else ""
         happened = feed(self._own_events(), real=self.real, limit=20).text()
         return "\n\n".join(filter(None, (self.stage.text(), placed, happened)))
 
     def close(self) -> None:
-        """End the threads, the subscription and the widgets, and a connection of its own. Safe to call twice."""
+        """Release the threads, subscription, widgets and any connection it opened. Safe to call twice."""
         if self._charts is not None:
             self._charts.close()
         super().close()
@@ -265,7 +265,7 @@ class StageBoard(Board):
     # -- Drawing: on the writer's thread -------------------------------------------------------------------
 
     def draw(self, snapshot: ClusterSnapshot) -> None:
-        """Send what has changed."""
+        """Send the changes to the browser."""
         if first := not self._begun:
             self._record, self._begun = Record(snapshot, only=self._only), True
         with self._lock:
@@ -339,12 +339,12 @@ class StageBoard(Board):
 
 
 class Dashboard(StageBoard):
-    """A live picture of a whole cluster, with buttons that act on it.
+    """A live view of a whole cluster, with buttons that act on it.
 
     Parameters
     ----------
     cluster
-        What `superlearner.connect()` or `superlearner.Cluster()` returned. It is not closed with the dashboard.
+        The result of `superlearner.connect()` or `superlearner.Cluster()`. Closing the dashboard leaves it open.
 
     >>> Dashboard(superlearner.connect())      # doctest: +SKIP
     """
@@ -393,7 +393,7 @@ class Dashboard(StageBoard):
 
 
 class SandboxPanel(StageBoard):
-    """The same for one sandbox: where it is, its processes, and what happens to it.
+    """A live view of one sandbox: its node, its processes and its events.
 
     Parameters
     ----------
@@ -409,15 +409,15 @@ class SandboxPanel(StageBoard):
 
 
 def sandbox_panel(sandbox: Any) -> SandboxPanel:
-    """Return the live panel of `sandbox`: its supervision tree, and what happens to it.
+    """Return the live panel of `sandbox`: its supervision tree and its events.
 
-    It stays live until its ``close()``, until the same panel is opened again, or until the kernel exits.
+    It stays live until ``close()`` is called, until the same panel is opened again, or until the kernel exits.
     """
     return SandboxPanel(sandbox)
 
 
 def watch(sandbox: Any) -> StageBoard:
-    """Display the live panel of `sandbox` here, without measurements and tables, and return it.
+    """Display the live panel of `sandbox` here, without charts and tables, and return it.
 
     Given a cluster, it shows all its nodes and sandboxes. Outside a notebook the panel's text is printed instead.
     """
@@ -430,12 +430,12 @@ def watch(sandbox: Any) -> StageBoard:
 
 
 def dashboard(subject: Any) -> Dashboard | RecordedDashboard:
-    """Return the dashboard of a cluster, or of a recorded run from its last moment back to its first.
+    """Return the dashboard of a cluster, or of a recorded run, opened at its end.
 
     Parameters
     ----------
     subject
-        A cluster, or what `superlearner.open_history` returned.
+        A cluster, or a recorded run from `superlearner.open_history`.
     """
     if isinstance(subject, History):
         return RecordedDashboard(subject)

@@ -2,8 +2,8 @@
 //: So many rows are shown; of more, the filter finds the others.
 const ROWS = 200;
 const COLUMNS = {
-  nodes: ["node", "state", "processor", "memory", "network", "loop delay", "sandboxes"],
-  sandboxes: ["sandbox", "state", "node", "epoch", "restarts", "calls", "latency", "processor", "memory"],
+  nodes: ["node", "state", "cpu", "memory", "network", "loop delay", "sandboxes"],
+  sandboxes: ["sandbox", "state", "node", "epoch", "restarts", "calls", "latency", "cpu", "memory"],
   processes: ["process", "sandbox", "node", "state", "value", "restarts", "messages"],
 };
 const ONE = { nodes: "node", sandboxes: "sandbox", processes: "process" };
@@ -31,7 +31,7 @@ function sandboxRows({ sandboxes }, samples, at) {
 
 function processRows({ processes, sandboxes }) {
   return Object.entries(processes).map(([key, { name, status, value, restarts = 0, mailbox = 0 }]) => ({ key,
-    cells: [cell(name), cell(key.split("/")[0]), cell(nodeOf(sandboxes[key.split("/")[0]])), cell(NOTES[status] || status), cell(value ?? null), cell(restarts), cell(mailbox || null, count => `${count} wait`)] }));
+    cells: [cell(name), cell(key.split("/")[0]), cell(nodeOf(sandboxes[key.split("/")[0]])), cell(NOTES[status] || status), cell(value ?? null), cell(restarts), cell(mailbox || null, count => `${count} queued`)] }));
 }
 
 /** The order of two rows by a column; what is unknown comes last either way. */
@@ -46,9 +46,9 @@ const wanted = filter => filter.toLowerCase().split(/\s+/).filter(Boolean).map(w
   const [column, ...text] = word.split(":");
   return !text.length ? { text: word } : ALL.has(column) ? { column, text: text.join(":") } : { text: word, unknown: column };
 }).filter(({ text }) => text);
-const meaning = asked => asked.length ? `Rows with ${asked.map(({ column, text }) => column ? `“${text}” as ${column}` : `“${text}”`).join(" and ")}.${
+const meaning = asked => asked.length ? `Rows matching ${asked.map(({ column, text }) => column ? `“${text}” in ${column}` : `“${text}”`).join(" and ")}.${
   asked.filter(({ unknown }) => unknown).map(({ unknown }) => ` There is no column “${unknown}”.`).join("")}`
-  : "A word, or a column and a word, as in state:failed or node:beta.";
+  : "Type a word, or column:word, such as state:failed or node:beta.";
 /** Whether a row of a table has all that is asked for. */
 const matches = (name, { cells }, asked) => asked.every(({ column, text }) =>
   cells.some((cell, i) => (!column || column === COLUMNS[name][i]) && cell.text.toLowerCase().includes(text)));
@@ -65,9 +65,9 @@ class Tables {
   constructor(id, choose, redraw, saveRun) {
     this.sorted = { nodes: [0, false], sandboxes: [0, false], processes: [1, false] };
     this.meaning = make("p", { class: "soft", id: `${id}-meaning` });
-    this.filter = make("input", { type: "search", placeholder: "Filter", "aria-label": "Show only rows with", "aria-describedby": this.meaning.id, oninput: redraw });
-    this.save = make("button", { class: "framed", title: "All that was measured of this run: Unix time, seconds, bytes, and percent of the processor", onclick: () => save("measurements.csv", "text/csv", this.samples.csv()) }, "Save measurements as CSV");
-    const whole = saveRun ? make("button", { class: "framed", title: "A file that plays what this page shows, in any browser", onclick: saveRun }, "Save run as a web page") : "";
+    this.filter = make("input", { type: "search", placeholder: "Filter", "aria-label": "Filter rows", "aria-describedby": this.meaning.id, oninput: redraw });
+    this.save = make("button", { class: "framed", title: "All metrics of this run, in Unix time, seconds, bytes and percent CPU", onclick: () => save("measurements.csv", "text/csv", this.samples.csv()) }, "Save metrics as CSV");
+    const whole = saveRun ? make("button", { class: "framed", title: "A standalone file that replays this run in any browser", onclick: saveRun }, "Save run as a web page") : "";
     this.tables = Object.entries(COLUMNS).map(([name, columns]) => {
       const heads = columns.map((column, i) => make("th", { scope: "col", class: classOf(column) }, make("button", { onclick: () => {
         const [by, down] = this.sorted[name];
@@ -100,7 +100,7 @@ class Tables {
         body.replaceChildren(...shown);
         if (body.contains(focus)) focus.focus();
       }
-      say(more, found.length > ROWS ? `and ${found.length - ROWS} more: filter to see them` : found.length ? "" : `No ${name}${asked.length || table.state ? " with this" : ""}.`);
+      say(more, found.length > ROWS ? `and ${found.length - ROWS} more: filter to see them` : found.length ? "" : `No ${name}${asked.length || table.state ? " match the filter" : ""}.`);
     }
   }
   /** Say how many rows there are in each state; return those in the chosen one. */
@@ -123,7 +123,7 @@ class Tables {
   /** The row of a thing, which stays the same element: it may have the focus. */
   row({ name, rows }, { key, cells }) {
     const row = rows.get(key) ?? make("tr", {}, ...COLUMNS[name].map((column, i) => i ? make("td", { class: classOf(column) })
-      : make("th", { scope: "row" }, make("button", { "data-key": key, title: "Show it above" }))));
+      : make("th", { scope: "row" }, make("button", { "data-key": key, title: "Select it on the stage" }))));
     cells.forEach(({ text }, i) => say(i ? row.children[i] : row.firstChild.firstChild, text));
     return row;
   }
