@@ -3,12 +3,13 @@
 ``@dataclass(frozen=True, slots=True)`` compiles six methods for each class, which took a third of the time to import
 this package. Here all classes share five of them, and `__init__` is compiled when it is first used.
 
-That takes a change to the private ``__dataclass_params__``. It is tried once at import; if this version of Python
-does not allow it, `immutable` uses the standard decorator, which is slower to import and otherwise the same.
+That relies on the private ``__dataclass_params__`` and ``_HAS_DEFAULT_FACTORY``. Both are tried once at import; if
+either has changed, `immutable` uses the standard decorator, which is slower to import and otherwise the same.
 """
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Callable
 from dataclasses import MISSING, FrozenInstanceError, dataclass, field, fields
 from operator import attrgetter
@@ -135,16 +136,10 @@ class _Init:
         return init if instance is None else init.__get__(instance)
 
 
-class _Factory:
-    """The default of a parameter whose field has a ``default_factory``; signatures show it."""
-
-    def __repr__(self) -> str:
-        return "<factory>"
-
-
 def _compiled_init(cls: Any) -> Any:
     """Return a function that sets the fields of `cls`."""
-    scope: dict[str, Any] = {"_factory": _Factory()}
+    # The placeholder that signatures show for a field with a ``default_factory``.
+    scope: dict[str, Any] = {"_factory": dataclasses._HAS_DEFAULT_FACTORY}  # type: ignore[attr-defined]  # noqa: SLF001
     parameters: dict[bool, list[str]] = {False: [], True: []}
     lines = []
     for each in fields(cls):

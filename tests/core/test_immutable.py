@@ -124,6 +124,11 @@ def test_objects_can_be_copied_and_pickled():
     assert pickle.loads(pickle.dumps(ticket)) == copy.deepcopy(ticket) == copy.copy(ticket) == ticket
 
 
+def test_it_falls_back_without_the_placeholder_for_default_factories(monkeypatch):
+    monkeypatch.delattr(dataclasses, "_HAS_DEFAULT_FACTORY")
+    assert not runpy.run_path(module.__file__)["OPTIMISED"]
+
+
 def test_a_field_added_since_an_object_was_pickled_gets_its_default(decorate):
     seat = object.__new__(_classes(decorate).Seat)
     seat.__setstate__([7, ["window"]])
