@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any, Literal, Self
+
+from pydantic import ConfigDict, model_validator
 
 from superlearner._util.immutable import immutable
 from superlearner.arsenal.operation import AwaitedCluster, Field, Params, Result, operation
@@ -218,6 +220,13 @@ class ResourceParams(Params):
 class CheckpointParams(Params):
     """When checkpoints are taken, and where copies are stored."""
 
+    model_config = ConfigDict(
+        json_schema_extra={
+            "if": {"properties": {"fsync": {"const": True}}, "required": ["fsync"]},
+            "then": {"properties": {"durability": {"const": "reply"}}, "required": ["durability"]},
+        }
+    )
+
     every: float | None = Field(1.0, ge=0.05, le=86_400, description="Interval in seconds; null: none.")
     messages: int | None = Field(
         None, ge=1, le=10**9, description="Number of messages between checkpoints; null: no limit."
@@ -228,6 +237,12 @@ class CheckpointParams(Params):
     fsync: bool = Field(
         default=False, description='Sync to disk before each reply; needs durability "reply".'
     )
+
+    @model_validator(mode="after")
+    def _check_fsync(self) -> Self:
+        if self.fsync and self.durability != "reply":
+            raise ValueError('fsync requires durability "reply"')
+        return self
 
 
 _WORD = "[A-Za-z_][A-Za-z0-9_]*"
@@ -362,7 +377,10 @@ async def restart_sandbox(cluster: AwaitedCluster, params: OneSandbox) -> Sandbo
     access="operate",
     timeout=60.0,
     dangerous=True,
-    errors=[NoSandbox, InvalidSpec, SandboxFailed, NoPlacement, NoQuorum, NoConnection],
+    errors={
+        **dict.fromkeys([NoSandbox, SandboxFailed, NoPlacement, NoQuorum, NoConnection]),
+        InvalidSpec: 409,
+    },
 )
 async def reset_sandbox(cluster: AwaitedCluster, params: OneSandbox) -> SandboxResult:
     """Discard the state of a failed or stopped sandbox and start it from scratch.
