@@ -13,6 +13,8 @@ from types import ModuleType
 
 #: Released path -> current path, both below ``superlearner``.
 MOVED = {
+    "arsenal.jupyter": "server.jupyter",
+    "cluster.client.cluster": "cluster.local.cluster",
     "core.alerts": "core.health.alerts",
     "core.faults": "core.link_faults",
     "core.picture": "core.snapshot",

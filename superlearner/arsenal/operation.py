@@ -30,7 +30,7 @@ from superlearner.errors import SuperlearnerError
 
 Method = Literal["GET", "POST", "PUT", "PATCH", "DELETE"]
 METHODS: tuple[str, ...] = get_args(Method)
-#: The cluster passed to operations: a `Manager` with ``asynchronous=True``, untyped because its methods are awaited.
+#: The cluster passed to operations: a `Manager` with ``asynchronous=True``; untyped, as managers import this package.
 AwaitedCluster = Any
 Execute = Callable[[Any, Any], Awaitable[Any]]
 #: Methods that are idempotent by the HTTP standard.

@@ -4,19 +4,33 @@ from __future__ import annotations
 
 import getpass
 import inspect
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Coroutine, Iterator
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any, Protocol, TypeVar
 
+from superlearner._util.call_mode import HasMode, Mode, awaitable_if_async
 from superlearner.arsenal import registry as registries
 from superlearner.arsenal.access import Caller
 from superlearner.arsenal.errors import InvalidParameters, NoOperation
-from superlearner.arsenal.operation import Operation
+from superlearner.arsenal.operation import AwaitedCluster, Operation
 from superlearner.arsenal.pipeline import run_operation
 from superlearner.arsenal.remote_operations import OperationTable, answer, to_offer
 
-if TYPE_CHECKING:
-    from superlearner.cluster.client.manager import Manager
+T = TypeVar("T")
+
+
+class OperationRunner(Protocol):
+    """What `Ops` needs from a manager."""
+
+    @property
+    def asynchronous(self) -> bool:
+        """Whether `run` returns an awaitable."""
+
+    def awaited(self) -> AwaitedCluster:
+        """Return the asynchronous manager that operations receive."""
+
+    def run(self, work: Coroutine[Any, Any, T]) -> T:
+        """Run `work` on the manager's event loop; an asynchronous manager returns it to be awaited."""
 
 
 def user() -> str:
@@ -27,7 +41,7 @@ def user() -> str:
         return "somebody"
 
 
-class Ops:
+class Ops(HasMode[Mode]):
     """Every operation as a method. Parameters are given by name; those in the path also by position.
 
     With an asynchronous cluster, the methods return awaitables. Operations registered by other processes are looked up
@@ -38,7 +52,7 @@ class Ops:
     >>> print(cluster.ops)                                    # doctest: +SKIP
     """
 
-    def __init__(self, cluster: Manager) -> None:
+    def __init__(self, cluster: OperationRunner) -> None:
         self._cluster = cluster
         self._table = OperationTable(registries.shared())
 
@@ -62,15 +76,17 @@ class Ops:
         lines = [f"{o.name:<28} {o.access:<8} {o.summary}" for o in self]
         return "\n".join(["Operations of this cluster; help(cluster.ops.NAME) tells more.", *lines])
 
-    def learn(self) -> Any:
+    @awaitable_if_async
+    def learn(self) -> Ops[Mode]:
         """Load the operations that other processes have registered in the cluster; return all operations."""
         return self._cluster.run(self._learn())
 
-    async def _learn(self) -> Ops:
+    async def _learn(self) -> Ops[Mode]:
         await self._table.learn(self._cluster.awaited())
         return self
 
-    def register(self, operation: Operation, *, replace: bool = False) -> Any:
+    @awaitable_if_async
+    def register(self, operation: Operation, *, replace: bool = False) -> Operation:
         """Add an operation to this process and to all interfaces of the cluster; its route exists when this returns.
 
         The operation always runs in this process, as code of a notebook cell exists nowhere else. It stays until
@@ -112,7 +128,8 @@ class Ops:
             raise
         return operation
 
-    def remove(self, name: str) -> Any:
+    @awaitable_if_async
+    def remove(self, name: str) -> None:
         """Remove an operation registered here, also from all interfaces of the cluster.
 
         Raises
@@ -127,7 +144,7 @@ class Ops:
         await self._cluster.awaited().offers.withdraw(name)
 
 
-def method(operation: Operation, cluster: Manager) -> Callable[..., Any]:
+def method(operation: Operation, cluster: OperationRunner) -> Callable[..., Any]:
     """Return an operation as a method of a cluster, with its signature and docstring."""
     signature = signature_of(operation)
 

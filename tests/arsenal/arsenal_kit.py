@@ -24,11 +24,11 @@ from click.testing import CliRunner
 
 import superlearner as sl
 from superlearner.arsenal import Operation
-from superlearner.arsenal.http.server import Server
 from superlearner.arsenal.http.tokens import read
 from superlearner.arsenal.json_output import to_json
 from superlearner.cli.app import main
 from superlearner.cluster.local.running import connect
+from superlearner.server.standalone import Server
 
 Json = Any
 _ids = itertools.count(1)

@@ -11,11 +11,11 @@ import pytest
 from arsenal_kit import BASE, Running
 from strangers import OTHER_SITES, ROUTES, VERBS, asking, everywhere
 
-from superlearner.arsenal import jupyter as jupyter_face
 from superlearner.arsenal import shared
 from superlearner.arsenal.access import LEVELS, Token
 from superlearner.arsenal.http.context import Limits
 from superlearner.arsenal.http.tokens import read, write
+from superlearner.server import jupyter as jupyter_face
 
 
 @pytest.fixture(scope="module")

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import ast
+import re
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from functools import cache
+from graphlib import TopologicalSorter
+from itertools import accumulate
 from pathlib import Path
 
 import pytest
@@ -19,25 +22,25 @@ PACKAGE = ROOT / "superlearner"
 #: the highest of its names lives.
 FLOORS = (
     "_util.node_names", "errors", "_util", "setting", "config",
-    "core", "otp", "sandbox", "cluster", "superlearner", "arsenal", "views", "testing", "examples", "teaching", "cli",
-    "__main__",
+    "core", "otp", "sandbox", "arsenal", "cluster", "superlearner", "testing", "views", "server", "examples",
+    "teaching", "cli", "__main__",
 )  # fmt: skip
 
 #: The rooms of `superlearner.cluster`, one for each OS process: each may import those before it.
 ROOMS = ("wire", "storage", "client", "node", "control", "local")
 
-#: The ways up that a person's own objects open: module -> what it may import from above itself, and why.
-DOORS = {
-    "superlearner.cluster.client.manager": (
-        "superlearner.arsenal",  # cluster.ops
-        "superlearner.views.display",  # what a notebook shows of it
-    ),
-    "superlearner.arsenal.http.dashboard": ("superlearner.views",),  # the page that it serves
-    "superlearner.views.panels.sweep_point": ("superlearner.testing.virtual",),  # the cluster of each point
-    "superlearner.otp.tracing": ("superlearner.views.text.sequence_diagram",),
-    "superlearner.cluster.client.sandbox": ("superlearner.views.display",),
-    "superlearner.cluster.client.history": ("superlearner.views.display",),
+#: Imports that still point up, as (importer, imported).
+PENDING = {
+    ("superlearner.arsenal.http.server", "superlearner.server.standalone"),
+    ("superlearner.arsenal.error_responses", "superlearner.cluster.wire.offers"),
+    ("superlearner.arsenal.remote_operations", "superlearner.cluster.wire.offers"),
 }
+
+#: The only exemption from the layers: IPython's display hooks may import the view that renders their object.
+DISPLAY_HOOK = re.compile(r"_repr_\w+_|_ipython_display_")
+
+#: The subpackages of these packages are groups by subject, not layers, and may import each other.
+UNLAYERED = {"superlearner.core", "superlearner.sandbox", "superlearner.teaching", "superlearner.views"}
 
 #: The helpers that `core` may use.
 PURE_UTILITIES = tuple(
@@ -69,10 +72,20 @@ def dotted(path: Path) -> str:
     return ".".join(parts[:-1] if parts[-1] == "__init__" else parts)
 
 
-def imported(path: Path) -> Iterator[tuple[str, int]]:
+def outside_display_hooks(node: ast.AST) -> Iterator[ast.AST]:
+    """Yield `node` and its descendants, skipping the bodies of display hooks."""
+    yield node
+    if not (isinstance(node, ast.FunctionDef) and DISPLAY_HOOK.fullmatch(node.name)):
+        for child in ast.iter_child_nodes(node):
+            yield from outside_display_hooks(child)
+
+
+def imported(
+    path: Path, walk: Callable[[ast.AST], Iterator[ast.AST]] = ast.walk
+) -> Iterator[tuple[str, int]]:
     """Yield every module that `path` imports anywhere, also inside functions, with the line."""
     package = dotted(path) if path.name == "__init__.py" else dotted(path).rpartition(".")[0]
-    for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
+    for node in walk(ast.parse(path.read_text(encoding="utf-8"))):
         if isinstance(node, ast.Import):
             yield from ((alias.name, node.lineno) for alias in node.names)
         elif isinstance(node, ast.ImportFrom):
@@ -92,6 +105,16 @@ def is_module(name: str) -> bool:
     return name.startswith("superlearner.") and (path.with_suffix(".py").exists() or path.is_dir())
 
 
+@cache
+def dependencies(path: Path) -> list[tuple[str, int]]:
+    """Return the package's own modules that `path` imports outside display hooks, with the line."""
+    return [
+        (name, line)
+        for name, line in imported(path, outside_display_hooks)
+        if name.split(".")[0] == "superlearner" and (dotted(path), name) not in PENDING
+    ]
+
+
 @pytest.mark.parametrize("path", MODULES, ids=lambda p: str(p.relative_to(PACKAGE)))
 def test_imports_point_down_only(path: Path):
     if path == PACKAGE / "__init__.py":
@@ -99,14 +122,24 @@ def test_imports_point_down_only(path: Path):
     here = dotted(path)
     upward = [
         f"line {line}: {name}"
-        for name, line in imported(path)
-        if name.split(".")[0] == "superlearner"
-        and (
-            floor(name) > floor(here) or (floor(name) == floor(here) and len(ROOMS) > room(name) > room(here))
-        )
-        and not name.startswith(DOORS.get(here, ()))
+        for name, line in dependencies(path)
+        if floor(name) > floor(here) or (floor(name) == floor(here) and len(ROOMS) > room(name) > room(here))
     ]
     assert not upward, f"{dotted(path)} imports from above itself: {upward}"
+
+
+def test_packages_import_each_other_without_cycles():
+    graph: dict[str, set[str]] = {}
+    packages = {dotted(path) for path in MODULES if path.name == "__init__.py"}
+    for path in MODULES:
+        for name, _ in dependencies(path):
+            # Attribute the import to the two sibling packages at which the names diverge.
+            here, there = (accumulate(each.split("."), "{}.{}".format) for each in (dotted(path), name))
+            importer, target = next(((a, b) for a, b in zip(here, there, strict=False) if a != b), ("", ""))
+            if {importer, target} <= packages and importer.rpartition(".")[0] not in UNLAYERED:
+                graph.setdefault(importer, set()).add(target)
+    assert "superlearner.core" in graph["superlearner.cluster"]
+    TopologicalSorter(graph).prepare()  # raises CycleError, which names the packages
 
 
 @pytest.mark.parametrize("path", sorted((PACKAGE / "testing").rglob("*.py")), ids=lambda p: p.stem)

@@ -9,7 +9,7 @@ import json
 import logging
 from collections.abc import Awaitable, Callable, Hashable, Iterator
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from superlearner._util.immutable import immutable
 from superlearner.arsenal.access import RateLimit
@@ -20,9 +20,6 @@ from superlearner.arsenal.registry import Registry
 from superlearner.arsenal.remote_operations import OperationTable
 from superlearner.arsenal.routes import Match
 from superlearner.errors import ClusterClosed, ClusterNotFound, ClusterSilent, SuperlearnerError
-
-if TYPE_CHECKING:
-    from superlearner.cluster.client.manager import Manager
 
 logger = logging.getLogger(__name__)
 #: Errors after which a new connection to the cluster is needed.
@@ -58,7 +55,7 @@ class ClusterConnection:
         Returns a connected, asynchronous manager; raises `ClusterNotFound` if there is no cluster.
     """
 
-    def __init__(self, connect: Callable[[], Awaitable[Manager]]) -> None:
+    def __init__(self, connect: Callable[[], Awaitable[AwaitedCluster]]) -> None:
         self._connect = connect
         self._cluster: AwaitedCluster = None
         self._opening = asyncio.Lock()

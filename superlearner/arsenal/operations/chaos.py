@@ -7,7 +7,6 @@ from typing import Annotated, Any, Literal
 from superlearner.arsenal.json_output import as_json
 from superlearner.arsenal.operation import AwaitedCluster, Field, Params, Result, operation
 from superlearner.arsenal.operations.cluster import NoParams
-from superlearner.cluster.client.chaos import Fault
 from superlearner.core.link_faults import FaultRecord
 from superlearner.errors import (
     InvalidSpec,
@@ -145,8 +144,8 @@ Lasting = PauseNode | PauseSandbox | Partition | Cut | Delay | Slow | Drop | Fla
 _WRONG = (InvalidSpec, UnknownNode, NoSandbox, Unsupported)
 
 
-def record(fault: Fault) -> FaultRecord:
-    """Return the record of a fault, with JSON values."""
+def record(fault: Any) -> FaultRecord:
+    """Return the record of a fault returned by ``cluster.chaos``, with JSON values."""
     return FaultRecord(fault.id, fault.kind, as_json(fault.detail, "the fault"), fault.at)
 
 

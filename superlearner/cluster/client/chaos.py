@@ -6,10 +6,11 @@ import asyncio
 import inspect
 import random
 import signal
-from collections.abc import Coroutine, Generator, Iterable, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Generator, Iterable, Mapping, Sequence
 from contextlib import suppress
-from typing import Any, Self
+from typing import Any, Concatenate, Self, cast
 
+from superlearner._util.call_mode import Async, HasMode, ModalMethod, Mode, P, awaitable_if_async
 from superlearner.cluster.client.sandbox import Sandbox
 from superlearner.cluster.client.session import Session
 from superlearner.cluster.client.validation import check_names, split_target
@@ -33,7 +34,7 @@ class _AwaitedSession:
         return work
 
 
-class Fault:
+class Fault(HasMode[Mode]):
     """An active fault: `revert` ends it, and so does the end of a ``with`` block.
 
     >>> with cluster.chaos.cut("alpha", "beta"):     # doctest: +SKIP
@@ -54,6 +55,7 @@ class Fault:
     def __repr__(self) -> str:
         return f"<Fault {self.id}: {self.detail}>"
 
+    @awaitable_if_async
     def revert(self) -> bool:
         """End the fault, and return once it has no effect; False if it had ended already."""
         return self._session.run(self._revert())
@@ -71,14 +73,14 @@ class Fault:
 class Injection:
     """A fault to be injected by asynchronous code: ``await`` it, or use it in ``async with``."""
 
-    def __init__(self, work: Coroutine[Any, Any, Fault]) -> None:
+    def __init__(self, work: Coroutine[Any, Any, Fault[Async]]) -> None:
         self._work = work
-        self._fault: Fault | None = None
+        self._fault: Fault[Async] | None = None
 
-    def __await__(self) -> Generator[Any, None, Fault]:
+    def __await__(self) -> Generator[Any, None, Fault[Async]]:
         return self._work.__await__()
 
-    async def __aenter__(self) -> Fault:
+    async def __aenter__(self) -> Fault[Async]:
         self._fault = await self._work
         return self._fault
 
@@ -87,7 +89,12 @@ class Injection:
         await self._fault._revert()  # noqa: SLF001 - it is this module's
 
 
-class Chaos:
+def _injection_if_async(method: Callable[Concatenate[Any, P], Fault]) -> ModalMethod[P, Fault, Injection]:
+    """Declare that on an asynchronous cluster the method returns an `Injection`."""
+    return cast("ModalMethod[P, Fault, Injection]", method)
+
+
+class Chaos(HasMode[Mode]):
     """Injects faults into a cluster, as ``cluster.chaos``.
 
     Lasting faults (all but the kills) return a `Fault`. They are listed by `faults`, and end with `Fault.revert`,
@@ -103,15 +110,18 @@ class Chaos:
 
     # -- Killing -------------------------------------------------------------------------------------
 
-    def kill_process(self, target: str, reason: Any = "kill") -> Any:
+    @awaitable_if_async
+    def kill_process(self, target: str, reason: Any = "kill") -> None:
         """Kill one process, named ``"sandbox/process"``; its supervisor restarts it by its rules."""
         sandbox, process = split_target(target)
         return Sandbox(self._session, sandbox).kill(process, reason)
 
+    @awaitable_if_async
     def kill_sandbox(self, id: str) -> int:
         """Kill the OS process of a sandbox with SIGKILL and return its pid; its instance restarts it."""
         return self._ask("signal_sandbox", sandbox=id, number=int(signal.SIGKILL))
 
+    @awaitable_if_async
     def kill_node(self, node: str) -> int:
         """Kill a node's worker process with SIGKILL, wait until the control plane detects the loss, and return its
         pid.
@@ -121,6 +131,7 @@ class Chaos:
         """
         return self._ask("signal_node", node=node, number=int(signal.SIGKILL))
 
+    @awaitable_if_async
     def kill_scheduler(self) -> None:
         """Kill the scheduler's process with SIGKILL; returns when a new one answers.
 
@@ -133,6 +144,7 @@ class Chaos:
 
     # -- Pausing -------------------------------------------------------------------------------------
 
+    @_injection_if_async
     def pause_node(self, node: str, seconds: float | None = None) -> Fault:
         """Freeze a node's worker process with SIGSTOP, for `seconds` or until the fault ends.
 
@@ -141,12 +153,14 @@ class Chaos:
         """
         return self._inject("pause_node", node=node, seconds=seconds)
 
+    @_injection_if_async
     def pause_sandbox(self, id: str, seconds: float | None = None) -> Fault:
         """Freeze the OS process of a sandbox, for `seconds` or until the fault ends."""
         return self._inject("pause_sandbox", sandbox=id, seconds=seconds)
 
     # -- Links ---------------------------------------------------------------------------------------
 
+    @_injection_if_async
     def partition(self, groups: Iterable[Iterable[str]]) -> Fault:
         """Cut all links between the groups, such as ``[["alpha"], ["beta", "gamma"]]``.
 
@@ -168,6 +182,7 @@ class Chaos:
             )
         return self._inject("partition", groups=sides)
 
+    @_injection_if_async
     def cut(self, a: str, b: str, *, one_way: bool = False) -> Fault:
         """Cut the link between two endpoints: connections stay open, but no data passes until the fault ends.
 
@@ -175,16 +190,19 @@ class Chaos:
         """
         return self._inject("cut", a=a, b=b, one_way=one_way)
 
+    @_injection_if_async
     def delay(
         self, a: str, b: str, seconds: float, *, jitter: float = 0.0, one_way: bool = False, seed: int = 0
     ) -> Fault:
         """Delay each message between two endpoints by `seconds`, plus a random part of `jitter`."""
         return self._inject("delay", a=a, b=b, seconds=seconds, jitter=jitter, one_way=one_way, seed=seed)
 
+    @_injection_if_async
     def slow(self, a: str, b: str, bytes_per_second: float, *, one_way: bool = False) -> Fault:
         """Limit the bandwidth between two endpoints, in each direction."""
         return self._inject("slow", a=a, b=b, bytes_per_second=bytes_per_second, one_way=one_way)
 
+    @_injection_if_async
     def drop(self, a: str, b: str, probability: float, *, one_way: bool = False, seed: int = 0) -> Fault:
         """Drop each message between two endpoints with a probability.
 
@@ -194,6 +212,7 @@ class Chaos:
         """
         return self._inject("drop", a=a, b=b, probability=probability, one_way=one_way, seed=seed)
 
+    @_injection_if_async
     def flap(
         self, a: str, b: str, *, cut_for: float = 1.0, open_for: float = 1.0, one_way: bool = False
     ) -> Fault:
@@ -202,14 +221,17 @@ class Chaos:
 
     # -- Ending --------------------------------------------------------------------------------------
 
+    @awaitable_if_async
     def heal(self) -> list[str]:
         """End every fault, also those of other clients; return their ids once none has an effect."""
         return self._ask("heal")
 
-    def faults(self) -> list[Fault]:
+    @awaitable_if_async
+    def faults(self) -> list[Fault[Mode]]:
         """Return the active faults, oldest first."""
         return self._session.run(self._faults())
 
+    @awaitable_if_async
     def run(self, schedule: Sequence[tuple[float, str, Any]], seed: int = 0) -> list[tuple[float, str, Any]]:
         """Inject faults on a schedule, then heal; returns when that is done.
 
@@ -232,7 +254,7 @@ class Chaos:
         check_seed(seed)
         return self._session.run(self._run([_checked(step) for step in schedule], seed))
 
-    async def _faults(self) -> list[Fault]:
+    async def _faults(self) -> list[Fault[Mode]]:
         return [Fault(self._session, record) for record in await self._session.transport.ask_exempt("faults")]
 
     async def _run(
@@ -275,7 +297,7 @@ class Chaos:
         work = self._injected(kind, detail)
         return Injection(work) if self._session.asynchronous else self._session.run(work)
 
-    async def _injected(self, kind: str, detail: dict[str, Any]) -> Fault:
+    async def _injected(self, kind: str, detail: dict[str, Any]) -> Fault[Any]:
         return Fault(
             self._session, await self._session.transport.ask_exempt("inject", kind=kind, detail=detail)
         )

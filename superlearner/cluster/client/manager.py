@@ -9,9 +9,10 @@ from collections.abc import Callable, Coroutine, Generator, Mapping
 from dataclasses import fields
 from datetime import timedelta
 from functools import cached_property
-from typing import Any, NoReturn, Self, get_args
+from typing import TYPE_CHECKING, Any, NoReturn, Self, TypeVar, cast, get_args, overload
 
 from superlearner import setting
+from superlearner._util.call_mode import Async, Blocking, HasMode, Mode, awaitable_if_async
 from superlearner._util.signatures import options_of, shows
 from superlearner.cluster.client import new_actor, validation
 from superlearner.cluster.client.actor import Actor
@@ -51,12 +52,16 @@ from superlearner.sandbox.host.actor import ActorClass, Describe, actor_applicat
 from superlearner.sandbox.host.held_actors import held_actors
 from superlearner.sandbox.pickling import payload
 
+if TYPE_CHECKING:
+    from superlearner.arsenal import Ops
+
+T = TypeVar("T")
 #: Seconds that an actor has to describe itself; then its stored application does.
 _DESCRIBED_WITHIN = 1.0
 _OPTIONS = tuple(field.name for field in fields(SandboxSpec) if field.name not in {"id", "application"})
 
 
-class Manager:
+class Manager(HasMode[Mode]):
     """Manages sandboxes; the base of `Cluster`, `LocalSandboxManager` and `DualSandboxManager`."""
 
     #: Whether its nodes and sandboxes are OS processes, not simulated ones.
@@ -73,7 +78,7 @@ class Manager:
         self._session = session
         session.manager = type(self)
         #: Fault injection: `superlearner.cluster.client.chaos.Chaos`.
-        self.chaos = Chaos(session)
+        self.chaos: Chaos[Mode] = Chaos(session)
         #: Handlers that clients run for each other: `superlearner.cluster.client.offers.Offers`.
         self.offers = Offers(session)
         #: What all views look at: `superlearner.cluster.client.live_snapshot.LivePicture`.
@@ -124,16 +129,19 @@ class Manager:
     async def __aexit__(self, *_: object) -> None:
         await self._session.close()
 
-    def close(self) -> Any:
+    @awaitable_if_async
+    def close(self) -> None:
         """Close the connection; stop a local cluster that this object started, with all its sandboxes."""
-        return self._session.close() if self.asynchronous else self._session.close_blocking()
+        return cast("None", self._session.close()) if self.asynchronous else self._session.close_blocking()
 
     # -- Monitoring ----------------------------------------------------------------------------------
 
+    @awaitable_if_async
     def status(self) -> ClusterStatus:
         """Return a summary: nodes, health, quorum."""
         return self._session.ask("status")
 
+    @awaitable_if_async
     def snapshot(self) -> ClusterSnapshot:
         """Return one moment of everything: nodes, sandboxes, process trees, groups, faults and alerts.
 
@@ -146,10 +154,12 @@ class Manager:
         """
         return self._session.ask("snapshot")
 
+    @awaitable_if_async
     def nodes(self) -> list[NodeInfo]:
         """Return all nodes by name, including those that are down."""
         return self._session.ask("nodes")
 
+    @awaitable_if_async
     def sandboxes(self, node: str | None = None, status: str | None = None) -> list[SandboxInfo]:
         """Return the sandboxes by id, optionally of one node or one status; a node that has not joined has none.
 
@@ -162,20 +172,22 @@ class Manager:
             choice(status, "status", get_args(SandboxStatus))
         return self._session.ask("sandboxes", node=node, status=status)
 
-    def sandbox(self, id: str) -> Sandbox:
+    def sandbox(self, id: str) -> Sandbox[Mode]:
         """Return a handle to a sandbox; its methods raise `NoSandbox` if there is none with that id."""
         if not isinstance(id, str):
             raise InvalidSpec(f"The sandbox id {id!r} is not valid: write a text such as 'shop-1'.")
         self._session.state_warnings.watch(id)
         return Sandbox(self._session, id)
 
+    @awaitable_if_async
     def whereis(self, target: str) -> Location | None:
         """Return the location of a sandbox or of a named process ``"sandbox/process"``; None if it does not run."""
         if not isinstance(target, str):
             raise InvalidSpec(f'{target!r} names nothing: write "sandbox", or "sandbox/process".')
         return self._session.run(self._whereis(target))
 
-    def explain_placement(self, what: Any = None, **options: Any) -> list[PlacementRow]:
+    @awaitable_if_async
+    def explain_placement(self, /, what: Any = None, **options: Any) -> list[PlacementRow]:
         """Return the scores by which a sandbox would be placed now, best node first.
 
         Parameters
@@ -191,6 +203,7 @@ class Manager:
             as_application(what)  # raises the same error as create_sandbox
         return self._session.ask("explain", spec=_spec("explained", b"", options))
 
+    @awaitable_if_async
     def events(
         self,
         since: int = 0,
@@ -210,26 +223,32 @@ class Manager:
         validate_filter(since, kind, limit)
         return self._session.ask("events", since=since, kind=kind, sandbox=sandbox, node=node, limit=limit)
 
+    @awaitable_if_async
     def story(self, sandbox: str) -> Story:
         """Return the events of a sandbox and their causes elsewhere, by time; print the result to read it."""
         return self._session.run(self._story(self.sandbox(sandbox).id))
 
+    @awaitable_if_async
     def survey(self, timeout: float = 3.0) -> dict[str, NodeSurvey]:
         """Return what runs on each node, asked in parallel; a node that does not answer in time is marked as such."""
         return self._session.ask("survey", timeout=seconds(timeout))
 
+    @awaitable_if_async
     def metrics(self) -> dict[str, list[dict[str, Any]]]:
         """Return the newest samples of each node, oldest first (by default 100, one every 2 s)."""
         return self._session.ask("metrics")
 
+    @awaitable_if_async
     def health(self) -> ClusterScore:
         """Return health scores from 0 to 100 for the cluster, its nodes and its sandboxes, with advice."""
         return self._session.ask("health")
 
+    @awaitable_if_async
     def bottlenecks(self) -> Bottlenecks:
         """Return the resources of nodes and sandboxes that are nearly exhausted or have a queue."""
         return self._session.ask("bottlenecks")
 
+    @awaitable_if_async
     def alerts(self, state: AlertState | None = None) -> list[Alert]:
         """Return the alerts that are pending or firing, then the newest resolved ones.
 
@@ -240,6 +259,7 @@ class Manager:
             choice(state, "state", get_args(AlertState))
         return self._session.run(self._alerts(state))
 
+    @awaitable_if_async
     def acknowledge_alert(self, id: str, by: str, note: str | None = None) -> Alert:
         """Acknowledge an alert; it keeps firing while its cause lasts.
 
@@ -276,39 +296,48 @@ class Manager:
         """Return the same as `time`."""
         return self.time()
 
-    def sleep(self, seconds: float | str | timedelta) -> Any:
+    @awaitable_if_async
+    def sleep(self, seconds: float | str | timedelta) -> None:
         """Let the cluster run for a duration, such as ``2`` or ``"500ms"``; a simulated cluster skips the wait."""
         return self._session.sleep(seconds)
 
     # -- Operations ------------------------------------------------------------------------------------
 
     @cached_property
-    def ops(self) -> Any:
+    def ops(self) -> Ops[Mode]:
         """Every operation of the arsenal as a method: `superlearner.arsenal.Ops`."""
-        from superlearner.arsenal import Ops  # a higher layer, so imported only on use
+        from superlearner.arsenal import Ops  # loads pydantic, so imported only on use
 
         return Ops(self)
 
-    def awaited(self) -> Self:
+    def awaited(self) -> Manager[Async]:
         """Return the same manager with awaitable methods, for code that runs on its loop."""
-        return self.of(self._session.awaited())
+        return cast("Manager[Async]", self.of(self._session.awaited()))
 
-    def blocking(self) -> Self:
+    def blocking(self) -> Manager[Blocking]:
         """Return the same open manager with methods that wait, for other threads than that of its loop."""
-        return self.of(self._session.blocking())
+        return cast("Manager[Blocking]", self.of(self._session.blocking()))
 
+    @overload
+    def run(self: Manager[Blocking], work: Coroutine[Any, Any, T]) -> T: ...
+    @overload
+    def run(self: Manager[Async], work: Coroutine[Any, Any, T]) -> Coroutine[Any, Any, T]: ...
+    @overload
+    def run(self, work: Coroutine[Any, Any, T]) -> Any: ...
     def run(self, work: Coroutine[Any, Any, Any]) -> Any:
         """Return the result of `work`, run on this manager's loop (there `awaited` works), or `work`, to be awaited."""
         return self._session.run(work)
 
+    @awaitable_if_async
     def note(self, event: Event) -> None:
         """Add an operation's event to the event log."""
         return self._session.ask("note", event=event)
 
     # -- Sandboxes ---------------------------------------------------------------------------------------
 
+    @awaitable_if_async
     @shows(options_of(SandboxSpec, without=("id", "application")))
-    def create_sandbox(self, id: str, app: Any, **options: Any) -> Sandbox:
+    def create_sandbox(self, /, id: str, app: Any, **options: Any) -> Sandbox[Mode]:
         """Start an application in a new sandbox; return once it runs.
 
         Parameters
@@ -332,18 +361,22 @@ class Manager:
         """
         return self._session.run(self._create_sandbox(id, app, options))
 
+    @awaitable_if_async
     def destroy_sandbox(self, id: str) -> None:
         """Stop a sandbox for good and delete its checkpoints; return once nothing of it is left."""
         return self._session.ask("destroy", sandbox=id)
 
+    @awaitable_if_async
     def restart_sandbox(self, id: str) -> SandboxInfo:
         """Restart a sandbox's OS process from its newest checkpoint; this also starts one that has failed."""
         return self._session.ask("restart", sandbox=id)
 
+    @awaitable_if_async
     def migrate_sandbox(self, id: str, node: str = "auto") -> Migration:
         """Move a sandbox with its state. If that fails, it keeps running where it was, and `MoveFailed` says why."""
         return self._session.ask("move", sandbox=id, node=node)
 
+    @awaitable_if_async
     def call(
         self,
         target: str,
@@ -359,6 +392,7 @@ class Manager:
             process, request, timeout, idempotent=idempotent, request_id=request_id
         )
 
+    @awaitable_if_async
     def cast(self, target: str, message: Any) -> None:
         """Cast to a process named ``"sandbox/process"``: `Sandbox.cast`."""
         sandbox, process = split_target(target)
@@ -366,8 +400,9 @@ class Manager:
 
     # -- Actors ------------------------------------------------------------------------------------------
 
+    @awaitable_if_async
     @shows(new_actor.OPTIONS, keeps=True)
-    def actor(self, what: Any, /, *args: Any, **keywords: Any) -> Any:
+    def actor(self, what: Any, /, *args: Any, **keywords: Any) -> Actor:
         """Make an actor from an ordinary class, or find one by its name; return its `Actor` proxy.
 
         An actor is a sandbox with one process that runs an object of the class. Its methods run one at a time: plain
@@ -413,6 +448,7 @@ class Manager:
 
     # -- Groups ------------------------------------------------------------------------------------------
 
+    @awaitable_if_async
     def create_group(
         self,
         id: str,
@@ -446,14 +482,17 @@ class Manager:
         spec = GroupSpec(id, strategy, max_restarts, max_seconds)
         return self._session.ask("create_group", spec=spec)
 
+    @awaitable_if_async
     def groups(self) -> list[GroupInfo]:
         """Return all groups by id, each with its members in start order."""
         return self._session.ask("groups")
 
+    @awaitable_if_async
     def group(self, id: str) -> GroupInfo:
         """Return one group; raise `NoGroup` if there is none with that id."""
         return self._session.ask("group", group=id)
 
+    @awaitable_if_async
     def restart_group(self, id: str) -> GroupInfo:
         """Stop all members and start them in order; this also starts a group that has failed.
 
@@ -461,16 +500,19 @@ class Manager:
         """
         return self._session.ask("restart_group", group=id)
 
+    @awaitable_if_async
     def destroy_group(self, id: str) -> None:
         """Destroy the members of a group in reverse order, then the group; return once nothing is left."""
         return self._session.ask("destroy_group", group=id)
 
     # -- Nodes -------------------------------------------------------------------------------------------
 
+    @awaitable_if_async
     def add_node(self, name: str, labels: Mapping[str, str] | None = None) -> NodeInfo:
         """Start another node of a local cluster, optionally with labels; return once it has joined."""
         return self._session.ask("add_node", node=name, labels=labels)
 
+    @awaitable_if_async
     def remove_node(self, name: str) -> None:
         """Stop a node of a local cluster for good; its sandboxes are saved, and start again elsewhere.
 
@@ -478,6 +520,7 @@ class Manager:
         """
         return self._session.ask("remove_node", node=name)
 
+    @awaitable_if_async
     def drain(self, name: str) -> list[str]:
         """Move all sandboxes off a node, then stop it for good; return the ids of the moved sandboxes.
 
@@ -492,6 +535,7 @@ class Manager:
         """
         return self._session.ask("drain", node=name)
 
+    @awaitable_if_async
     def rebalance(self, *, dry_run: bool = True) -> list[Suggestion]:
         """Return which sandboxes to move so that all nodes carry equal shares; with ``dry_run=False``, move them.
 
@@ -504,7 +548,7 @@ class Manager:
 
     # -- Implementation ---------------------------------------------------------------------------------
 
-    async def _create_sandbox(self, id: str, app: Any, options: dict[str, Any]) -> Sandbox:
+    async def _create_sandbox(self, id: str, app: Any, options: dict[str, Any]) -> Sandbox[Mode]:
         validate_id(id, "sandbox id")
         application = validation.serialized(to_send(app), "the application")
         spec = _spec(id, application, options)

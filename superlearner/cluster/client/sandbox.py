@@ -5,9 +5,10 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable, Coroutine, Iterable
 from functools import partial
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import TYPE_CHECKING, Any, NoReturn, NotRequired, TypedDict
 
 from superlearner import setting
+from superlearner._util.call_mode import HasMode, Mode, awaitable_if_async
 from superlearner._util.clocks import unix_time
 from superlearner.cluster.client import call_reports, validation
 from superlearner.cluster.client.session import Session
@@ -36,7 +37,8 @@ from superlearner.sandbox.protocol.responses import unpack
 
 if TYPE_CHECKING:
     from superlearner.cluster.client.manager import Manager
-    from superlearner.otp.tracing import Trace
+    from superlearner.otp._pid import Pid
+    from superlearner.otp.tracing import Trace, TraceEvent
 
 #: Timeout in seconds for requests about the inside of a sandbox; beyond it the sandbox counts as unresponsive.
 INSPECT_TIMEOUT = 10.0
@@ -45,7 +47,22 @@ INSPECT_TIMEOUT = 10.0
 call_observers: list[Callable[[Operation], None]] = []
 
 
-class Sandbox:
+class StoredCheckpoint(TypedDict):
+    """A checkpoint that has just been stored."""
+
+    epoch: int
+    seq: int
+    #: The size in bytes.
+    size: int
+    #: The nodes that hold a replica.
+    nodes: list[str]
+    #: Which process's state could not be saved, and why.
+    incomplete: NotRequired[str]
+    #: Why the checkpoint is missing from the state directory, or from all other nodes.
+    trouble: NotRequired[str]
+
+
+class Sandbox(HasMode[Mode]):
     """A handle to one sandbox, returned by a manager's `create_sandbox` and `sandbox`.
 
     It stores only the id, so it stays valid when the sandbox is restarted or moved. Processes are addressed by
@@ -87,12 +104,13 @@ class Sandbox:
         return self._session.manager.real
 
     @property
-    def cluster(self) -> Manager:
+    def cluster(self) -> Manager[Mode]:
         """The sandbox's cluster or other manager, over the same connection."""
         return self._session.manager.of(self._session)
 
     # -- Messages --------------------------------------------------------------------------------
 
+    @awaitable_if_async
     def call(
         self,
         target: Any,
@@ -151,50 +169,61 @@ class Sandbox:
             work = self._observed(work, target, request)
         return self._session.run(work)
 
+    @awaitable_if_async
     def cast(self, target: Any, message: Any) -> None:
         """Send a message to a process's ``handle_cast``; no reply, and no error if there is no such process."""
         return self._session.run(self._post("cast", process_address(target), message))
 
+    @awaitable_if_async
     def send(self, target: Any, message: Any) -> None:
         """Send a message to a process's ``handle_info``; no reply, and no error if there is no such process."""
         return self._session.run(self._post("send", process_address(target), message))
 
     # -- Monitoring --------------------------------------------------------------------------------
 
+    @awaitable_if_async
     def info(self) -> SandboxInfo:
         """Return the sandbox's registry entry with its newest telemetry."""
         return self._session.ask("sandbox", sandbox=self.id)
 
+    @awaitable_if_async
     def tree(self) -> ProcessInfo:
         """Return the supervision tree, from its root."""
         return self._command("tree")
 
+    @awaitable_if_async
     def processes(self) -> list[ProcessInfo]:
         """Return all processes, including those outside the supervision tree."""
         return self._command("processes")
 
+    @awaitable_if_async
     def process(self, target: Any) -> ProcessInfo:
         """Return one process; raise `NoProcess` if it does not exist."""
         return self._command("process", process_address(target))
 
+    @awaitable_if_async
     def get_state(self, target: Any) -> Any:
         """Return a copy of a process's state."""
         return self._command("get_state", process_address(target))
 
+    @awaitable_if_async
     def events(self, since: int = 0, kind: str | None = None) -> list[Event]:
         """Return the sandbox's events after sequence number `since`, optionally of one kind."""
         validate_filter(since, kind)
         return self._session.ask("events", since=since, kind=kind, sandbox=self.id)
 
+    @awaitable_if_async
     def logs(self) -> str:
         """Return the end of the sandbox's standard output and standard error."""
         return self._session.run(self._on_instance("logs"))
 
-    def trace(self, duration: float = 2.0) -> Any:
+    @awaitable_if_async
+    def trace(self, duration: float = 2.0) -> list[TraceEvent]:
         """Record the messages between the sandbox's processes for `duration` seconds, and return them."""
         limit = seconds(duration, "duration") + INSPECT_TIMEOUT
         return self._command("trace", duration=duration, timeout=limit)
 
+    @awaitable_if_async
     def start_trace(
         self, duration: float = 60.0, limit: int = 1000, only: Iterable[Any] | None = None
     ) -> str:
@@ -207,24 +236,29 @@ class Sandbox:
         chosen = None if only is None else [process_address(target) for target in only]
         return self._command("start_trace", duration, limit, chosen)
 
+    @awaitable_if_async
     def read_trace(self, id: str, since: int = 0) -> Trace:
         """Return a running or finished trace without its first `since` events; raise `NoTrace` if it does not exist."""
         return self._command("read_trace", id, since)
 
+    @awaitable_if_async
     def stop_trace(self, id: str) -> Trace:
         """Stop a trace, delete it, and return it with all its events."""
         return self._command("stop_trace", id)
 
     # -- Processes -----------------------------------------------------------------------------------
 
+    @awaitable_if_async
     def replace_state(self, target: Any, value: Any) -> Any:
         """Replace a process's state, between two messages."""
         return self._command("replace_state", process_address(target), value)
 
-    def kill(self, target: Any, reason: Any = "kill") -> Any:
+    @awaitable_if_async
+    def kill(self, target: Any, reason: Any = "kill") -> None:
         """Send an exit signal to a process; ``"kill"`` cannot be trapped."""
         return self._command("kill", process_address(target), reason)
 
+    @awaitable_if_async
     def terminate(self, target: Any, reason: Any = "kill", timeout: float = 5.0) -> Any:
         """Send an exit signal as `kill` does, wait until the process has ended, and return its exit reason.
 
@@ -238,6 +272,7 @@ class Sandbox:
         limit = seconds(timeout) + INSPECT_TIMEOUT
         return self._command("terminate", process_address(target), reason, timeout, timeout=limit)
 
+    @awaitable_if_async
     def crash(self, target: Any, reason: Any = "crash", timeout: float = 5.0) -> Any:
         """Make a process fail as if its own code had raised ``Exit(reason)``; return its exit reason once it has
         ended.
@@ -247,15 +282,18 @@ class Sandbox:
         limit = seconds(timeout) + INSPECT_TIMEOUT
         return self._command("crash", process_address(target), reason, timeout, timeout=limit)
 
-    def suspend(self, target: Any) -> Any:
+    @awaitable_if_async
+    def suspend(self, target: Any) -> None:
         """Stop a process from handling messages until `resume`; they wait in its mailbox."""
         return self._command("suspend", process_address(target))
 
-    def resume(self, target: Any) -> Any:
+    @awaitable_if_async
+    def resume(self, target: Any) -> None:
         """Let a suspended process handle messages again."""
         return self._command("resume", process_address(target))
 
-    def reload(self, new_app: Any) -> Any:
+    @awaitable_if_async
+    def reload(self, new_app: Any) -> None:
         """Replace the application by a new version and keep the states; roll back if that fails.
 
         A process whose class has another ``version`` gets its state through ``code_change``. Later restarts, also on
@@ -267,30 +305,37 @@ class Sandbox:
         """
         return self._session.run(self._reload(new_app))
 
-    def start_child(self, supervisor: Any, spec: Any) -> Any:
+    @awaitable_if_async
+    def start_child(self, supervisor: Any, spec: Any) -> Pid | None:
         """Start a child under a supervisor and return its pid; None if its ``init`` returned ``Ignore()``."""
         return self._command("start_child", process_address(supervisor), spec, timeout=60.0)
 
+    @awaitable_if_async
     def terminate_child(self, supervisor: Any, id_or_pid: Any) -> None:
         """Terminate a child; its spec stays, except under a dynamic supervisor."""
         return self._command("terminate_child", process_address(supervisor), _plain(id_or_pid), timeout=60.0)
 
-    def restart_child(self, supervisor: Any, id: Any) -> Any:
+    @awaitable_if_async
+    def restart_child(self, supervisor: Any, id: Any) -> Pid | None:
         """Restart a terminated child and return its pid."""
         return self._command("restart_child", process_address(supervisor), id, timeout=60.0)
 
+    @awaitable_if_async
     def delete_child(self, supervisor: Any, id: Any) -> None:
         """Delete the spec of a terminated child."""
         return self._command("delete_child", process_address(supervisor), id)
 
+    @awaitable_if_async
     def which_children(self, supervisor: Any) -> list[ChildInfo]:
         """Return a supervisor's children, in start order."""
         return self._command("which_children", process_address(supervisor))
 
+    @awaitable_if_async
     def count_children(self, supervisor: Any) -> ChildCounts:
         """Count a supervisor's children."""
         return self._command("count_children", process_address(supervisor))
 
+    @awaitable_if_async
     def change_supervisor(
         self,
         supervisor: Any,
@@ -314,6 +359,7 @@ class Sandbox:
             "change_supervisor", process_address(supervisor), strategy, max_restarts, max_seconds
         )
 
+    @awaitable_if_async
     def pause_supervision(self, supervisor: Any) -> None:
         """Stop a supervisor from restarting children until `resume_supervision`; it still answers requests.
 
@@ -321,13 +367,15 @@ class Sandbox:
         """
         return self._command("pause_supervision", process_address(supervisor))
 
+    @awaitable_if_async
     def resume_supervision(self, supervisor: Any) -> list[Any]:
         """End the pause: handle the children that exited meanwhile, and return their ids in start order."""
         return self._command("resume_supervision", process_address(supervisor))
 
     # -- Lifecycle ---------------------------------------------------------------------------------------
 
-    def checkpoint(self) -> Any:
+    @awaitable_if_async
+    def checkpoint(self) -> StoredCheckpoint:
         """Take a checkpoint now; return its epoch, seq, size in bytes, and the nodes that have a copy.
 
         If the state of a process cannot be saved, ``incomplete`` says which and why. After a restart that process
@@ -341,11 +389,13 @@ class Sandbox:
         """
         return self._session.ask("checkpoint", sandbox=self.id)
 
+    @awaitable_if_async
     def checkpoints(self, timeout: float = 3.0) -> Checkpoints:
         """Return the checkpoints stored on the nodes, newest first; nodes that did not answer are listed."""
         return self._session.ask("checkpoints", sandbox=self.id, timeout=seconds(timeout))
 
-    def restore(self, epoch: int, seq: int) -> Any:
+    @awaitable_if_async
+    def restore(self, epoch: int, seq: int) -> StoredCheckpoint:
         """Restart the OS process with the states of an earlier checkpoint; return the new checkpoint.
 
         The current state is saved as a checkpoint first, if the sandbox responds, so that it can be restored too.
@@ -359,11 +409,13 @@ class Sandbox:
         """
         return self._session.ask("restore", sandbox=self.id, epoch=epoch, seq=seq)
 
+    @awaitable_if_async
     def versions(self) -> list[ApplicationVersion]:
         """Return the application's versions, oldest first, since the sandbox or the control plane was started."""
         return self._session.ask("versions", sandbox=self.id)
 
-    def roll_back(self, version: int | None = None) -> Any:
+    @awaitable_if_async
+    def roll_back(self, version: int | None = None) -> None:
         """Reload an earlier version of the application, by default the previous one; see `reload`.
 
         If a ``code_change`` has converted a state since then, the earlier class needs a ``code_change``, too, that
@@ -381,10 +433,12 @@ class Sandbox:
             raise InvalidSpec(f"version={version!r} must be the number of a version; nothing was changed.")
         return self._session.run(self._roll_back(version))
 
+    @awaitable_if_async
     def restart(self) -> SandboxInfo:
         """Restart the sandbox's OS process from a new checkpoint, or from the newest one if it does not respond."""
         return self._session.ask("restart", sandbox=self.id)
 
+    @awaitable_if_async
     def reset(self) -> SandboxInfo:
         """Discard the state of a failed or stopped sandbox and start it from scratch, for example after `StateLost`.
 
@@ -397,10 +451,12 @@ class Sandbox:
         """
         return self._session.ask("reset", sandbox=self.id)
 
+    @awaitable_if_async
     def migrate(self, node: str = "auto") -> Migration:
         """Move the sandbox to another node with its state; if that fails, it keeps running where it was."""
         return self._session.ask("move", sandbox=self.id, node=node)
 
+    @awaitable_if_async
     def stop(self) -> None:
         """Stop the sandbox for good and delete its checkpoints, as `Cluster.destroy_sandbox` does."""
         return self._session.ask("destroy", sandbox=self.id)

@@ -158,7 +158,7 @@ class Session:
             partial(asyncio.Semaphore, _DURABLE_AT_ONCE)
         )
         #: The class of the manager, for `Sandbox.cluster`.
-        self.manager: type[Manager]
+        self.manager: type[Manager[Any]]
         #: What all its managers and their views look at.
         self.picture: LivePicture | None = None
         #: Watches the code that has created this session.

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
 from superlearner import setting
+from superlearner._util.call_mode import Async, Blocking, Mode, awaitable_if_async
 from superlearner._util.durations import in_seconds
 from superlearner._util.node_names import GREEK
 from superlearner._util.paths import local_path
@@ -31,7 +32,7 @@ if TYPE_CHECKING:
     from distributed.deploy.cluster import Cluster as DaskCluster
 
 
-class Cluster(Manager):
+class Cluster(Manager[Mode]):
     """A cluster of nodes that run sandboxes.
 
     ``Cluster(nodes=3)`` starts one on this machine: OS processes that talk over TLS. It ends with `close`, with the
@@ -66,7 +67,7 @@ class Cluster(Manager):
         self,
         nodes: NodesWanted | None = None,
         *,
-        asynchronous: bool = False,
+        asynchronous: Mode = False,  # type: ignore[assignment]
         dashboard: bool | int | None = None,
         n_workers: int | None = None,
     ) -> None:
@@ -78,6 +79,11 @@ class Cluster(Manager):
             return await async_launch.start(names, detached=False, dashboard=dashboard, labels=labels)
 
         self._begin(Session(start, asynchronous=asynchronous, stop=stop_daemon))
+
+    if TYPE_CHECKING:
+
+        def awaited(self) -> Cluster[Async]: ...  # noqa: D102 - narrows the inherited return type
+        def blocking(self) -> Cluster[Blocking]: ...  # noqa: D102
 
     # -- As Dask's clusters have them ----------------------------------------------------------------
 
@@ -116,7 +122,8 @@ class Cluster(Manager):
 
         return ClusterClient(self, asynchronous=self.asynchronous)
 
-    def scale(self, n: int) -> Any:
+    @awaitable_if_async
+    def scale(self, n: int) -> None:
         """Start or stop nodes until there are `n`, and end `adapt`; the sandboxes of those that stop move first.
 
         Raises
@@ -198,9 +205,9 @@ def connect(
     *,
     security: Security | None = None,
     nodes: NodesWanted | None = None,
-    asynchronous: bool = False,
+    asynchronous: Mode = False,  # type: ignore[assignment, misc]
     state_dir: str | os.PathLike[str] | None = None,
-) -> Cluster:
+) -> Cluster[Mode]:
     """Connect to a cluster.
 
     Parameters
@@ -256,7 +263,7 @@ def connect(
     async def join() -> SchedulerAddress:
         return await foreign.install(address, keys, directory)
 
-    cluster = Cluster.of(Session(join, asynchronous=asynchronous))
+    cluster: Cluster[Mode] = Cluster.of(Session(join, asynchronous=asynchronous))
     if isinstance(target, DaskCluster):
         cluster._dask = target  # noqa: SLF001 - made here
     return cluster
@@ -264,7 +271,7 @@ def connect(
 
 def _connect_here(
     nodes: NodesWanted | None, *, asynchronous: bool, state_dir: str | os.PathLike[str] | None
-) -> Cluster:
+) -> Cluster[Any]:
     """Connect to the cluster of the running Dask task, or to the local cluster of this machine."""
     if state_dir is not None:
         raise InvalidSpec(

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from superlearner._util.call_mode import Async
 from superlearner.cluster.client.session import Session
 from superlearner.cluster.local.cluster import Cluster
 from superlearner.cluster.local.not_found import not_found
 from superlearner.cluster.storage.connection_file import ConnectionInfo, find_connection
 
 
-async def connect() -> Cluster:
+async def connect() -> Cluster[Async]:
     """Return the local cluster, connected and asynchronous; raise `ClusterNotFound` if none is running."""
 
     async def find() -> ConnectionInfo:
@@ -17,7 +18,7 @@ async def connect() -> Cluster:
             raise not_found()
         return found
 
-    cluster = Cluster.of(Session(find, asynchronous=True))
+    cluster: Cluster[Async] = Cluster.of(Session(find, asynchronous=True))
     try:
         await cluster
     except BaseException:

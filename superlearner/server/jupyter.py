@@ -15,12 +15,13 @@ from tornado.web import authenticated
 from superlearner.arsenal import errors as r
 from superlearner.arsenal.access import Caller
 from superlearner.arsenal.http.context import ClusterConnection, ServerContext
-from superlearner.arsenal.http.dashboard import DashboardPage, DashboardSocket
 from superlearner.arsenal.http.handlers import BaseHandler, OpenAPI, Operations
-from superlearner.arsenal.http.server import Reference
 from superlearner.arsenal.http.streams import Events
+from superlearner.arsenal.operation import AwaitedCluster
 from superlearner.arsenal.reference.openapi import API_ROOT
 from superlearner.arsenal.registry import shared
+from superlearner.server.dashboard import DashboardPage, DashboardSocket
+from superlearner.server.standalone import Reference
 
 #: The path between the server's base URL and ``/api/v1``; Jupyter has an ``/api`` of its own.
 PREFIX = "superlearner"
@@ -150,7 +151,7 @@ class JupyterNothing(InJupyter):
     head = post = put = patch = delete = options = get
 
 
-async def connect() -> Any:
+async def connect() -> AwaitedCluster:
     """Return the local cluster; this imports Dask, so it is called with the first request."""
     from superlearner.cluster.local.running import connect as to_local_cluster
 
@@ -158,7 +159,7 @@ async def connect() -> Any:
 
 
 def _jupyter_server_extension_points() -> list[dict[str, str]]:
-    return [{"module": "superlearner.arsenal.jupyter"}]
+    return [{"module": "superlearner.server.jupyter"}]
 
 
 def _load_jupyter_server_extension(server: Any) -> None:

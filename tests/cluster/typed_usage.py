@@ -1,0 +1,43 @@
+"""Type-checked by test_typing.py, never run. Each ``type: ignore`` asserts a rejection: unused ones are errors."""
+
+from typing import Any, Literal, assert_type
+
+from superlearner import Cluster, Sandbox, connect
+from superlearner.cluster.client.actor import Actor
+from superlearner.core.info import ClusterStatus, ProcessInfo
+
+
+async def blocking() -> None:
+    with Cluster() as cluster:
+        assert_type(cluster.status(), ClusterStatus)
+        assert_type(cluster.create_sandbox("shop", object), Sandbox)
+        assert_type(cluster.sandbox("shop").tree(), ProcessInfo)
+        assert_type(cluster.sandbox("shop").checkpoint()["nodes"], list[str])
+        assert_type(cluster.actor("counter"), Actor)
+        with cluster.chaos.cut("alpha", "beta") as fault:
+            assert_type(fault.revert(), bool)
+        assert_type(cluster.run(cluster.awaited().status()), ClusterStatus)
+        await cluster.status()  # type: ignore[misc]
+        cluster.drain(1)  # type: ignore[arg-type]
+    assert_type(connect().status(), ClusterStatus)
+
+
+async def asynchronous() -> None:
+    async with Cluster(asynchronous=True) as cluster:
+        assert_type(await cluster.status(), ClusterStatus)
+        shop = await cluster.create_sandbox("shop", object)
+        assert_type(shop, Sandbox[Literal[True]])
+        assert_type(await shop.tree(), ProcessInfo)
+        assert_type(await shop.cluster.status(), ClusterStatus)
+        async with cluster.chaos.cut("alpha", "beta") as fault:
+            assert_type(await fault.revert(), bool)
+        assert_type(cluster.time(), float)
+        assert_type(cluster.blocking().status(), ClusterStatus)
+        await cluster.ops.learn()
+        _: ClusterStatus = cluster.status()  # type: ignore[assignment]
+        cluster.destroy_sandbox("shop")  # type: ignore[unused-coroutine]
+    assert_type(await (await connect(asynchronous=True)).status(), ClusterStatus)
+
+
+def unknown_mode(flag: bool) -> None:
+    assert_type(connect(asynchronous=flag).status(), Any)
