@@ -129,31 +129,57 @@ def build_site(folder: Path, runtime: Path | None, *, as_json: bool) -> None:
     report([str(folder / "index.html")], as_json=as_json, key="written")
 
 
+_OUTPUT = click.Path(dir_okay=False, writable=True, path_type=Path)
+
+
+def _replaceable(context: click.Context, option: click.Parameter, path: Path | None) -> Path | None:
+    """Allow replacing only an earlier report: ``--save *.csv`` would otherwise destroy a submission."""
+    from superlearner.teaching.classroom import is_report
+
+    if path is not None and path.is_file() and path.stat().st_size:
+        with path.open("rb") as file:
+            if not is_report(file.read(200)):
+                raise click.BadParameter(
+                    f"{path} exists and is not an earlier report. Nothing was written; choose a new file name."
+                )
+    return path
+
+
 @lessons.command("class")
-@click.argument(
-    "files", nargs=-1, required=True, type=click.Path(exists=True, dir_okay=False, path_type=Path)
-)
-@click.option("--names", is_flag=True, help="Show the files of those who have not done a step.")
+@click.argument("files", nargs=-1, required=True, type=click.Path(exists=True, path_type=Path))
+@click.option("--names", is_flag=True, help="List the files of the learners who have not done a step.")
+@click.option("--by-folder", is_flag=True, help="Treat all files in one folder as one learner's.")
 @click.option(
-    "--save",
-    type=click.Path(dir_okay=False, writable=True, path_type=Path),
-    help="Write a web page to this file.",
+    "--save", type=_OUTPUT, callback=_replaceable, help="Write a web page with a chart to this file."
+)
+@click.option(
+    "--gradebook", type=_OUTPUT, callback=_replaceable, help="Write one CSV row per learner to this file."
 )
 @json_option
-def show_class(files: tuple[Path, ...], *, names: bool, save: Path | None, as_json: bool) -> None:
-    """Show how far a class has come, from the files that sl.progress().to_csv("progress.csv") has written."""
+def show_class(
+    files: tuple[Path, ...],
+    *,
+    names: bool,
+    by_folder: bool,
+    save: Path | None,
+    gradebook: Path | None,
+    as_json: bool,
+) -> None:
+    """Summarise a class's progress from exported files, or folders and zip archives of them."""
     from superlearner.teaching.classroom import Classroom
 
-    classroom = Classroom(files, names=names)
+    classroom = Classroom(files, names=names, by_folder=by_folder)
     if save is not None:
         write_file(save, classroom.to_html())
+    if gradebook is not None:
+        write_file(gradebook, f"\ufeff{classroom.gradebook()}")  # Excel needs the mark to recognise UTF-8
+    notes = {"left_out": classroom.left_out, "warnings": classroom.warnings}
     if as_json:
-        learners = len(set(files)) - len(classroom.left_out)
-        print_json({"learners": learners, "steps": list(classroom.steps()), "left_out": classroom.left_out})
-    elif save is None:
-        click.echo(repr(classroom))
+        print_json({"learners": len(classroom.learners), "steps": list(classroom.steps()), **notes})
+    elif written := [str(path) for path in (save, gradebook) if path]:
+        click.echo("\n".join((*classroom.left_out, *classroom.warnings, *written)))
     else:
-        click.echo("\n".join((*classroom.left_out, str(save))))
+        click.echo(repr(classroom))
 
 
 def report(lines: list[str], *, as_json: bool, key: str) -> None:

@@ -321,6 +321,12 @@ def find_lessons(folder: Path) -> list[Lesson]:
     return [Lesson(path.parent) for path in sorted(folder.glob("*/lesson.md"))]
 
 
+def all_lessons() -> list[Lesson]:
+    """Return the lessons of the package together with those of `lessons_folder`, which win if both have a name."""
+    found = (*find_lessons(course_folder() / "lessons"), *find_lessons(lessons_folder()))
+    return sorted({lesson.name: lesson for lesson in found}.values(), key=lambda lesson: lesson.name)
+
+
 def _holds_lessons(folder: Path) -> bool:
     return next(iter(folder.glob("*/lesson.md")), None) is not None
 

@@ -10,10 +10,12 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import secrets
 import sys
 import time
 from collections.abc import Iterator, Mapping
 from dataclasses import asdict, replace
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, get_args
 
@@ -83,6 +85,25 @@ class Progress:
     def entries(self, lesson: str) -> dict[str, Entry]:
         """Return one lesson's entries, by question id."""
         return {id: _entry(plain) for id, plain in self._read().get("lessons", {}).get(lesson, {}).items()}
+
+    def recorded(self) -> dict[str, dict[str, Entry]]:
+        """Return all entries, by lesson and question id, including those of lessons that are not installed."""
+        return read_entries(self._read())
+
+    def learner_id(self) -> str:
+        """Return the random id by which a teacher can merge this learner's exports. It reveals nothing else."""
+        if "learner" not in (known := self._read()):
+            with self._locked():
+                self._write(known := self._read())
+        return str(known["learner"])
+
+    def restore(self, entries: Mapping[tuple[str, str], Entry], learner: str) -> None:
+        """Replace these entries, by lesson and question id, and adopt the `learner` id unless it is empty."""
+        with self._locked():
+            known = self._read()
+            for (lesson, about), entry in entries.items():
+                known.setdefault("lessons", {}).setdefault(lesson, {})[about] = asdict(entry)
+            self._write(known | {"learner": learner} if learner else known)
 
     def entry(self, lesson: str, about: str) -> Entry:
         """Return the entry for one question, or an empty entry if there is none."""
@@ -166,6 +187,8 @@ class Progress:
         return {"version": _VERSION}
 
     def _write(self, known: dict[str, Any]) -> None:
+        known.setdefault("learner", f"id-{secrets.token_hex(6)}")
+        known["saved"] = timestamp()
         write_private(self.path, json.dumps(known, indent=1, sort_keys=True) + "\n", sync=True)
 
     @contextlib.contextmanager
@@ -178,6 +201,17 @@ class Progress:
             yield
         finally:
             os.close(descriptor)
+
+
+def timestamp() -> str:
+    """Return the current time in ISO 8601, which spreadsheets keep as text."""
+    return datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+
+
+def read_entries(known: Mapping[str, Any]) -> dict[str, dict[str, Entry]]:
+    """Return the entries in the content of a progress file, by lesson and question id."""
+    lessons = known.get("lessons", {})
+    return {name: {id: _entry(plain) for id, plain in entries.items()} for name, entries in lessons.items()}
 
 
 def _lock(descriptor: int) -> None:
@@ -228,6 +262,7 @@ def _is_entry(plain: Any) -> bool:
     return (
         isinstance(plain, dict)
         and all(isinstance(plain.get(name, 0), int) for name in ("tries", "hints"))
+        and all(isinstance(plain.get(name), str | None) for name in ("sure", "mistake"))
         and all(plain.get(name) in (None, *get_args(Outcome)) for name in ("outcome", "first"))
     )
 
@@ -235,4 +270,4 @@ def _is_entry(plain: Any) -> bool:
 def _entry(plain: dict[str, Any]) -> Entry:
     entry = Entry(**{name: plain[name] for name in Entry.__dataclass_fields__ if name in plain})
     # The first release went back to "wrong" or "not tried", and kept the time of the first pass.
-    return entry if entry.passed_at is None else replace(entry, outcome="passed")
+    return replace(entry, outcome=(entry.outcome or "not tried") if entry.passed_at is None else "passed")

@@ -48,7 +48,7 @@ def test_each_step_tells_who_has_done_it_and_which_wrong_answer_is_common(files)
 
 
 def test_names_are_shown_only_on_request_and_are_escaped(files):
-    assert "ann" not in Classroom(files).to_html()
+    assert "ann.csv" not in Classroom(files).to_html()
     assert "ben" not in repr(Classroom(files))
     named = Classroom(files, names=True)
     assert "ben.csv" in repr(named)
@@ -88,7 +88,7 @@ def test_a_file_that_cannot_be_read_leaves_the_others_and_is_named(files, tmp_pa
     assert len(list(classroom.steps())) == 2
     for shown in (repr(classroom), classroom.to_html()):
         assert "3 learners; 1 file left out" in shown
-        assert "fay.csv is no progress of this course." in shown
+        assert "fay.csv is empty." in shown
 
 
 def test_the_file_that_a_notebook_keeps_is_read_as_it_is(tmp_path):
@@ -116,4 +116,4 @@ def test_the_command_prints_a_table_or_writes_the_page(files, tmp_path):
     page.write_text("something else")
     refused = run(page)
     assert refused.exit_code == 1
-    assert "is no progress of this course" in refused.stderr
+    assert "is not a progress export" in refused.stderr

@@ -348,6 +348,21 @@ def test_the_lesson_goes_on_with_the_worked_one_until_the_own_one_has_passed(q, 
     assert q.use("double", mine) is mine
 
 
+def test_borrowed_solution_never_passes(q):
+    borrowed = q.use("double")
+    shown = q.check("double", borrowed, six=borrowed(3))
+    assert (shown.outcome, "worked solution from q.use" in shown.text) == ("not tried", True)
+    assert q.check("double", lambda n: 2 * n, six=6).outcome == "passed"
+
+
+def test_assert_passed_shows_the_feedback_before_it_raises(q, capsys):
+    with pytest.raises(AssertionError, match=r"^wrong: "):
+        q.check("double", six=7).assert_passed()
+    assert "[wrong]" in capsys.readouterr().out
+    q.check("double", six=6).assert_passed()
+    assert "[passed]" in capsys.readouterr().out
+
+
 def test_without_own_work_the_worked_solution_is_used(q, capsys):
     assert q.use("double")(3) == 6
     assert capsys.readouterr().out == ""

@@ -55,6 +55,8 @@ class Memory:
     hints_read: dict[str, list[str]] = field(default_factory=dict)
     #: What the learner made, by the exercise that it has passed.
     passed: dict[str, Any] = field(default_factory=dict)
+    #: The worked solutions that `Questions.use` has lent.
+    borrowed: list[Any] = field(default_factory=list)
     #: The newest recorded run of each question, the newest of all at the end.
     replays: dict[str, Replay] = field(default_factory=dict)
     #: The question that was asked last.

@@ -40,6 +40,11 @@ class Exercises:
         self, exercise: Exercise, given: Any, cluster: Any, sandbox: str | None, seen: Observation
     ) -> Shown:
         """Run a solution, or read what the cluster has recorded, and show the verdict."""
+        if self._is_borrowed(NOTEBOOK.value(exercise.defines) if given is None else given):
+            text = f"This {exercise.defines} is the worked solution from q.use. Run your own cell, then this one."
+            return self._results.show(
+                Verdict(exercise.id, "not tried", text), exercise, [], real=self._context.real
+            )
         with interruptible():
             if exercise.script:
                 seen = self._run(exercise, given, cluster, explained=True)
@@ -69,14 +74,21 @@ class Exercises:
                 f"The exercise {about!r} of {self._context.lesson.name} does not define anything that can be used."
             )
         if given is not None:
-            if self._passes(question, given):
+            if not self._is_borrowed(given) and self._passes(question, given):
                 return given
             print(  # noqa: T201 - a plain line under the learner's cell
                 f"Your {question.defines} has not passed its check yet. The next cells use the worked solution in its "
                 "place, so you can read on and come back."
             )
         source = standalone(self._context.lesson, about)
-        return run_source(source, f"<the worked {question.defines}>")[question.defines]
+        worked = run_source(source, f"<the worked {question.defines}>")[question.defines]
+        self._context.memory.borrowed.append(worked)
+        return worked
+
+    def _is_borrowed(self, given: Any) -> bool:
+        """Return whether this is a worked solution from `use`, or a subclass of one."""
+        origins = given.__mro__ if isinstance(given, type) else (given,)
+        return any(origin is worked for origin in origins for worked in self._context.memory.borrowed)
 
     def _passes(self, exercise: Exercise, given: Any) -> bool:
         passed = self._context.memory.passed

@@ -1,92 +1,51 @@
-"""The map of the course: what is done, predicted correctly and gained, and the same as a table for an instructor."""
+"""The course map: a learner's progress in all lessons, with export and import."""
 
 from __future__ import annotations
 
 import csv
 import io
-from collections.abc import Iterator, Mapping
-from dataclasses import astuple, fields
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import astuple, fields, replace
 from html import escape
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
-from superlearner._util.immutable import immutable
-from superlearner.teaching.check import Prediction, Question
-from superlearner.teaching.lesson import InvalidLesson, Lesson, find_lessons, lessons_folder
-from superlearner.teaching.progress import Entry, Progress, completion, is_done
+from superlearner.teaching.check import Outcome, Prediction
+from superlearner.teaching.export.parsing import FILE_LIMIT, InvalidProgress, parse
+from superlearner.teaching.export.rows import Row, load_course, merge, to_rows
+from superlearner.teaching.lesson import Lesson, all_lessons, find_lessons
+from superlearner.teaching.progress import Entry, Progress, completion, timestamp
 from superlearner.teaching.quiz import ROUNDS, Quiz
 from superlearner.teaching.ui.feedback import Shown
 
 
-@immutable
-class Row:
-    """One question of the course, as far as the learner has come."""
-
-    lesson: str
-    question: str
-    #: ``exercise``, ``prediction``, ``recall``, ``chartquestion`` or ``quiz``.
-    kind: str
-    done: bool
-    outcome: str
-    #: The outcome of the first try.
-    first: str
-    sure: str
-    tries: int
-    hints: int
-    solution_shown: bool
-    #: The first wrong answer, as `Entry.mistake` has it.
-    mistake: str
-
-
 def progress(lessons: Path | None = None) -> CourseMap:
-    """Return how far the learner has come in all lessons; `CourseMap.to_csv` saves it for an instructor."""
-    return CourseMap(find_lessons(lessons or lessons_folder()), Progress())
+    """Return the learner's progress in all lessons, or in those of the folder `lessons`.
+
+    In a notebook it has buttons to download and import progress. `CourseMap.to_csv` exports it for a teacher.
+    """
+    return CourseMap(find_lessons(lessons) if lessons else all_lessons(), Progress())
 
 
 class CourseMap:
-    """Shows each lesson with what is done. It is a table as well: see `rows`."""
+    """Shows how much of each lesson is done. `rows` has the same as a table."""
 
     def __init__(self, lessons: list[Lesson], progress: Progress) -> None:
         self._progress = progress
-        self._lessons: list[tuple[Lesson, Mapping[str, Question]]] = []
-        for lesson in lessons:
-            try:
-                questions = lesson.questions()
-            except InvalidLesson:  # `superlearner lessons check` names it
-                continue
-            if questions:
-                self._lessons.append((lesson, questions))
+        self._course = load_course(lessons)
+        self._lessons = [(one, questions) for one in lessons if (questions := self._course.get(one.name))]
 
     def rows(self) -> Iterator[Row]:
-        """Yield a row for each question of the course, and for each answer in the quiz."""
-        for lesson, questions in self._lessons:
-            entries = self._progress.entries(lesson.name)
-            for id, question in questions.items():
-                entry = entries.get(id, Entry())
-                yield Row(
-                    lesson.name, id, type(question).__name__.lower(), is_done(question, entry), entry.outcome,
-                    entry.first or "", entry.sure or "", entry.tries, entry.hints, entry.revealed,
-                    entry.mistake or "",
-                )  # fmt: skip
-
-        for name in ROUNDS:
-            for id, entry in self._progress.entries(name).items():
-                yield Row(
-                    name,
-                    id,
-                    "quiz",
-                    True,
-                    entry.outcome,
-                    entry.outcome,
-                    entry.sure or "",
-                    entry.tries,
-                    0,
-                    False,
-                    entry.mistake or "",
-                )
+        """Yield a row for each question of the lessons, and for everything else in the progress file."""
+        learner, now = "", timestamp()
+        with suppress(OSError):  # a read-only progress file can still be exported
+            learner = self._progress.learner_id()
+        for row in to_rows(self._course, self._progress.recorded()):
+            yield replace(row, learner=learner, exported=now)
 
     def to_csv(self, path: str | Path | None = None) -> str:
-        """Return the rows as CSV; write them to `path` where one is given."""
+        """Return the rows as CSV, and write them to `path` if one is given."""
         text = io.StringIO()
         writer = csv.writer(text, lineterminator="\n")
         writer.writerow([field.name for field in fields(Row)])
@@ -94,6 +53,30 @@ class CourseMap:
         if path is not None:
             Path(path).write_text(text.getvalue(), encoding="utf-8")
         return text.getvalue()
+
+    def load(self, file: str | Path | bytes) -> int:
+        """Merge an earlier export or progress file into this progress; return how many questions it has done.
+
+        Nothing that is done here is lost. Later exports carry the imported learner id.
+
+        Raises
+        ------
+        InvalidProgress
+            If the file is not one learner's progress. Nothing is imported.
+        """
+        name = "The file" if isinstance(file, bytes) else str(file)
+        with io.BytesIO(file) if isinstance(file, bytes) else Path(file).open("rb") as stream:
+            imported = parse(name, stream.read(FILE_LIMIT + 1), self._course)
+        learner, *others = {row.learner for row in imported}
+        if others:
+            raise InvalidProgress(f"{name} has the progress of several learners; nothing was imported.")
+        recorded = self._progress.recorded()
+        entries = {
+            (lesson, id): _updated(recorded.get(lesson, {}).get(id, Entry()), row)
+            for (lesson, id), row in merge([*imported, *self.rows()]).items()
+        }
+        self._progress.restore({key: entry for key, entry in entries.items() if entry != Entry()}, learner)
+        return sum(row.done for row in merge(imported).values())
 
     def _summaries(self) -> Iterator[tuple[str, str, int, int, str]]:
         """Yield each lesson's name, title, how much of it is done, and what was predicted correctly."""
@@ -134,7 +117,25 @@ class CourseMap:
         return f"<table>{rows}</table>{gains.html if gains else ''}"
 
     def _repr_mimebundle_(self, **_: Any) -> dict[str, str]:
-        return {"text/plain": repr(self), "text/html": self._repr_html_()}
+        shown = Shown(repr(self), self._repr_html_())
+        with suppress(ImportError):
+            from superlearner.teaching.ui.progress_buttons import progress_buttons
+
+            shown = replace(shown, widget=progress_buttons(self._repr_html_, self.to_csv, self.load))
+        return shown._repr_mimebundle_()
+
+
+def _updated(entry: Entry, row: Row) -> Entry:
+    return replace(
+        entry,
+        outcome=cast("Outcome", row.outcome),
+        first=cast("Outcome | None", row.first or None),
+        sure=row.sure or None,
+        tries=row.tries,
+        hints=row.hints,
+        revealed=row.solution_shown,
+        mistake=row.mistake or None,
+    )
 
 
 def _number(name: str) -> str:

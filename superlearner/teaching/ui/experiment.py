@@ -17,7 +17,7 @@ from superlearner.teaching.check import RAISED_HINTS, Observation, Prediction, r
 from superlearner.teaching.grading.kernel_history import interruptible
 from superlearner.teaching.grading.recorder import MAIN, Record
 from superlearner.teaching.housekeeping.required_nodes import restore_nodes
-from superlearner.teaching.ui.feedback import Shown
+from superlearner.teaching.ui.feedback import Shown, show
 from superlearner.teaching.ui.replay import LiveStage
 from superlearner.views.stage.predictions import MARKS
 from superlearner.views.text.sentences import told
@@ -109,17 +109,3 @@ class Experiment:
         )
         created = [event for event in seen.of("sandbox_created") if event.sandbox == MAIN]
         return seen.after(created[-1]) if created else seen
-
-
-def show(shown: Shown) -> None:
-    """Show something in the middle of a cell; outside a notebook its text is printed."""
-    try:
-        from IPython import get_ipython
-        from IPython.display import display
-    except ImportError:
-        print(shown)  # noqa: T201
-        return
-    if get_ipython() is None:
-        print(shown)  # noqa: T201
-    else:
-        display(shown)

@@ -62,6 +62,14 @@ class Shown:
         """``passed``, ``wrong``, ``crashed`` or ``not tried``; None where nothing was judged."""
         return None if self.verdict is None else self.verdict.outcome
 
+    def assert_passed(self) -> None:
+        """Show this feedback, then raise `AssertionError` unless the outcome is ``passed``. Meant for autograders."""
+        show(self)
+        if self.outcome != "passed":
+            raise AssertionError(
+                f"{self.outcome}: {self.verdict.message}" if self.verdict else "Nothing was judged."
+            )
+
     def __repr__(self) -> str:
         return self.text
 
@@ -70,6 +78,20 @@ class Shown:
         if self.widget is not None:
             bundle = self.widget._repr_mimebundle_() | bundle
         return bundle
+
+
+def show(shown: Shown) -> None:
+    """Show something in the middle of a cell; outside a notebook its text is printed."""
+    try:
+        from IPython import get_ipython
+        from IPython.display import display
+    except ImportError:
+        print(shown)  # noqa: T201
+        return
+    if get_ipython() is None:
+        print(shown)  # noqa: T201
+    else:
+        display(shown)
 
 
 def outcome_word(question: Question, outcome: str) -> str:

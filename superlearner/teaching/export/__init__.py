@@ -1,0 +1,1 @@
+"""Exported progress: its rows, reading the files that students hand in, and the gradebook."""

@@ -1,0 +1,117 @@
+"""Groups handed-in files by learner, and writes one gradebook row for each."""
+
+from __future__ import annotations
+
+import csv
+import io
+import re
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from pathlib import PurePath
+
+from superlearner._util.immutable import immutable
+from superlearner.teaching.export.rows import Course, Row, course_order, merge, to_rows
+
+#: The first columns of a gradebook. One column per lesson follows.
+COLUMNS = ("name", "learner", "last export", "done", "exercises passed", "solutions shown", "files")
+#: File names that do not identify a learner, such as ``progress (2)``.
+_GENERIC = re.compile(r"(progress|me)[\s_()\d-]*(copy)?", re.IGNORECASE)
+#: Text that starts with a letter, and that spreadsheets still convert.
+_CONVERTED = re.compile(
+    r"true|false|(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*[ /-]?\d+", re.IGNORECASE
+)
+
+
+@immutable
+class Learner:
+    """Everything that one learner handed in, merged."""
+
+    files: tuple[str, ...]
+    ids: tuple[str, ...]
+    rows: Mapping[tuple[str, str], Row]
+
+    @property
+    def names(self) -> list[str]:
+        """The distinct names that the files suggest: each file's own, or else its folder's."""
+        return list(dict.fromkeys(map(_name_of, self.files)))
+
+
+def _name_of(file: str) -> str:
+    path = PurePath(file)
+    name = path.parent.name.removesuffix(".zip") if _GENERIC.fullmatch(path.stem) else path.stem
+    return re.sub(r"\s*\(\d+\)$", "", name) or path.stem
+
+
+def group(files: Mapping[str, Sequence[Row]], *, by_folder: bool = False) -> list[Learner]:
+    """Merge the files that share a learner id or, with `by_folder`, a folder. A file without an id is one learner."""
+    grouped: dict[str, dict[str, list[Row]]] = {}
+    for file, rows in files.items():
+        for row in rows:
+            key = str(PurePath(file).parent) if by_folder else row.learner or file
+            grouped.setdefault(key, {}).setdefault(file, []).append(row)
+    learners = []
+    for parts in grouped.values():
+        rows = [row for part in parts.values() for row in part]
+        ids = tuple(dict.fromkeys(row.learner for row in rows if row.learner))
+        learners.append(Learner(tuple(parts), ids, merge(rows)))
+    return learners
+
+
+def doubts(learners: Sequence[Learner], *, names: bool) -> list[str]:
+    """Return a warning for each way in which the files may have been attributed to the wrong learners."""
+    uses = Counter(name for learner in learners for name in learner.names)
+    cases = {
+        "Files with different names have the same learner id, and were merged": [
+            " = ".join(learner.names)
+            for learner in learners
+            if len(learner.names) > 1 and len(learner.ids) == 1
+        ],
+        "Files with the same name but no common learner id count separately (--by-folder merges each folder)": [
+            name for name, count in uses.items() if count > 1
+        ],
+    }
+    return [
+        f"{text}: {', '.join(found)}." if names else f"{text}; --names lists them."
+        for text, found in cases.items()
+        if found
+    ]
+
+
+def gradebook(learners: Sequence[Learner], course: Course) -> str:
+    """Return CSV with one row per learner. Chart questions are optional, so they are not counted."""
+    rows = [row for learner in learners for row in learner.rows.values()]
+    tried = sorted({row.lesson for row in rows if row.outcome != "not tried"}, key=course_order)
+    required = Counter(lesson for lesson, _ in _required([*to_rows(course, {}), *rows]))
+    text = io.StringIO()
+    writer = csv.writer(text, lineterminator="\n")
+    writer.writerow(
+        [*COLUMNS, *(_as_text(f"{lesson} (of {required[lesson]})", digits=True) for lesson in tried)]
+    )
+    for learner in sorted(learners, key=lambda learner: learner.names[0].casefold()):
+        own = learner.rows.values()
+        done = Counter(lesson for lesson, _ in _required(row for row in own if row.done))
+        writer.writerow([
+            _as_text(" / ".join(learner.names)),
+            _as_text(" ".join(learner.ids)),
+            max(row.exported for row in own),
+            done.total(),
+            sum(row.done for row in own if row.kind == "exercise"),
+            sum(row.solution_shown for row in own),
+            _as_text("; ".join(learner.files)),
+            *(done[lesson] for lesson in tried),
+        ])  # fmt: skip
+    return text.getvalue()
+
+
+def _required(rows: Iterable[Row]) -> set[tuple[str, str]]:
+    return {(row.lesson, row.question) for row in rows if row.kind != "chartquestion"}
+
+
+def _as_text(value: str, *, digits: bool = False) -> str:
+    """Add an apostrophe where a spreadsheet would see a formula, a number, a date or a boolean.
+
+    >>> [_as_text(name) for name in ("Ann", "=1+1", "007", "TRUE", "May 5")]
+    ['Ann', "'=1+1", "'007", "'TRUE", "'May 5"]
+    """
+    starts_as_text = value[:1].isalpha() or (digits and value[:1].isdigit())
+    return value if not value or (starts_as_text and not _CONVERTED.fullmatch(value)) else f"'{value}"

@@ -1,0 +1,215 @@
+"""Parses an export or a progress file, also after an editor or a spreadsheet has saved it again. Pure."""
+
+from __future__ import annotations
+
+import codecs
+import csv
+import io
+import json
+import re
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
+from datetime import datetime
+from typing import Any, get_args
+
+from superlearner.errors import SuperlearnerError
+from superlearner.teaching.check import Outcome
+from superlearner.teaching.export.rows import Course, Row, to_rows
+from superlearner.teaching.progress import is_whole, read_entries
+
+#: The largest file that is read, in bytes. One learner's export has about 10 kB.
+FILE_LIMIT = 8 * 2**20
+_REQUIRED = ("lesson", "question", "done", "outcome", "first")
+#: How many lines may precede the header.
+_TITLE_LINES = 50
+#: Spreadsheets translate booleans into the user's language.
+_BOOLEANS = {
+    **dict.fromkeys(
+        ["true", "yes", "y", "1", "wahr", "vrai", "verdadero", "verdadeiro", "vero", "waar"], True
+    ),
+    **dict.fromkeys(["false", "no", "n", "0", "falsch", "faux", "falso", "onwaar", ""], False),
+}
+_OTHER_FORMATS = {
+    b"PK\x03\x04": "is a spreadsheet or an archive: save it as CSV",
+    b"\xd0\xcf\x11\xe0": "is an Excel workbook: save it as CSV",
+    b"%PDF": "is a PDF, not a progress export",
+}
+
+
+class InvalidProgress(SuperlearnerError, ValueError):
+    """A file is not an export of a learner's progress."""
+
+    code = "invalid_progress"
+    advice = 'Learners export their progress with sl.progress().to_csv("progress.csv").'
+
+
+def parse(name: str, content: bytes, course: Course) -> list[Row]:
+    """Return the rows of a CSV export or a JSON progress file.
+
+    Raises
+    ------
+    InvalidProgress
+        If the file is something else, or is ambiguous. The message starts with `name` and gives the cause.
+    """
+    try:
+        text = _decode(content)
+        rows = _from_json(text, course) if text.lstrip().startswith(("{", "[")) else _from_csv(text, course)
+    except (ValueError, csv.Error) as error:
+        raise InvalidProgress(f"{name} {error}.") from None
+    if not rows:
+        raise InvalidProgress(f"{name} has a header but no rows.")
+    return rows
+
+
+def _decode(content: bytes) -> str:
+    if len(content) > FILE_LIMIT:
+        raise ValueError(f"is larger than the limit of {FILE_LIMIT // 2**20} MiB")
+    for signature, cause in _OTHER_FORMATS.items():
+        if content.startswith(signature):
+            raise ValueError(cause)
+    if content.startswith(codecs.BOM_UTF8) or b"\0" not in content[:4]:
+        encoding = "utf-16" if content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig"
+    else:
+        encoding = json.detect_encoding(content)
+    # Everything that matters is ASCII, so a title in a legacy code page does no harm.
+    text = content.decode(encoding, errors="replace").strip("\ufeff\x1a\0")
+    if not text.strip():
+        raise ValueError("is empty")
+    return text
+
+
+def _from_json(text: str, course: Course) -> list[Row]:
+    try:
+        document = json.loads(text, object_hook=_fold_object)
+    except (ValueError, RecursionError) as error:
+        raise ValueError(f"is not valid JSON ({error})") from None
+    if isinstance(document, dict) and "nbformat" in document:
+        raise ValueError("is a notebook, not a progress export")
+    if not is_whole(document):
+        raise ValueError("is JSON, but not a progress file that this version can read")
+    recorded = {}
+    for lesson, entries in read_entries(document).items():
+        name = _spelling(lesson, course)
+        recorded[name] = {_spelling(id, course.get(name, ())): entry for id, entry in entries.items()}
+    learner, saved = _fold(document.get("learner") or ""), _date(str(document.get("saved", "")))
+    return [replace(row, learner=learner, exported=saved) for row in to_rows(course, recorded)]
+
+
+def _fold_object(found: dict[str, Any]) -> dict[str, Any]:
+    return {_fold(key): _fold(value) if isinstance(value, str) else value for key, value in found.items()}
+
+
+def _from_csv(text: str, course: Course) -> list[Row]:
+    rows = []
+    seen: dict[tuple[str, str], int] = {}
+    for line, cells in _records(text):
+        try:
+            row = _row(cells, course)
+        except ValueError as error:
+            raise ValueError(f"has an error in line {line}: {error}") from None
+        key = row.lesson, row.question
+        if not row.learner and seen.setdefault(key, line) != line:
+            raise ValueError(
+                f"has the question {row.question!r} in lines {seen[key]} and {line}, without learner ids. "
+                "If it combines several learners, pass their files separately"
+            )
+        rows.append(row)
+    return rows
+
+
+def _records(text: str) -> Iterator[tuple[int, dict[str, str]]]:
+    """Yield each data row with its line number. Titles, blank rows, totals and repeated headers are skipped."""
+    lines = io.StringIO(text, newline=None)
+    start, delimiter, header = _find_header(lines)
+    reader = csv.reader(lines, delimiter=delimiter, skipinitialspace=True)
+    for values in reader:
+        line = start + reader.line_num
+        if set(_REQUIRED) <= set(names := _column_names(values)):
+            header = names
+            continue
+        cells = dict(zip(header, (value.strip() for value in values), strict=False))
+        if not (cells.get("question") or cells.get("outcome")):
+            continue
+        if not set(_REQUIRED) - {"first"} <= cells.keys() or any(map(str.strip, values[len(header) :])):
+            raise ValueError(f"has {len(values)} columns in line {line}, but {len(header)} in its header")
+        yield line, cells
+
+
+def _find_header(lines: Iterable[str]) -> tuple[int, str, list[str]]:
+    """Consume lines up to the header; return its line number, the delimiter and the column names."""
+    missing = list(_REQUIRED)
+    for number, line in zip(range(1, _TITLE_LINES + 1), lines, strict=False):
+        for delimiter in ",;\t|":
+            names = _column_names(next(csv.reader([line], delimiter=delimiter, skipinitialspace=True), []))
+            missing = min(missing, [name for name in _REQUIRED if name not in names], key=len)
+            if not missing:
+                if twice := [name for name in names if name and names.count(name) > 1]:
+                    raise ValueError(f"has two columns named {twice[0]!r}")
+                return number, delimiter, names
+    raise ValueError(f"is not a progress export: it has no column named {', '.join(missing)}")
+
+
+def _column_names(values: Iterable[str]) -> list[str]:
+    return [re.sub(r"[\s-]+", "_", _fold(value.lstrip("\ufeff"))) for value in values]
+
+
+def _row(cells: Mapping[str, str], course: Course) -> Row:
+    if not (cells["lesson"] and cells["question"]):
+        raise ValueError("the lesson or the question is empty")
+    lesson = _spelling(cells["lesson"], course)
+    return Row(
+        lesson=lesson,
+        question=_spelling(cells["question"], course.get(lesson, ())),
+        kind=_fold(cells.get("kind", "")),
+        done=_boolean(cells, "done"),
+        outcome=_outcome(cells, "outcome") or "not tried",
+        first=_outcome(cells, "first"),
+        sure=_fold(cells.get("sure", "")),
+        tries=_count(cells, "tries"),
+        hints=_count(cells, "hints"),
+        solution_shown=_boolean(cells, "solution_shown"),
+        mistake=_fold(cells.get("mistake", "")),
+        learner=_fold(cells.get("learner", "")),
+        exported=_date(cells.get("exported", "")),
+    )
+
+
+def _fold(value: Any) -> str:
+    return " ".join(str(value).split()).casefold()
+
+
+def _spelling(name: str, known: Iterable[str]) -> str:
+    """Return `name` in the letter case that the course uses."""
+    folded = _fold(name)
+    return next((other for other in known if other.casefold() == folded), folded)
+
+
+def _boolean(cells: Mapping[str, str], column: str) -> bool:
+    value = _BOOLEANS.get(_fold(cells.get(column, "")))
+    if value is None:
+        raise ValueError(f"{column} is {cells[column][:40]!r}, but must be True or False")
+    return value
+
+
+def _outcome(cells: Mapping[str, str], column: str) -> str:
+    value = _fold(cells.get(column, ""))
+    if value not in ("", *get_args(Outcome)):
+        raise ValueError(
+            f"{column} is {cells[column][:40]!r}, but must be one of: {', '.join(get_args(Outcome))}"
+        )
+    return value
+
+
+def _count(cells: Mapping[str, str], column: str) -> int:
+    number = re.fullmatch(r"(\d{0,9})([.,]0{1,2})?", cells.get(column, ""))
+    if number is None:
+        raise ValueError(f"{column} is {cells[column][:40]!r}, but must be a whole number")
+    return int(number[1] or 0)
+
+
+def _date(text: str) -> str:
+    """Normalise an ISO date. Any other format counts as unknown: dates only order a learner's exports."""
+    try:
+        return datetime.fromisoformat(text.upper()).strftime("%Y-%m-%dT%H:%M:%SZ")
+    except ValueError:
+        return ""

@@ -1,0 +1,98 @@
+"""The rows of an export, and how several exports of one learner are merged."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
+
+from superlearner._util.immutable import immutable
+from superlearner.teaching.check import Question
+from superlearner.teaching.lesson import InvalidLesson, Lesson
+from superlearner.teaching.progress import Entry, is_done
+from superlearner.teaching.quiz import ROUNDS, ten
+
+#: Questions by id, for each lesson by name.
+Course = Mapping[str, Mapping[str, Question]]
+_RANK = ("not tried", "crashed", "wrong", "passed")
+
+
+@immutable
+class Row:
+    """One learner's progress on one question."""
+
+    lesson: str
+    question: str
+    #: ``exercise``, ``prediction``, ``recall``, ``chartquestion`` or ``quiz``; empty if the lesson is not installed.
+    kind: str
+    done: bool
+    outcome: str
+    #: The outcome of the first try.
+    first: str
+    sure: str
+    tries: int
+    hints: int
+    solution_shown: bool
+    #: The first wrong answer, as in `Entry.mistake`.
+    mistake: str
+    #: The random id of the learner's progress file; empty in exports of version 0.1.
+    learner: str = ""
+    #: When the row was exported, in ISO 8601; empty if unknown.
+    exported: str = ""
+
+
+def load_course(lessons: Iterable[Lesson]) -> Course:
+    """Return the questions of these lessons and of the quiz. Broken lessons are left to ``lessons check``."""
+    course: dict[str, Mapping[str, Question]] = {}
+    for lesson in lessons:
+        try:
+            course[lesson.name] = lesson.questions()
+        except InvalidLesson:
+            continue
+    return course | {name: {one.id: one for one in ten(after=name == ROUNDS[1])} for name in ROUNDS}
+
+
+def to_rows(course: Course, recorded: Mapping[str, Mapping[str, Entry]]) -> Iterator[Row]:
+    """Yield a row for every question of the lessons, and for everything else that was recorded."""
+    for lesson in sorted({*course, *recorded}, key=course_order):
+        questions, entries = course.get(lesson, {}), recorded.get(lesson, {})
+        for id in entries if lesson in ROUNDS else {**questions, **entries}:
+            question, entry = questions.get(id), entries.get(id, Entry())
+            kind = "quiz" if lesson in ROUNDS else type(question).__name__.lower() if question else ""
+            done = kind == "quiz" or (is_done(question, entry) if question else entry.outcome == "passed")
+            first = entry.outcome if kind == "quiz" else entry.first or ""
+            yield Row(
+                lesson, id, kind, done, entry.outcome, first, entry.sure or "", entry.tries, entry.hints,
+                entry.revealed, entry.mistake or "",
+            )  # fmt: skip
+
+
+def course_order(lesson: str) -> tuple[int, str]:
+    """Sort key: the lessons by name, then the two rounds of the quiz."""
+    return (ROUNDS.index(lesson) + 1 if lesson in ROUNDS else 0, lesson)
+
+
+def merge(rows: Iterable[Row]) -> dict[tuple[str, str], Row]:
+    """Merge one learner's rows by lesson and question: the best outcome and the earliest first try count.
+
+    >>> early = Row("02", "hall", "exercise", False, "wrong", "wrong", "", 1, 0, False, "slip", exported="2026-01-01")
+    >>> late = replace(early, done=True, outcome="passed", first="passed", mistake="", exported="2026-02-01")
+    >>> (row,) = merge([late, early]).values()
+    >>> row.done, row.outcome, row.first, row.mistake
+    (True, 'passed', 'wrong', 'slip')
+    """
+    merged: dict[tuple[str, str], Row] = {}
+    for row in sorted(rows, key=lambda row: row.exported):
+        earlier = merged.get((row.lesson, row.question), row)
+        first_try = earlier if earlier.first else row
+        merged[row.lesson, row.question] = replace(
+            row,
+            done=earlier.done or row.done,
+            outcome=max(earlier.outcome, row.outcome, key=_RANK.index),
+            first=first_try.first,
+            sure=first_try.sure,
+            tries=max(earlier.tries, row.tries),
+            hints=max(earlier.hints, row.hints),
+            solution_shown=earlier.solution_shown or row.solution_shown,
+            mistake=earlier.mistake or row.mistake,
+        )
+    return merged

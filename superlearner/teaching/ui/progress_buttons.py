@@ -1,0 +1,54 @@
+"""The course map as a widget, with buttons that download and import progress."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from importlib.resources import files
+from typing import Any
+
+import anywidget
+import ipywidgets
+import traitlets
+
+from superlearner.teaching.ui.replay import replace_widget
+from superlearner.views.text.error_text import explain
+
+
+class DownloadButton(anywidget.AnyWidget):  # type: ignore[misc]
+    """A button that saves a text file, whose content it gets from the kernel when it is pressed."""
+
+    _esm = (files("superlearner.views") / "static/download.js").read_text("utf-8")
+    description = traitlets.Unicode().tag(sync=True)
+
+    def __init__(self, description: str, name: str, content: Callable[[], str]) -> None:
+        super().__init__(description=description)
+        self.on_msg(
+            lambda _widget, view, _buffers: self.send({"view": view, "name": name, "text": content()})
+        )
+
+
+def progress_buttons(
+    table: Callable[[], str], export: Callable[[], str], load: Callable[[bytes], int]
+) -> Any:
+    """Return the HTML `table` with the two buttons below it; an import refreshes the table."""
+    # Unlike an HTML widget, an Output lets JupyterLab resolve the links to the lessons.
+    shown, status = ipywidgets.Output(), ipywidgets.Label()
+    upload = ipywidgets.FileUpload(
+        description="Import progress", accept=".csv,.json", layout={"width": "auto"}
+    )
+
+    def refresh() -> None:
+        shown.outputs = ({"output_type": "display_data", "data": {"text/html": table()}, "metadata": {}},)
+
+    def uploaded(change: Any) -> None:
+        for file in change.new:
+            try:
+                status.value = f"Imported {file.name}: {load(bytes(file.content))} done."
+            except Exception as error:  # a callback's exception would only reach the log console
+                status.value = explain(error)
+            refresh()
+
+    refresh()
+    upload.observe(uploaded, "value")
+    buttons = ipywidgets.HBox([DownloadButton("Download progress", "progress.csv", export), upload])
+    return replace_widget("course map", ipywidgets.VBox([shown, buttons, status]))
