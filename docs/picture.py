@@ -1,117 +1,197 @@
-"""Take the picture of the README, docs/dashboard.png, from a real run: python docs/picture.py
+"""Record the README's animation, docs/dashboard.png, from a real run: python docs/picture.py
 
-A cluster of three nodes carries a theatre. One of its processes is killed, then the node that carries the box office.
-The run is saved as a web page, and the page is photographed at the moment when the box office works again elsewhere.
+It starts `superlearner lab` with a private three-node cluster and runs a short notebook in headless Chromium. The
+notebook sells tickets from the course's concert hall and kills the hall's node; the stage and the charts are live.
+The result is an animated PNG that plays in real time, except for the outage, which is slowed down.
 """
 
 from __future__ import annotations
 
+import base64
+import io
+import json
+import os
 import shutil
+import socket
+import subprocess
+import sys
 import tempfile
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
+from itertools import pairwise
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
-import superlearner as sl
-from superlearner.otp import GenServer, NoReply, Reply, child, supervisor
-from superlearner.views.stage.playback import Record
-from superlearner.views.web.page import page, recorded
+import nbformat
+from PIL import Image
+from playwright.sync_api import Page, sync_playwright
+
+from superlearner.teaching.progress import PROGRESS_VARIABLE
 
 PICTURE = Path(__file__).with_name("dashboard.png")
-WIDTH, HEIGHT = 1000, 560
+MAX_BYTES = 1_000_000
+FRAME_SECONDS, LAST_FRAME_SECONDS = 0.2, 2.5
+SLOW_MOTION = 3
+
+SET_UP = """\
+import superlearner as sl
+from superlearner.teaching.shop import Customers, Hall
+from superlearner.views import series_panel, watch
+
+cluster = sl.connect()
+hall = cluster.create_sandbox("hall", Hall, node="alpha", checkpoint=sl.Checkpoint(durability="reply"))"""
+VIEWS = """\
+stage = watch(cluster)
+series_panel(hall, metrics=["calls", "restarts"], window=12)"""
+EXPERIMENT = """\
+with Customers(hall):
+    cluster.sleep(4)
+    cluster.chaos.kill_node("alpha")
+    cluster.sleep(6)"""
+#: Collects the Unix times at which the stage's headline reports a problem.
+WATCH_HEADLINE = """() => {
+    window.outage = [];
+    const headline = document.querySelector(".sl-stage h2");
+    const check = () => headline.textContent.startsWith("All is well") || outage.push(Date.now() / 1000);
+    new MutationObserver(check).observe(headline, {childList: true, characterData: true, subtree: true});
+    setInterval(check, 50);
+}"""
 
 
-class Sells(GenServer):
-    """Counts what it sells."""
+class Frame(NamedTuple):
+    """One image of the animation, and how long it is shown."""
 
-    def handle_cast(self, message: Any, state: int) -> Any:
-        """Sell so many more."""
-        return NoReply(state + message)
-
-    def format_status(self, state: int) -> str:
-        """Return what the stage shows."""
-        return f"{state} sold"
-
-
-class Keeps(GenServer):
-    """Keeps a word, and tells it."""
-
-    def handle_call(self, request: Any, sender: Any, state: str) -> Any:
-        """Answer with the word."""
-        return Reply(state, state)
-
-
-def servers(strategy: str, **words: Any) -> Any:
-    """Return a supervisor with a server for each word."""
-    kinds = {int: Sells, str: Keeps}
-    return supervisor(
-        [child(kinds[type(word)], word, id=name, name=name) for name, word in words.items()],
-        strategy=strategy,
-    )
+    image: Image.Image
+    seconds: float
 
 
 @contextmanager
-def following(cluster: sl.Cluster) -> Iterator[tuple[Record, Callable[[float], None]]]:
-    """Record a cluster while something happens; yields the record, and how to wait while visitors ask at the door."""
-    stop = cluster.picture.watch(lambda: None)
-    record = Record(cluster.picture.snapshot)
+def jupyterlab(home: Path) -> Iterator[str]:
+    """Run `superlearner lab` with all its files in `home`, and yield the URL of the notebook to record."""
+    course = home / "course"
+    course.mkdir()
+    cells = [nbformat.v4.new_code_cell(source) for source in (SET_UP, VIEWS, EXPERIMENT, "\n" * 40)]
+    metadata = {"kernelspec": {"name": "python3", "display_name": "Python 3"}}
+    nbformat.write(nbformat.v4.new_notebook(cells=cells, metadata=metadata), course / "failover.ipynb")
+    (home / "jupyter_server_config.json").write_text(json.dumps({"LabApp": {"expose_app_in_browser": True}}))
+    environment = os.environ | {
+        **dict.fromkeys(("JUPYTER_CONFIG_DIR", "JUPYTER_DATA_DIR", "IPYTHONDIR"), str(home)),
+        PROGRESS_VARIABLE: str(home / "progress.json"),
+        "SUPERLEARNER_STATE_DIR": str(home / "state"),
+        "SUPERLEARNER_RUNTIME_DIR": str(home / "run"),
+        "DASK_SUPERLEARNER__TELEMETRY__INTERVAL": "0.5",  # the default of 2 s is too coarse for a short run
+    }
+    with socket.create_server(("127.0.0.1", 0)) as probe:
+        port = probe.getsockname()[1]
+    command = [sys.executable, "-m", "superlearner", "lab", "--no-browser", f"--port={port}", str(course)]
+    with subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, text=True) as server:
+        try:
+            assert server.stdout is not None
+            url = next(line.split()[1] for line in server.stdout if line.startswith("JupyterLab: "))
+            yield f"http://127.0.0.1:{port}/lab/tree/failover.ipynb?{url.partition('?')[2]}"
+        finally:
+            server.terminate()
+            server.communicate(timeout=60)
 
-    def wait(seconds: float) -> None:
-        end = time.monotonic() + seconds
-        while time.monotonic() < end:
-            time.sleep(0.05)
-            cluster.sandbox("hall").call("door", "Are you open?")
-            record.news(cluster.picture, real=True, note="")
 
-    try:
-        yield record, wait
-    finally:
-        stop()
+def record(page: Page, url: str) -> list[Frame]:
+    """Run the notebook, and return the frames that show the views and the experiment's cell."""
+    page.goto(url)
+    session = "window.jupyterapp?.shell.currentWidget?.sessionContext?.session"
+    page.wait_for_function(f"{session}?.kernel?.status === 'idle'")
+    page.evaluate("jupyterapp.shell.collapseLeft()")
+    cells = page.locator(".jp-CodeCell")
+
+    def run(index: int) -> None:
+        cells.nth(index).locator(".jp-InputPrompt").click()
+        page.keyboard.press("Shift+Enter")
+
+    run(0)
+    cells.nth(0).get_by_text("[1]:").wait_for()
+    run(1)
+    page.locator(".sl-plot[data-ready]").nth(1).wait_for()
+    page.evaluate(WATCH_HEADLINE)
+    run(2)
+    page.mouse.move(0, 0)
+    top, bottom = cells.nth(1).bounding_box(), cells.nth(2).bounding_box()
+    assert top is not None
+    assert bottom is not None
+    area = (top["x"], top["y"], top["x"] + top["width"], bottom["y"] + bottom["height"])
+    with screencast(page) as shots:
+        cells.nth(2).get_by_text("[3]:").wait_for()
+    outage = page.evaluate("outage")
+    if not outage or cells.nth(2).locator(".jp-OutputArea-output").count():
+        sys.exit(f"The run failed or showed no outage; nothing was written.\n{cells.nth(2).inner_text()}")
+    seconds = [
+        (end - start) * (SLOW_MOTION if outage[0] <= start <= outage[-1] else 1)
+        for start, end in pairwise(shots)
+    ]
+    images = (Image.open(io.BytesIO(png)).convert("RGB").crop(area) for png in shots.values())
+    return [Frame(*frame) for frame in zip(images, [*seconds, LAST_FRAME_SECONDS], strict=True)]
 
 
-def run() -> tuple[dict[str, Any], float]:
-    """Return the record of the run, and the moment to show."""
-    often = sl.Checkpoint(every=0.5)
-    with sl.Cluster(nodes=["alpha", "beta", "gamma"]) as cluster:
-        office = servers("rest_for_one", visitors="41 here", prices="evening", seats=10, till="open")
-        shop = cluster.create_sandbox("shop", office, node="alpha", checkpoint=often)
-        cluster.create_sandbox(
-            "hall", servers("one_for_one", door="open", lights="dimmed"), node="beta", checkpoint=often
+@contextmanager
+def screencast(page: Page) -> Iterator[dict[float, bytes]]:
+    """Collect the page's frames as PNG by Unix time. Screenshots would be too slow to catch the failover."""
+    shots: dict[float, bytes] = {}
+    devtools = page.context.new_cdp_session(page)
+
+    def receive(frame: dict[str, Any]) -> None:
+        if (at := frame["metadata"]["timestamp"]) >= max(shots, default=0) + FRAME_SECONDS:
+            shots[at] = base64.b64decode(frame["data"])
+        devtools.send("Page.screencastFrameAck", {"sessionId": frame["sessionId"]})
+
+    devtools.on("Page.screencastFrame", receive)
+    devtools.send("Page.startScreencast", {"format": "png"})
+    yield shots
+    devtools.remove_listener("Page.screencastFrame", receive)
+    devtools.send("Page.stopScreencast")
+
+
+def animate(frames: list[Frame]) -> bytes:
+    """Return the frames as an animated PNG. Viewers that cannot animate it show the last frame."""
+    width, height = frames[0].image.size
+    # An animated PNG has one palette, so all frames are quantized as one image.
+    strip = Image.new("RGB", (width, height * len(frames)))
+    for index, frame in enumerate(frames):
+        strip.paste(frame.image, (0, height * index))
+    strip = strip.quantize(256, Image.Quantize.MEDIANCUT)
+    images = [strip.crop((0, top, width, top + height)) for top in range(0, strip.height, height)]
+    output = io.BytesIO()
+    images[-1].save(
+        output,
+        "PNG",
+        save_all=True,
+        default_image=True,
+        append_images=images,
+        duration=[round(1000 * frame.seconds) for frame in frames],
+        optimize=True,
+    )
+    return output.getvalue()
+
+
+def main() -> None:
+    """Record the animation and replace the picture."""
+    with (
+        tempfile.TemporaryDirectory() as home,
+        jupyterlab(Path(home)) as url,
+        sync_playwright() as playwright,
+    ):
+        browser = playwright.chromium.launch(
+            executable_path=shutil.which("chromium"), args=["--no-sandbox", "--disable-gpu"]
         )
-        cluster.create_sandbox("kiosk", servers("one_for_one", ices=7), node="gamma", checkpoint=often)
-        with following(cluster) as (record, wait):
-            wait(3.0)
-            shop.kill("seats")
-            wait(2.0)
-            shop.cast("seats", 12)
-            wait(3.0)
-            cluster.chaos.kill_node("alpha")
-            wait(6.0)
-    changes = record.as_dict()["changes"]
-    back = next(change for change in changes if change.get("kind") == "sandbox_restarted")
-    return record.as_dict(), back["at"]
-
-
-def photograph(file: Path) -> None:
-    """Take the picture of a page with the system's Chromium."""
-    from playwright.sync_api import sync_playwright
-
-    with sync_playwright() as playwright:
-        browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=["--no-sandbox"])
-        shown = browser.new_page(viewport={"width": WIDTH, "height": HEIGHT}, device_scale_factor=2)
-        shown.goto(file.as_uri())
-        shown.locator(".sl-stage [data-thing='shop']").wait_for()
-        shown.locator(".sl-stage").screenshot(path=str(PICTURE), animations="disabled")
+        page = browser.new_page(viewport={"width": 1100, "height": 1250})
+        page.set_default_timeout(90_000)
+        frames = record(page, url)
         browser.close()
+    animation = animate(frames)
+    if len(animation) > MAX_BYTES:
+        sys.exit(
+            f"The animation has {len(animation):,} bytes, over the limit of {MAX_BYTES:,}; nothing was written."
+        )
+    PICTURE.write_bytes(animation)
+    print(f"{PICTURE}: {len(frames)} frames, {len(animation) / 1000:.0f} kB")
 
 
 if __name__ == "__main__":
-    record, at = run()
-    with tempfile.TemporaryDirectory() as folder:
-        file = Path(folder) / "run.html"
-        traits = recorded(record, real=True, at=at) | {"selected": "shop"}
-        file.write_text(page(traits, "A theatre"), encoding="utf-8")
-        photograph(file)
-    print(f"{PICTURE}: {PICTURE.stat().st_size / 1000:.0f} kB")
+    main()
