@@ -16,6 +16,7 @@ from distributed import Scheduler, Worker
 
 from superlearner import setting
 from superlearner.cluster.control.plane import ControlPlane, starting
+from superlearner.cluster.dask_compat.servers import register_plugin
 from superlearner.cluster.node.agent import node_name
 from superlearner.cluster.wire import faulty
 from superlearner.cluster.wire.link_faults import LOCAL_ENDPOINT
@@ -37,6 +38,6 @@ def dask_setup(server: Scheduler | Worker) -> None:
 async def _start(scheduler: Scheduler, state_dir: str) -> None:
     try:
         await scheduler  # which waits for its preloads before it serves the control plane's client
-        await scheduler.register_scheduler_plugin(ControlPlane(state=state_dir), idempotent=True)
+        await register_plugin(scheduler, ControlPlane(state=state_dir))
     except Exception:
         logger.exception("superlearner: the control plane could not start with superlearner.state-dir")

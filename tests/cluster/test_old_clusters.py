@@ -19,7 +19,7 @@ from distributed import batched
 from pace import scaled
 
 import superlearner as sl
-from superlearner.cluster.wire.dask_streams import send_on
+from superlearner.cluster.dask_compat.streams import send_on
 from superlearner.cluster.wire.keys import new_keys
 from superlearner.testing.nemesis.stressors import SteppedClock
 from superlearner.views.controls.sample_app import Counter

@@ -17,7 +17,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from tornado.iostream import IOStream, StreamClosedError
 
-from superlearner.cluster.wire.encoding import MessageReader, encode
+from superlearner.cluster.dask_compat.encoding import MessageReader, encode
 from superlearner.cluster.wire.faulty_comm import FaultyTCP
 
 PLAIN = st.recursive(

@@ -8,11 +8,13 @@ from pathlib import Path
 from typing import Any
 
 from distributed import Client, Security
-from distributed.comm.addressing import parse_address, parse_host_port
-from distributed.comm.registry import get_backend
 
 from superlearner import setting
 from superlearner._util.paths import local_path
+from superlearner.cluster.dask_compat import features
+from superlearner.cluster.dask_compat.clients import worker_names
+from superlearner.cluster.dask_compat.helpers import get_backend, parse_address, parse_host_port
+from superlearner.cluster.dask_compat.servers import has_preload
 from superlearner.cluster.storage import probe
 from superlearner.cluster.storage.connection_file import SchedulerAddress
 from superlearner.errors import ClusterNotFound, InvalidSpec, Unsupported
@@ -54,8 +56,8 @@ async def install(address: str, security: Security, state_dir: str | None = None
     ClusterNotFound
         No Dask scheduler answers within the setting ``superlearner.connect-timeout``.
     Unsupported
-        The scheduler or a worker lacks superlearner, or has another version; or a worker does not see `state_dir`.
-        Nothing was changed there.
+        The scheduler or a worker lacks superlearner, or has another version of it, or an incompatible Dask; or a worker
+        does not see `state_dir`. Nothing was changed there.
     InvalidSpec
         A setting of this process, the scheduler or a worker is wrong. Or `state_dir` cannot be used, or another cluster
         uses it, or the control plane runs already with another one.
@@ -63,6 +65,7 @@ async def install(address: str, security: Security, state_dir: str | None = None
     # Imported on use: a client of a local cluster does not need the control plane.
     from superlearner.cluster.control.plane import ControlPlane
 
+    features.require()
     setting.everything()  # a wrong one is named before anything is asked
     timeout = setting.get("connect-timeout")
     try:
@@ -76,6 +79,7 @@ async def install(address: str, security: Security, state_dir: str | None = None
             running, used = await client.run_on_scheduler(_plane_state)
             if not running:
                 await _check_workers(client, timeout)
+                await _check_dask(client)
                 await _check_settings(client)
                 state_dir = state_dir or await client.run_on_scheduler(_configured_directory)
                 if state_dir is not None:
@@ -111,9 +115,7 @@ async def _plane_state(dask_scheduler: Any) -> tuple[bool, str | None]:
 def _configured_directory(dask_scheduler: Any) -> str | None:
     """Return the state directory with which the scheduler's preload failed to start: it must not run without one."""
     configured = setting.get("state-dir")
-    if configured is None or all(
-        one.name != "superlearner.cluster.preload" for one in dask_scheduler.preloads
-    ):
+    if configured is None or not has_preload(dask_scheduler, "superlearner.cluster.preload"):
         return None
     return str(local_path(configured, "The scheduler's setting superlearner.state-dir").absolute())
 
@@ -163,6 +165,16 @@ async def _check_scheduler(client: Client) -> None:
     _refuse({"The scheduler": found})
 
 
+async def _check_dask(client: Client) -> None:
+    """Refuse a scheduler or a worker whose Dask lacks an internal that superlearner needs."""
+    found = {"the scheduler": await client.run_on_scheduler(features.why_unsupported, "scheduler")}
+    answers = await client.run(features.why_unsupported, "worker", on_error="return")
+    found |= {f"the worker at {address}": answer for address, answer in answers.items()}
+    for who, problem in found.items():
+        if isinstance(problem, str):  # a worker that gave no answer is checked again when it joins
+            raise Unsupported(f"Cannot use {who}. {problem}")
+
+
 async def _check_settings(client: Client) -> None:
     """Refuse settings of the scheduler and the workers with which the control plane or a node could not run."""
     found = {"the scheduler": await client.run_on_scheduler(_settings)}
@@ -189,11 +201,10 @@ async def _check_workers(client: Client, timeout: float) -> None:
             f"A worker has not answered within {timeout:g} s, so it is not known whether it has superlearner; "
             "nothing was changed there. Connect again when all workers answer."
         ) from None
-    workers = (await client.scheduler.identity(n_workers=-1))["workers"]
-    names = {address: f"the worker {worker['name']}" for address, worker in workers.items()}
+    names = await worker_names(client)
     _refuse(
         {
-            names.get(address, f"the worker {address}"): answer
+            f"the worker {names.get(address, address)}": answer
             for address, answer in found.items()
             if not isinstance(answer, OSError)  # the worker has left
         }

@@ -21,13 +21,13 @@ from superlearner.cluster.control import prometheus
 from superlearner.cluster.control.driver import ControlDriver
 from superlearner.cluster.control.faults import FaultControl
 from superlearner.cluster.control.protocols import NodeLauncher
+from superlearner.cluster.dask_compat import features, servers
 from superlearner.cluster.node.agent import LEASE_OP, REPORT_OP, START_OP, node_name
 from superlearner.cluster.node.commands import ChannelNodeClient
 from superlearner.cluster.node.plugin import NodePlugin, find_instance
 from superlearner.cluster.storage.state_dir import StateDirectory
 from superlearner.cluster.wire.addresses import EXEMPT, can_break
 from superlearner.cluster.wire.channel import CONTROL_OP, INSTALLED_TOPIC
-from superlearner.cluster.wire.dask_streams import send_on
 from superlearner.cluster.wire.link_faults import LOCAL_ENDPOINT
 from superlearner.cluster.wire.process_exits import ProcessWatcher
 from superlearner.cluster.wire.tls import keep_errors_apart_in
@@ -94,6 +94,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
 
     async def start(self, scheduler: Scheduler) -> None:
         """Register with the scheduler: handle requests and reports, and install a node agent on each worker."""
+        features.require("scheduler")
         self.scheduler = scheduler
         self.address = scheduler.address
         keep_errors_apart_in(scheduler)
@@ -116,16 +117,17 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         self._leaving: set[str] = set()
         #: Set once clients may send requests: sandboxes of an earlier run are known by then.
         self._ready = asyncio.Event()
-        scheduler.handlers[CONTROL_OP] = self._serve
+        servers.add_handlers(
+            scheduler, rpc={CONTROL_OP: self._serve}, stream={REPORT_OP: self._on_serialized_report}
+        )
         scheduler.log_event(INSTALLED_TOPIC, "installed")
-        scheduler.stream_handlers[REPORT_OP] = self._on_serialized_report
-        self.nodes = ChannelNodeClient(scheduler.connection_args)
-        self.faults = FaultControl(self, ChannelNodeClient({**scheduler.connection_args, **EXEMPT}))
+        connection_args = servers.connection_args(scheduler)
+        self.nodes = ChannelNodeClient(connection_args)
+        self.faults = FaultControl(self, ChannelNodeClient({**connection_args, **EXEMPT}))
         if can_break(self.address):  # otherwise this may be a client's own process
             LOCAL_ENDPOINT.name = SCHEDULER
         # Dask ends actors with the client that created them, so this client lives as long as the scheduler.
-        await scheduler.listen("inproc://")  # without TLS, as nothing leaves this process
-        address = scheduler.listeners[-1].contact_address
+        address = await servers.listen_in_process(scheduler)  # without TLS, as nothing leaves this process
         self.client = await Client(address, asynchronous=True, set_as_default=False)
         self._unpublish = prometheus.publish(self.snapshots.now)
         self.record(*self._first_events())
@@ -252,7 +254,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         facts = self.known[node]
         if self._process_watcher.is_ending(facts["pid"]):
             self._node_ended(node, worker, "its process has ended")
-        elif stimulus_id.startswith("retire-workers") and not self._stopping:
+        elif servers.is_retirement(stimulus_id) and not self._stopping:
             self._spawn(self._take_over(node, worker))
         elif not facts["watched"] and self.state.policy.lease is None:
             self._node_ended(node, worker, "its connection was closed")
@@ -292,14 +294,11 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
 
     def log_event(self, topic: str, msg: Any) -> None:
         """Learn from Dask's own events what it is about to do with a worker."""
-        if not isinstance(msg, dict):
-            return
-        if msg.get("action") == "worker-ttl-timed-out":
-            for name, facts in self.known.items():
-                if facts["address"] in msg["workers"]:
-                    reason = f"Dask restarts its worker, silent for {msg['ttl']:g} s (distributed.scheduler.worker-ttl)"
-                    self.record(Event("node_timed_out", at=self.now(), node=name, reason=reason))
-        elif msg.get("status") == "closing_gracefully" and topic in self.scheduler.workers:
+        for address, ttl in servers.timed_out_workers(msg).items():
+            if (node := self._node_at(address)) is not None:
+                reason = f"Dask restarts its worker, silent for {ttl:g} s (distributed.scheduler.worker-ttl)"
+                self.record(Event("node_timed_out", at=self.now(), node=node, reason=reason))
+        if servers.begins_retirement(msg) and topic in self.scheduler.workers:
             self._let_retire(topic)
 
     def _let_retire(self, address: str) -> None:
@@ -310,10 +309,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         """
         if (node := self._node_at(address)) is not None:
             self.alert_monitor.planned.expect(node)
-        worker = self.scheduler.workers[address]
-        own = {task for task in worker.actors if str(task.key).startswith(_ACTOR_KEY)}
-        self.scheduler.client_releases_keys(keys=[task.key for task in own], client=self.client.id)
-        worker.actors -= own  # Dask keeps those that the worker was too busy to take
+        servers.release_actors(self.scheduler, address, _ACTOR_KEY, self.client.id)
         self._release_all(address)
 
     def valid_workers_downscaling(self, scheduler: Scheduler, workers: Iterable[Any]) -> list[Any]:
@@ -400,11 +396,10 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
 
     def send_to_node(self, to: str, op: str, **fields: Any) -> None:
         """Send a message without a response to a worker."""
-        comm = self.scheduler.stream_comms.get(to)
-        if comm is not None and not comm.closed():  # else it has disconnected
-            comm.send({"op": op, **fields})
-            send_on(comm)
-        elif op == LEASE_OP and to in self._leaving:  # else its lease may run out before all is saved
+        sent = servers.send_to_worker(self.scheduler, to, {"op": op, **fields})
+        if (
+            not sent and op == LEASE_OP and to in self._leaving
+        ):  # else its lease may expire before all is saved
             self._spawn(self._answer_lease(to, **fields))
 
     async def _answer_lease(self, address: str, verb: str, number: int) -> None:

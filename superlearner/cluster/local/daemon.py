@@ -14,7 +14,6 @@ import json
 import logging
 import os
 import signal
-import socket
 import sys
 from collections.abc import Mapping
 from dataclasses import asdict
@@ -23,14 +22,12 @@ from typing import Any
 
 import dask
 import psutil
-from distributed import Nanny, Scheduler, Security, Status
-from distributed.nanny import WorkerProcess
-from distributed.utils import get_mp_context
-from distributed.versions import get_versions, optional_packages
+from distributed import Nanny, Scheduler, Security
 
 from superlearner import setting
 from superlearner._util.paths import full_disk
 from superlearner.cluster.control.plane import ControlPlane
+from superlearner.cluster.dask_compat import local_cluster
 from superlearner.cluster.local import fork_server, snapshot_socket
 from superlearner.cluster.local.launch import REFUSED
 from superlearner.cluster.local.locks import LockHeld, locked
@@ -92,48 +89,11 @@ PROTOCOL = "faulty+tls"
 _RESTART_DELAY = 5.0
 #: Timeout in seconds for the registration of a worker of a running cluster: over a lossy link it may wait for ever.
 _REGISTRATION_TIMEOUT = 30.0
-#: Seconds between two reports of a worker's memory and tasks to Dask, whose own interval is 0.5 s.
-_HEARTBEAT = 5.0
-#: Seconds between two looks of a nanny whether its worker has started. Dask's 50 ms would delay each start.
-_LOOK = 0.01
 #: Seconds between attempts to start a node.
 _RETRY = 1.0
 
 
-class _QuietScheduler(Scheduler):
-    """Has the workers measure themselves for Dask less often, as each node has a lease that shows whether it lives.
-
-    Parameters
-    ----------
-    listener
-        The listening socket that it serves.
-    pages
-        That of its pages, such as ``/metrics``.
-    """
-
-    def __init__(self, listener: socket.socket, pages: socket.socket, **settings: Any) -> None:
-        #: For `superlearner.cluster.wire.faulty`.
-        self.listening_socket = listener
-        self._pages = pages
-        super().__init__(**settings)
-        # Dask looks four times a second whether these timeouts have passed, also if there are none.
-        for unused in ("idle-timeout", "no-workers-timeout"):
-            self.periodic_callbacks.pop(unused, None)
-
-    def start_http_server(self, *args: Any, **settings: Any) -> None:
-        """Serve the pages where the scheduler before this one did: Dask would open a socket of its own."""
-        super().start_http_server(*args, **settings)
-        self.http_server.stop()
-        self.http_server.add_sockets([self._pages])
-        self.http_server.address, self.http_server.port = self._pages.getsockname()
-
-    def heartbeat_worker(self, **measured: Any) -> dict[str, Any]:
-        """Take what a worker has measured; the answer says when to do so again."""
-        answer: dict[str, Any] = super().heartbeat_worker(**measured)
-        return answer | {"heartbeat-interval": max(_HEARTBEAT, answer.get("heartbeat-interval", 0.0))}
-
-
-class _DelayedRestartNanny(Nanny):
+class _DelayedRestartNanny(local_cluster.HookedNanny):
     """Restarts a killed worker only after its sandboxes have been restarted on other nodes.
 
     A starting worker uses most of a core for half a second. On a small machine that would double the time in which
@@ -141,32 +101,25 @@ class _DelayedRestartNanny(Nanny):
     """
 
     plane: ControlPlane
-    #: Whether a signal killed the worker before the nanny saw it run. Dask does not restart such a worker.
-    killed_early = False
 
     @functools.cached_property
     def endpoint(self) -> Endpoint:
         """The nanny's link endpoint: that of its node, whose worker may always connect to it."""
         return Endpoint(self.name, ignores_rules=True)
 
-    def _on_worker_exit_sync(self, exitcode: int) -> None:
-        self.killed_early = self.status == Status.init and exitcode < 0
-        super()._on_worker_exit_sync(exitcode)
-
-    async def _on_worker_exit(self, exitcode: Any) -> None:
-        if self.status == Status.running:  # else the nanny is closing and restarts nothing
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(_RESTART_DELAY):
-                    await self.plane.wait_recovered(self.name)
-            # A cut link of the node must hide the nanny's report too.
-            await self.plane.faults.rules.wait_visible(self.name)
-        await super()._on_worker_exit(exitcode)
+    async def before_restart(self) -> None:
+        """Wait for the failover."""
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(_RESTART_DELAY):
+                await self.plane.wait_recovered(self.name)
+        # A cut link of the node must hide the nanny's report too.
+        await self.plane.faults.rules.wait_visible(self.name)
 
 
 class LocalNodes:
     """The nodes of this machine: one nanny each. The control plane adds and removes nodes through it."""
 
-    def __init__(self, scheduler: Scheduler, security: Security, directory: str) -> None:
+    def __init__(self, scheduler: local_cluster.QuietScheduler, security: Security, directory: str) -> None:
         #: Set before the first node is added.
         self.plane: ControlPlane
         self._scheduler = scheduler
@@ -194,7 +147,7 @@ class LocalNodes:
         while True:
             await nanny.finished()
             # A worker stays registered if the connection broke before it got the response.
-            if (stale := self._scheduler.aliases.get(name)) in self._scheduler.workers:
+            if (stale := self._scheduler.address_of(name)) is not None:
                 await self._scheduler.remove_worker(stale, stimulus_id=f"superlearner-{name}-again")
             with contextlib.suppress(Exception):  # Dask has logged the error; the link is still broken
                 nanny = await self._start(name, labels)
@@ -231,7 +184,7 @@ class LocalNodes:
         )
         nanny.plane = self.plane
         # Without TLS, as nothing leaves this process.
-        nanny.scheduler = nanny.rpc(self.plane.client.scheduler.address)
+        nanny.reach_scheduler_at(self.plane.client.scheduler.address)
         return nanny
 
     def _save(self) -> None:
@@ -305,7 +258,7 @@ async def run(settings: dict[str, Any]) -> None:
     dask.config.set({"temporary-directory": directory})  # also for the scheduler's scratch space
     served = settings["dashboard"] and importlib.util.find_spec("bokeh") is not None
     host, port = settings["listener"].getsockname()
-    async with _QuietScheduler(
+    async with local_cluster.QuietScheduler(
         settings["listener"],
         settings["pages"],
         host=host,
@@ -361,7 +314,7 @@ def _report_ready(settings: dict[str, Any], scheduler: Scheduler, *, served: boo
         started=psutil.Process(os.getppid()).create_time(),
         nodes=tuple(settings["nodes"]),
         tls=settings["tls"],
-        dashboard=f"http://127.0.0.1:{scheduler.http_server.port}/status" if served else None,
+        dashboard=f"http://127.0.0.1:{settings['pages'].getsockname()[1]}/status" if served else None,
         path=settings["path"],
         directory=settings["directory"],
         state=settings["state"],
@@ -378,21 +331,13 @@ def import_all() -> None:
     for module in (*_IMPORTED_BY_NODES, *_IMPORTED_BY_SCHEDULERS):
         with contextlib.suppress(ImportError):  # optional packages
             importlib.import_module(module)
-    get_versions()  # Dask keeps what it found
+    local_cluster.cache_versions()
     make_unused_defaults()
 
 
 def _share_imports() -> None:
-    """Limit what the workers' fork server imports to what every node needs.
-
-    Dask's list adds NumPy, pandas and others if they are installed: tens of megabytes for each node.
-    """
-    dask_packages = optional_packages.copy()
-    # Creating the context imports these packages. The list is restored afterwards, for Dask's version report.
-    optional_packages.clear()
-    context = get_mp_context()
-    optional_packages.extend(dask_packages)
-    context.set_forkserver_preload([*_IMPORTED_BY_NODES, *_IMPORTED_BY_WORKERS])
+    """Limit what the workers' fork server imports to what every node needs."""
+    local_cluster.limit_preload([*_IMPORTED_BY_NODES, *_IMPORTED_BY_WORKERS])
 
 
 def _lock_journal(journal: str | None) -> contextlib.AbstractContextManager[None]:
@@ -418,7 +363,7 @@ def complete(settings: dict[str, Any]) -> None:
 def main(settings: dict[str, Any]) -> None:
     """Run the daemon."""
     logging.getLogger("distributed").setLevel(logging.ERROR)
-    WorkerProcess._init_msg_interval = _LOOK  # noqa: SLF001
+    local_cluster.poll_workers_faster()
     try:
         dask_settings = _DASK_SETTINGS | ({} if settings["dashboard"] else _WITHOUT_DASHBOARD)
         with dask.config.set({**dask_settings, "superlearner": settings["config"]}):

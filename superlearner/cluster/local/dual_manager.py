@@ -7,12 +7,12 @@ import os
 from typing import TypeAlias
 
 from distributed import Client, Security
-from distributed.comm.addressing import get_address_host_port
 
 from superlearner import setting
 from superlearner.cluster.client.manager import Manager
 from superlearner.cluster.client.session import Session
 from superlearner.cluster.control.install import install
+from superlearner.cluster.dask_compat.helpers import get_address_host_port
 from superlearner.cluster.local.cluster import Cluster
 from superlearner.cluster.local.dual_transport import DualTransport
 from superlearner.cluster.local.plane import LocalPlane

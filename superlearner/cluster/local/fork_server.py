@@ -1,6 +1,6 @@
 """Forks the server of Dask's workers from this process, which has imported what they need.
 
-`multiprocessing` starts its fork server as a new interpreter, which repeats all imports: a second of processor time.
+`multiprocessing` starts its fork server as a new interpreter, which repeats all imports: a second of CPU time.
 """
 
 from __future__ import annotations
@@ -9,15 +9,31 @@ import os
 import sys
 import tempfile
 import traceback
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
+from functools import partial
 from multiprocessing import forkserver, util
 from typing import Any, NoReturn
 
+from superlearner.cluster.dask_compat.features import Feature
 from superlearner.sandbox.spawn import template
 
 #: Bytes of a temporary folder's path that leave room for the names of sockets in it.
 _LONGEST = 70
+WARM_FORK = Feature(
+    "forking the workers' fork server",
+    (
+        "multiprocessing.util:spawnv_passfds",
+        "multiprocessing.forkserver:ensure_running",
+        "multiprocessing.forkserver:_forkserver",
+    ),
+    "multiprocessing starts its fork server as a new interpreter",
+)
+SHORT_FOLDER = Feature(
+    "keeping socket paths short",
+    ("multiprocessing.util:get_temp_dir",),
+    "multiprocessing chooses the folder for its sockets",
+)
 
 
 def start() -> None:
@@ -25,9 +41,12 @@ def start() -> None:
 
     If it ends, `multiprocessing` starts another in its own way.
     """
-    _make_short_folder()
+    if SHORT_FOLDER.available:
+        _make_short_folder()
+    if not WARM_FORK.available:
+        return
     start_program = util.spawnv_passfds
-    util.spawnv_passfds = _fork_program
+    util.spawnv_passfds = partial(_fork_program, start_program)
     try:
         forkserver.ensure_running()
     finally:
@@ -48,8 +67,10 @@ def _make_short_folder() -> None:
             tempfile.tempdir = usual
 
 
-def _fork_program(path: bytes, args: Sequence[Any], passfds: Sequence[int]) -> int:
-    """Do what `multiprocessing.util.spawnv_passfds` does with ``python -c PROGRAM``, in a fork of this process."""
+def _fork_program(spawn: Callable[..., int], path: bytes, args: Sequence[Any], passfds: Sequence[int]) -> int:
+    """Do what `spawn` does with ``python -c PROGRAM``, in a fork of this process; pass any other command to it."""
+    if "-c" not in args:
+        return spawn(path, args, passfds)
     pid = os.fork()
     if pid == 0:
         option = args.index("-c")

@@ -33,7 +33,9 @@ from pathlib import Path
 from typing import Any
 
 from superlearner._util.paths import held
+from superlearner.cluster.dask_compat import features
 from superlearner.cluster.wire.keys import new_keys
+from superlearner.errors import Unsupported
 from superlearner.sandbox.spawn import template
 
 #: Restart intensity: after more restarts than this within `MOST_SECONDS`, the cluster is given up.
@@ -189,6 +191,7 @@ def main() -> None:
     warnings.simplefilter("ignore")
     receive_keys = _make_keys()
     gc.disable()  # to search what the imports leave takes a tenth of their time, and finds little
+    _check_dask()
     from superlearner.cluster.local import daemon
 
     daemon.import_all()
@@ -200,6 +203,16 @@ def main() -> None:
     daemon.complete(settings)
     settings["pages"] = listen_for_pages(settings["dashboard"], settings["journal"])
     sys.exit(Guardian(settings, daemon.main).run())
+
+
+def _check_dask() -> None:
+    """Exit if Dask lacks an internal that a local cluster needs."""
+    try:
+        features.require(*features.FEATURES)
+    except Unsupported as error:
+        from superlearner.cluster.local.launch import REFUSED
+
+        sys.exit(f"{REFUSED}{error}")
 
 
 def listen_for_pages(dashboard: bool | int, journal: str | None = None) -> socket.socket:

@@ -8,10 +8,8 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
-from dask.system import CPU_COUNT
-from distributed.system import MEMORY_LIMIT
-
 from superlearner import setting
+from superlearner.cluster.dask_compat.helpers import CPU_COUNT, MEMORY_LIMIT
 from superlearner.cluster.node.checkpoint_writer import CheckpointWriter
 from superlearner.cluster.node.commands import Commands
 from superlearner.cluster.node.locators import LocalLocator, Lookup

@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import pickle
 import uuid
+from contextlib import suppress
 
-from dask.system import CPU_COUNT
 from distributed import Worker, get_worker
 from distributed.diagnostics.plugin import WorkerPlugin
-from distributed.system import MEMORY_LIMIT
 
-from superlearner.cluster.node.agent import NodeAgent
+from superlearner.cluster.dask_compat import features, servers
+from superlearner.cluster.dask_compat.helpers import CPU_COUNT, MEMORY_LIMIT
+from superlearner.cluster.node.agent import REPORT_OP, NodeAgent, node_name
 from superlearner.cluster.node.checkpoint_writer import CheckpointWriter
 from superlearner.cluster.node.sandbox_actor import SandboxActor
 from superlearner.cluster.storage import probe
@@ -34,13 +36,14 @@ class NodePlugin(NodeAgent, WorkerPlugin):
     def __init__(self, interval: float, lease: float | None, *, fenced: bool, state: str | None) -> None:
         super().__init__(interval, lease, fenced=fenced, state=state)
         #: Tells this run of the control plane from all others, whose sandboxes may have the same ids.
-        self._run = uuid.uuid4().hex
+        self._run_id = uuid.uuid4().hex
         self._fingerprint = None if state is None else probe.fingerprint(state)
         self._started = False
 
     async def setup(self, worker: Worker) -> None:
         """Start the agent, with the memory that the worker may use."""
-        self.memory_limit = min(MEMORY_LIMIT, worker.memory_manager.memory_limit or MEMORY_LIMIT)
+        _check_dask(worker)
+        self.memory_limit = min(MEMORY_LIMIT, servers.memory_limit(worker) or MEMORY_LIMIT)
         await super().setup(worker)
         self._started = True
 
@@ -58,11 +61,22 @@ class NodePlugin(NodeAgent, WorkerPlugin):
             self.writer = CheckpointWriter(self, CheckpointFiles(self.state, self.states), self.interval)
         elif worker.nanny is not None and self.states is not None:
             try:
-                folder = replica_folder(worker, self._run)
+                folder = replica_folder(worker, self._run_id)
                 self.checkpoints = await asyncio.to_thread(LocalReplicas, folder, self.states)
                 self._spawn(hand_over(worker, folder))
             except OSError as error:
                 logger.warning("superlearner: replicas will not outlive this worker: %s", error)
+
+
+def _check_dask(worker: Worker) -> None:
+    """Raise `Unsupported` if this worker's Dask cannot run a node; report it, since Dask only logs the error."""
+    try:
+        features.require("worker")
+    except Unsupported as error:
+        fields = pickle.dumps({"node": node_name(worker.name), "reason": f"Unsupported: {error}"})
+        with suppress(AttributeError):  # the stream may be what is missing
+            servers.send_to_scheduler(worker, {"op": REPORT_OP, "kind": "node_failed", "fields": fields})
+        raise
 
 
 async def find_instance(sandbox: str, epoch: int) -> SandboxActor | None:

@@ -8,9 +8,8 @@ from pathlib import Path
 from typing import Any
 
 import psutil
-from dask.system import CPU_COUNT
-from distributed.system import MEMORY_LIMIT
 
+from superlearner.cluster.dask_compat.helpers import CPU_COUNT, MEMORY_LIMIT
 from superlearner.sandbox.spawn.usage import PAGE, Work, own_memory, work
 
 #: Minimum seconds between CPU measurements: twenty clock ticks of 10 ms.

@@ -12,10 +12,10 @@ from pathlib import Path
 
 from distributed import Nanny, Status, Worker
 from distributed.diagnostics.plugin import NannyPlugin
-from distributed.diskutils import DIR_LOCK_EXT
 
 from superlearner._util.paths import held
-from superlearner.cluster.wire.dask_run import run_on
+from superlearner.cluster.dask_compat.helpers import DIR_LOCK_EXT
+from superlearner.cluster.dask_compat.remote import run_on_nanny
 
 #: Seconds between attempts to reach the nanny.
 _RETRY = 60.0
@@ -65,7 +65,7 @@ async def hand_over(worker: Worker, folder: str) -> None:
     try:
         while True:
             with suppress(OSError):
-                await run_on(worker.rpc(worker.nanny).run, _adopt, folder)
+                await run_on_nanny(worker, _adopt, folder)
                 return
             await asyncio.sleep(_RETRY)
     finally:

@@ -9,8 +9,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from superlearner.cluster.dask_compat.remote import run_on_scheduler
 from superlearner.cluster.storage.file_format import TEMPORARY
-from superlearner.cluster.wire.dask_run import run_on
 from superlearner.cluster.wire.processes import machine_id
 
 if TYPE_CHECKING:
@@ -41,7 +41,7 @@ async def why_not_shared(path: str, expected: str | None, dask_worker: Worker) -
     if (why := _create(probe)) is not None:
         return why
     try:
-        seen = await run_on(dask_worker.scheduler.run_function, os.path.exists, str(probe))
+        seen = await run_on_scheduler(dask_worker, os.path.exists, str(probe))
     finally:
         probe.unlink(missing_ok=True)  # noqa: ASYNC240 - once, before the node serves anything
     return None if seen else "is not shared: the scheduler does not see files created"

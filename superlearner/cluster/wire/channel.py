@@ -21,6 +21,8 @@ import logging
 from collections.abc import Callable, Coroutine, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
+from superlearner.cluster.dask_compat.servers import events_request
+from superlearner.cluster.dask_compat.streams import disable_offload
 from superlearner.cluster.wire.batching import batch_calls
 from superlearner.cluster.wire.unix_socket import NearbyComm, connect_nearby
 from superlearner.otp._deadlines import Deadline, Deadlines
@@ -72,8 +74,7 @@ class Writer:
 
     def __init__(self, comm: Comm, pack: Pack = list) -> None:
         self.comm = comm
-        # Dask would measure each message to write large ones from a thread; these are already bytes.
-        comm.allow_offload = False
+        disable_offload(comm)  # the messages are already bytes
         self._pack = pack
         self._queue: list[Any] = []
         #: Decides which messages are written at once.
@@ -152,7 +153,7 @@ async def has_control_plane(address: str, connection_args: dict[str, Any], *, ti
     async with asyncio.timeout(timeout):
         comm = await _connect(address, timeout, **connection_args)
         try:
-            await comm.write({"op": "events", "topic": INSTALLED_TOPIC})
+            await comm.write(events_request(INSTALLED_TOPIC))
             return await comm.read() != ()
         finally:
             comm.abort()

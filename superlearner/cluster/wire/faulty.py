@@ -20,45 +20,36 @@ handshake ignores all faults; it carries the commands that set and end them.
 
 from __future__ import annotations
 
-import socket
+from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-from distributed.comm.core import CommClosedError
-from distributed.comm.registry import backends
-from distributed.comm.tcp import (
-    MAX_BUFFER_SIZE,
-    BaseTCPBackend,
-    BaseTCPConnector,
-    BaseTCPListener,
-    TCPConnector,
-    TCPListener,
-    TLSConnector,
-    TLSListener,
-)
-from tornado.tcpserver import TCPServer
+from distributed.comm import CommClosedError
 
+from superlearner.cluster.dask_compat import tcp
+from superlearner.cluster.dask_compat.helpers import backends
 from superlearner.cluster.wire.addresses import BREAKABLE
 from superlearner.cluster.wire.faulty_comm import FaultyTCP, FaultyTLS
 from superlearner.cluster.wire.link_faults import LOCAL_ENDPOINT, Endpoint
 from superlearner.cluster.wire.tls import keep_errors_apart
 
 
-class _FaultyConnector(BaseTCPConnector):
-    def __init__(self, endpoint: Endpoint, scheme: str) -> None:
-        self.prefix = f"{scheme}://"
-        self.comm_class = partial(FaultyTLS if self.encrypted else FaultyTCP, endpoint)
+class _FaultyConnector:
+    def __init__(self, scheme: str, make_comm: Callable[..., FaultyTCP], *, encrypted: bool) -> None:
+        self._scheme = scheme
+        self._connector = tcp.connector(scheme, make_comm, encrypted=encrypted)
 
     async def connect(
         self, address: str, deserialize: bool = True, *, exempt: bool = False, **connection_args: Any
     ) -> FaultyTCP:
         """Connect, and wait until the link's faults let the new connection pass."""
+        keep_errors_apart(connection_args)
         try:
-            comm: FaultyTCP = await super().connect(address, deserialize, **connection_args)
+            comm: FaultyTCP = await self._connector.connect(address, deserialize, **connection_args)
         except ValueError as error:
             # Tornado raises this when the peer closes between the TCP and the TLS handshake. Dask retries a
             # CommClosedError.
-            raise CommClosedError(f"{self.prefix}{address} has closed: {error}") from error
+            raise CommClosedError(f"{self._scheme}://{address} has closed the connection: {error}") from error
         comm.exempt = exempt
         try:
             await comm.handshake()
@@ -68,50 +59,7 @@ class _FaultyConnector(BaseTCPConnector):
         return comm
 
 
-class _FaultyTCPConnector(_FaultyConnector, TCPConnector):
-    """Connects without TLS."""
-
-
-class _FaultyTLSConnector(_FaultyConnector, TLSConnector):
-    """Connects with TLS."""
-
-    def _get_connect_args(self, **connection_args: Any) -> dict[str, Any]:
-        keep_errors_apart(connection_args)
-        return dict(super()._get_connect_args(**connection_args))
-
-
-class _FaultyListener(BaseTCPListener):
-    #: A socket that listens already; None: Dask opens one.
-    listening: socket.socket | None = None
-
-    def __init__(self, endpoint: Endpoint, scheme: str, *args: Any, **options: Any) -> None:
-        self.prefix = f"{scheme}://"
-        self.comm_class = partial(FaultyTLS if self.encrypted else FaultyTCP, endpoint)
-        super().__init__(*args, **options)
-
-    async def start(self) -> None:
-        """Accept connections."""
-        if self.listening is None:
-            await super().start()
-            return
-        self.tcp_server = TCPServer(max_buffer_size=MAX_BUFFER_SIZE, **self.server_args)
-        self.tcp_server.handle_stream = self._handle_stream  # type: ignore[method-assign]
-        self.tcp_server.add_sockets([self.listening])
-
-
-class _FaultyTCPListener(_FaultyListener, TCPListener):
-    """Listens without TLS."""
-
-
-class _FaultyTLSListener(_FaultyListener, TLSListener):
-    """Listens with TLS."""
-
-    def _get_server_args(self, **connection_args: Any) -> dict[str, Any]:
-        keep_errors_apart(connection_args)
-        return dict(super()._get_server_args(**connection_args))
-
-
-class FaultyBackend(BaseTCPBackend):
+class FaultyBackend(tcp.BaseTCPBackend):
     """``faulty://``: TCP with fault injection.
 
     Parameters
@@ -123,8 +71,8 @@ class FaultyBackend(BaseTCPBackend):
     """
 
     scheme = "faulty"
-    _connector: type[_FaultyConnector] = _FaultyTCPConnector
-    _listener: type[_FaultyListener] = _FaultyTCPListener
+    _comm: type[FaultyTCP] = FaultyTCP
+    _encrypted = False
 
     def __init__(self, endpoint: Endpoint = LOCAL_ENDPOINT, scheme: str | None = None) -> None:
         self._endpoint = endpoint
@@ -133,23 +81,31 @@ class FaultyBackend(BaseTCPBackend):
 
     def get_connector(self) -> _FaultyConnector:
         """Return a connector, for Dask."""
-        return self._connector(self._endpoint, self.scheme)
+        return _FaultyConnector(self.scheme, partial(self._comm, self._endpoint), encrypted=self._encrypted)
 
     def get_listener(self, loc: str, handle_comm: Any, deserialize: bool, **connection_args: Any) -> Any:
         """Return a listener at `loc`; a server object may have its own `endpoint` and `listening_socket`."""
         server = getattr(handle_comm, "__self__", None)
         endpoint = getattr(server, "endpoint", self._endpoint)
-        listener = self._listener(endpoint, self.scheme, loc, handle_comm, deserialize, **connection_args)
-        listener.listening = getattr(server, "listening_socket", None)
-        return listener
+        keep_errors_apart(connection_args)
+        return tcp.listener(
+            self.scheme,
+            partial(self._comm, endpoint),
+            loc,
+            handle_comm,
+            deserialize,
+            encrypted=self._encrypted,
+            listening=getattr(server, "listening_socket", None),
+            **connection_args,
+        )
 
 
 class FaultyTLSBackend(FaultyBackend):
     """``faulty+tls://``: TLS with fault injection."""
 
     scheme = "faulty+tls"
-    _connector = _FaultyTLSConnector
-    _listener = _FaultyTLSListener
+    _comm = FaultyTLS
+    _encrypted = True
 
 
 def register() -> None:

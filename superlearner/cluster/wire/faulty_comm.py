@@ -12,42 +12,21 @@ from collections import deque
 from collections.abc import Awaitable
 from contextlib import suppress
 from functools import partial
-from ssl import SSLError
 from typing import Any
 
 from dask.sizeof import sizeof
-from distributed.comm.core import CommClosedError
-from distributed.comm.tcp import TCP, TLS, convert_stream_closed_error
+from distributed.comm import CommClosedError
 from tornado.iostream import IOStream, StreamClosedError
 
-from superlearner.cluster.wire.encoding import MessageReader, encode
+from superlearner.cluster.dask_compat import tcp
+from superlearner.cluster.dask_compat.encoding import MessageReader, encode
+from superlearner.cluster.dask_compat.features import FAST_FRAMES
 from superlearner.cluster.wire.link_faults import Endpoint, FaultQueue
 from superlearner.cluster.wire.unix_socket import HANDSHAKE
 from superlearner.core.link_faults import CLIENT, SCHEDULER
 
 
-class _CapturedWrite:
-    """Replaces a comm and its stream, so that `TCP.write` serialises into a list of chunks."""
-
-    def __init__(self, comm: FaultyTCP) -> None:
-        self._comm = comm
-        self.stream = self
-        self._write_buffer: list[memoryview] = []
-        self._total_write_index = 0
-
-    def __getattr__(self, name: str) -> Any:
-        return getattr(self._comm, name)
-
-    def write(self, data: bytes) -> None:
-        """Ignore the last write: `chunks` has the whole message."""
-
-    @property
-    def chunks(self) -> list[memoryview]:
-        """The serialised message."""
-        return self._write_buffer
-
-
-class FaultyTCP(TCP):
+class FaultyTCP(tcp.TCP):
     """A connection that holds messages in the queues of its link while a fault acts."""
 
     #: None once this end is closed.
@@ -72,7 +51,9 @@ class FaultyTCP(TCP):
         self._end_held = False
         super().__init__(*args)
         assert self.stream is not None
-        self._reader = MessageReader(self.stream)
+        self._reader = MessageReader(self.stream) if FAST_FRAMES.available else None
+        if self._reader is None:
+            self.write_plain = None  # type: ignore[assignment,method-assign]  # channels then use `write`
         self.stream.set_close_callback(partial(_on_stream_closed, weakref.ref(self)))
 
     # -- Handshake ------------------------------------------------------------------------------------
@@ -88,7 +69,7 @@ class FaultyTCP(TCP):
 
     async def handshake(self) -> None:
         """Read the listener's handshake, and wait until the link lets a new connection pass."""
-        self._early_handshake = await self._read_message()
+        self._early_handshake = await tcp.read(self, self._reader)
         self._identify_peer(self._early_handshake)
         if self._outgoing is None:
             return
@@ -153,9 +134,8 @@ class FaultyTCP(TCP):
                     self.stream.write(piece)
 
     async def _capture_and_hold(self, msg: Any, serializers: Any, on_error: str | None) -> int:
-        captured = _CapturedWrite(self)
-        size: int = await TCP.write(captured, msg, serializers, on_error)
-        self._hold(size, captured.chunks)
+        size, chunks = await tcp.serialize(self, msg, serializers, on_error)
+        self._hold(size, chunks)
         return size
 
     def _hold(self, size: int, chunks: list[memoryview]) -> None:
@@ -183,7 +163,7 @@ class FaultyTCP(TCP):
             return handshake
         if self._read_ahead_task is None and not self._received and not self._end_held:
             try:
-                message = await self._read_message(deserializers)
+                message = await tcp.read(self, self._reader, deserializers)
             except CommClosedError as end:
                 if self._incoming is None or self._incoming.passes_at_once or self._end_reason is not None:
                     raise
@@ -196,26 +176,6 @@ class FaultyTCP(TCP):
                 self._arrive(message)
                 self._read_ahead_task = asyncio.create_task(self._read_ahead(deserializers))
         return await self._next()
-
-    async def _read_message(self, deserializers: Any = None) -> Any:
-        """Read the next message from the stream; it closes and raises as `TCP.read` does."""
-        if self.stream is None:
-            raise CommClosedError
-        try:
-            return await self._reader.read(
-                deserialize=self.deserialize, deserializers=deserializers, allow_offload=self.allow_offload
-            )
-        except (StreamClosedError, SSLError) as error:
-            self.stream = None
-            self._closed = True
-            convert_stream_closed_error(self, error)
-        except EOFError:
-            self.abort()
-            raise CommClosedError("aborted stream on truncated data") from None
-        except BaseException:
-            # The read stopped within a message, so the position in the stream is unknown.
-            self.abort()
-            raise
 
     async def _next(self) -> Any:
         """Wait for the next message that the queue releases."""
@@ -231,7 +191,7 @@ class FaultyTCP(TCP):
         assert self._incoming is not None
         try:
             while not self._incoming.passes_at_once:
-                self._arrive(await self._read_message(deserializers))
+                self._arrive(await tcp.read(self, self._reader, deserializers))
         except CommClosedError as end:
             if self._end_reason is None:
                 self._hold_end(str(end))
@@ -255,7 +215,7 @@ class FaultyTCP(TCP):
 
     def closed(self) -> bool:
         """Return whether this end is closed, or knows that the other end is."""
-        return self._closed and not self._end_held
+        return super().closed() and not self._end_held
 
     def abort(self) -> None:
         """Close at once."""
@@ -276,7 +236,8 @@ class FaultyTCP(TCP):
                 self._deliver_end(end)  # the close itself cannot be dropped
 
     def _deliver_end(self, end: str) -> None:
-        self._closed, self._end_held, self._end_reason = True, False, end
+        tcp.mark_closed(self)
+        self._end_held, self._end_reason = False, end
         self._wake_reader()
 
     def _drop_held(self) -> None:
@@ -294,7 +255,7 @@ class FaultyTCP(TCP):
     def stream_closed(self) -> None:
         """Handle the close of the stream by either side."""
         if self._incoming is None or self._incoming.passes_at_once or self._end_reason is not None:
-            self._closed = True
+            tcp.mark_closed(self)
         else:
             self._hold_end(f"in {self}: the other side has closed")
 
@@ -306,5 +267,5 @@ def _on_stream_closed(ref: weakref.ref[FaultyTCP]) -> None:
         comm.stream_closed()
 
 
-class FaultyTLS(FaultyTCP, TLS):
+class FaultyTLS(FaultyTCP, tcp.TLS):
     """The same connection over TLS."""

@@ -13,6 +13,8 @@ from contextlib import suppress
 from functools import wraps
 from typing import Any
 
+from superlearner.cluster.dask_compat import servers
+
 #: No connection uses it.
 _spare = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 
@@ -54,9 +56,8 @@ def keep_errors_apart(arguments: Mapping[str, Any]) -> None:
 
 def keep_errors_apart_in(server: Any) -> None:
     """Prepare all new connections of a Dask server."""
-    keep_errors_apart(server.connection_args)
-    for listener in server.listeners:
-        keep_errors_apart(getattr(listener, "server_args", {}))
+    for arguments in (servers.connection_args(server), *servers.listener_args(server)):
+        keep_errors_apart(arguments)
 
 
 def make_unused_defaults() -> None:

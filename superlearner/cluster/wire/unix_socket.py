@@ -57,7 +57,6 @@ class NearbyComm:
         key: bytes | None = None,
     ) -> None:
         self.peer_address = peer_address
-        self.allow_offload = False
         self._key = key
         limit = _MOST if key is None else _FIRST
         self.stream = FrameStream(self._on_frame, self._on_close, limit, lists=False)

@@ -4,6 +4,7 @@ Dask's `TCP` is built for arrays: it collects frames before writing, and reads t
 array separately. Nearly all messages in a cluster are small and have no arrays. In Dask's format
 (``distributed.comm.tcp``, ``distributed.protocol``) such a message is three numbers and a msgpack object. This
 module writes it in one piece and reads it with one read. Dask's own functions decode all other messages.
+Use it only if ``FAST_FRAMES.available``.
 
 ======================  ==========================================================================================
 bytes                   meaning
@@ -24,12 +25,15 @@ import struct
 from typing import Any
 
 import msgpack
-from distributed.comm.utils import from_frames
-from distributed.protocol.serialize import msgpack_decode_default
-from distributed.protocol.utils import host_array, msgpack_opts, unpack_frames
 from tornado.iostream import IOStream
 
+from superlearner.cluster.dask_compat.features import FAST_FRAMES
 from superlearner.sandbox.protocol.frames import packed, pieces
+
+if FAST_FRAMES.available:
+    from distributed.comm.utils import from_frames
+    from distributed.protocol.serialize import msgpack_decode_default
+    from distributed.protocol.utils import host_array, msgpack_opts, unpack_frames
 
 #: Bytes to read ahead: the maximum of one TLS record.
 _AHEAD = 2**14

@@ -1,0 +1,220 @@
+"""The Dask internals that superlearner uses, grouped by purpose, and the check that they exist.
+
+A feature with a `fallback` is optional. Without any other, `require` raises an error that names the tested versions.
+The check sees names, not behaviour: the tests cover that.
+"""
+
+from __future__ import annotations
+
+import inspect
+import logging
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from functools import cached_property
+from pkgutil import resolve_name
+from types import CodeType
+from typing import Any, Literal
+
+from superlearner.errors import Unsupported
+
+logger = logging.getLogger(__name__)
+#: The oldest and the newest tested release of ``distributed``.
+TESTED = ("2026.3", "2026.11")
+#: What a process does. Every process is a client; the daemon of a local cluster has all roles.
+Role = Literal["client", "scheduler", "worker", "daemon"]
+
+
+@dataclass
+class Feature:
+    """Internal names that one part of superlearner depends on."""
+
+    purpose: str
+    #: ``module:name`` or ``module:Class.attribute``. ``module:Class#name`` is an instance attribute or a message key,
+    #: which counts as present if a method of the class mentions it.
+    names: tuple[str, ...]
+    #: What happens instead if a name is missing; None: the feature is required.
+    fallback: str | None = None
+
+    def missing(self) -> list[str]:
+        """Return the names that this installation lacks."""
+        return [name for name in self.names if not _exists(name)]
+
+    @cached_property
+    def available(self) -> bool:
+        """Whether all names exist; checked once per process."""
+        missing = self.missing()
+        if missing and self.fallback is not None:
+            logger.info("superlearner: %s not found, so %s", ", ".join(missing), self.fallback)
+        return not missing
+
+    def require(self) -> None:
+        """Raise `Unsupported` if a name is missing."""
+        if not self.available:
+            raise Unsupported(
+                f"The installed Dask (distributed {resolve_name('distributed:__version__')}) lacks "
+                f"{', '.join(self.missing())}, which superlearner needs for {self.purpose}; nothing was started. "
+                f"Install a tested version of dask and distributed ({TESTED[0]} to {TESTED[1]}), or upgrade "
+                "superlearner."
+            )
+
+
+def _exists(name: str) -> bool:
+    path, _, member = name.partition("#")
+    try:
+        found = resolve_name(path)
+    except (ImportError, AttributeError):
+        return False
+    if not member:
+        return True
+    methods = (inspect.unwrap(one) for base in found.__mro__ for one in vars(base).values() if callable(one))
+    return member in _words(getattr(method, "__code__", None) for method in methods)
+
+
+def _words(constants: Iterable[Any]) -> Iterator[str]:
+    """Yield the attribute names and strings in compiled code."""
+    for constant in constants:
+        if isinstance(constant, str):
+            yield constant
+        elif isinstance(constant, tuple):
+            yield from _words(constant)
+        elif isinstance(constant, CodeType):
+            yield from constant.co_names
+            yield from _words(constant.co_consts)
+
+
+def _of(prefix: str, names: str) -> tuple[str, ...]:
+    return tuple(prefix + name for name in names.split())
+
+
+HELPERS = Feature(
+    "addresses and resource limits",
+    (
+        *_of("distributed.comm.addressing:", "get_address_host_port parse_address parse_host_port"),
+        *_of("distributed.comm.registry:", "backends get_backend"),
+        "distributed.diskutils:DIR_LOCK_EXT",
+        "distributed.system:MEMORY_LIMIT",
+        "dask.system:CPU_COUNT",
+    ),
+)
+TRANSPORT = Feature(
+    "its transport with fault injection",
+    (
+        *_of("distributed.comm.tcp:", "MAX_BUFFER_SIZE BaseTCPBackend convert_stream_closed_error"),
+        *_of("distributed.comm.tcp:", "TLS TLSConnector TLSListener TCP.handshake_info"),
+        *_of("distributed.comm.tcp:TCP#", "stream allow_offload _closed _write_buffer _total_write_index"),
+        *_of("distributed.comm.tcp:TCPConnector#", "prefix comm_class"),
+        *_of("distributed.comm.tcp:TCPListener#", "prefix comm_class server_args tcp_server"),
+        "distributed.comm.tcp:TCPListener._handle_stream",
+    ),
+)
+FAST_FRAMES = Feature(
+    "reading and writing small messages in one piece",
+    (
+        "distributed.comm.utils:from_frames",
+        "distributed.protocol.serialize:msgpack_decode_default",
+        *_of("distributed.protocol.utils:", "host_array msgpack_opts unpack_frames"),
+    ),
+    "all messages take Dask's slower path",
+)
+QUIET_CLOSE = Feature(
+    "closing a Dask client with its cluster",
+    _of("distributed:Client.", "_reconnect _close"),
+    "a client that outlives its cluster tries to reconnect and logs errors",
+)
+DASHBOARD_LINK = Feature(
+    "formatting the dashboard link",
+    ("distributed.utils:format_dashboard_link",),
+    "the setting distributed.dashboard.link is ignored",
+)
+STREAM_FLUSH = Feature(
+    "flushing Dask's batched streams",
+    _of("distributed.batched:BatchedSend#", "next_deadline waker"),
+    "reports and orders wait for Dask's next batch",
+)
+SCHEDULER = Feature(
+    "the control plane",
+    (
+        *_of(
+            "distributed:Scheduler#",
+            "handlers stream_handlers stream_comms connection_args listeners preloads",
+        ),
+        *_of("distributed:Scheduler#", "events run_function"),
+        *_of("distributed:Scheduler.", "listen identity adaptive_target register_scheduler_plugin"),
+    ),
+)
+RETIREMENT = Feature(
+    "retiring workers that run sandboxes",
+    (
+        *_of("distributed:Scheduler#", "retire-workers- closing_gracefully"),
+        "distributed:Scheduler.client_releases_keys",
+        "distributed.scheduler:WorkerState#actors",
+    ),
+)
+WORKER_TTL = Feature(
+    "reporting workers that Dask has timed out",
+    ("distributed:Scheduler#worker-ttl-timed-out",),
+    "no node_timed_out event is recorded",
+)
+WORKER = Feature(
+    "the node agent",
+    (
+        *_of("distributed:Worker#", "handlers stream_handlers batched_stream connection_args listeners rpc"),
+        "distributed:Worker.batched_send",
+        *_of("distributed:Nanny#", "plugins run"),
+    ),
+)
+WORKER_MEMORY = Feature(
+    "reading a worker's memory limit",
+    ("distributed:Worker#memory_manager", "distributed.worker_memory:WorkerMemoryManager#memory_limit"),
+    "a node reports the memory of its machine",
+)
+DAEMON = Feature(
+    "the local cluster",
+    (
+        *_of("distributed:Scheduler#", "aliases http_server"),
+        "distributed:Scheduler.start_http_server",
+        *_of("distributed:Nanny.", "_on_worker_exit _on_worker_exit_sync"),
+    ),
+)
+QUIET_SCHEDULER = Feature(
+    "fewer heartbeats and timers",
+    (
+        "distributed:Scheduler.heartbeat_worker",
+        *_of("distributed:Scheduler#", "heartbeat-interval periodic_callbacks"),
+    ),
+    "an idle cluster uses more CPU",
+)
+FAST_NANNY = Feature(
+    "starting workers sooner",
+    ("distributed.nanny:WorkerProcess._init_msg_interval", *_of("distributed:Nanny#", "rpc scheduler")),
+    "nannies poll at Dask's interval and connect over TLS",
+)
+SHARED_IMPORTS = Feature(
+    "choosing what the workers' fork server imports",
+    ("distributed.utils:get_mp_context", *_of("distributed.versions:", "get_versions optional_packages")),
+    "workers start later and use more memory",
+)
+
+FEATURES: dict[Role, tuple[Feature, ...]] = {
+    "client": (HELPERS, TRANSPORT, FAST_FRAMES, QUIET_CLOSE, DASHBOARD_LINK),
+    "scheduler": (SCHEDULER, RETIREMENT, WORKER_TTL, STREAM_FLUSH),
+    "worker": (WORKER, WORKER_MEMORY, STREAM_FLUSH),
+    "daemon": (DAEMON, QUIET_SCHEDULER, FAST_NANNY, SHARED_IMPORTS),
+}
+
+
+def require(*roles: Role) -> None:
+    """Raise `Unsupported` if a client, or a process with these roles, lacks a required feature; log each fallback."""
+    every: tuple[Role, ...] = ("client", *roles)
+    for feature in (feature for role in every for feature in FEATURES[role]):
+        if not feature.available and feature.fallback is None:
+            feature.require()
+
+
+def why_unsupported(role: Role) -> str | None:
+    """Return the message that `require` would raise, for a check in another process; None if all is there."""
+    try:
+        require(role)
+    except Unsupported as error:
+        return str(error)
+    return None

@@ -1,0 +1,30 @@
+"""Controls when and how Dask's streams and comms send."""
+
+from __future__ import annotations
+
+import time
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from distributed.batched import BatchedSend
+    from distributed.comm import Comm
+
+#: Seconds by which a stream may delay a batch; Dask uses 0.002.
+_LONGEST_DELAY = 0.1
+
+
+def send_on(stream: BatchedSend, *, now: bool = False) -> None:
+    """Have a stream send what waits: `now`, or with the next batch.
+
+    Dask sends a batch when the wall clock has reached a time just after the last one. After the clock was set back by
+    an hour, that would take an hour. A stream without these attributes is left alone.
+    """
+    deadline = getattr(stream, "next_deadline", None)
+    if deadline is not None and (now or deadline > time.time() + _LONGEST_DELAY) and hasattr(stream, "waker"):
+        stream.next_deadline = None
+        stream.waker.set()
+
+
+def disable_offload(comm: Comm) -> None:
+    """Stop Dask from measuring each message to serialise large ones in a thread."""
+    comm.allow_offload = False
