@@ -13,7 +13,7 @@ from cluster_kit import run
 from plane_kit import Plane
 
 from superlearner.cluster.control import snapshot_publisher
-from superlearner.cluster.node.agent import NodeAgent
+from superlearner.cluster.node.agent import NodeAgent, spares_needed
 from superlearner.core.control.events import (
     CreateRequested,
     DrainRequested,
@@ -122,7 +122,7 @@ def test_a_node_decides_how_many_hosts_stand_by_without_a_look_at_every_sandbox(
             agent.checkpoints.put(CheckpointVersion.of(f"s-{n}", 1, 1, b""))
         counter = count()
         with counter.counting():
-            assert agent._spares() == 16
+            assert spares_needed(agent) == 16
         return counter.value
 
     assert counted(1000) == counted(100)

@@ -14,15 +14,17 @@ from distributed.core import Server
 
 from superlearner.cluster.control.held_states import hold_copy, hold_here
 from superlearner.cluster.node import commands
-from superlearner.cluster.node.agent import NodeAgent
+from superlearner.cluster.node.agent import PEER_TIMEOUT, NodeAgent
 from superlearner.cluster.node.checkpoint_writer import CheckpointWriter
 from superlearner.cluster.node.commands import NODE_OP, ChannelNodeClient, Commands
+from superlearner.cluster.node.peers import Peers
+from superlearner.cluster.node.replicator import Replicator
 from superlearner.cluster.node.state_copies import changed_block
 from superlearner.cluster.storage.checkpoint_files import CheckpointFiles
 from superlearner.cluster.storage.state_dir import StateDirectory
 from superlearner.core.control.saved_registry import KeptSandbox
 from superlearner.core.durability.checkpoints import CheckpointStore, CheckpointVersion
-from superlearner.core.durability.replies import SilentPeers, why_not_durable
+from superlearner.core.durability.replies import why_not_durable
 from superlearner.core.spec import SandboxSpec
 from superlearner.sandbox.state_files import BLOCK, LARGE, StateFolder, StateWriter
 
@@ -48,25 +50,26 @@ class Node(NodeAgent):
         self.checkpoints = CheckpointStore()
         self.states = StateFolder(str(folder))
         self.fork_server = SimpleNamespace(adjust_spares=lambda: None)
-        self._lost = set()
-        self._silent = SilentPeers()
         self.lease = SimpleNamespace(holds=True)
-        self.worker = SimpleNamespace(address="here")
-        self._peers = ChannelNodeClient({})
+        self.client = ChannelNodeClient({})
         self.server = Server({NODE_OP: Commands(self).serve})
 
-    async def _confirmed(self, *_, **__):
+    async def _not_confirmed(self, *_, **__):
         """There is no control plane that would keep a state."""
         return False
 
     async def __aenter__(self):
         await self.server.listen("tcp://127.0.0.1:0")
+        peers = Peers(self.client, PEER_TIMEOUT, self._spawn)
+        self._replicator = Replicator(
+            self, self.server.address, self.lease, peers, SimpleNamespace(send=self._not_confirmed)
+        )
         return self
 
     async def __aexit__(self, *_):
         if self.writer is not None:
             await self.writer.close()
-        await self._peers.close()
+        await self.client.close()
         await self.server.close()
 
 
@@ -91,7 +94,7 @@ def test_a_node_answers_others_while_a_large_state_is_copied(tmp_path, far_apart
             order = []
 
             async def ask(command, *args):
-                assert await alpha._peers.ask(beta.server.address, command, *args) in (None, {})
+                assert await alpha.client.ask(beta.server.address, command, *args) in (None, {})
                 order.append(command)
 
             await ask("running")  # opens the channel
@@ -124,7 +127,7 @@ def test_only_changed_blocks_are_sent(tmp_path, far_apart, monkeypatch):
                 version = CheckpointVersion.of("shop", 1, seq, state_of(alpha.states, bytes(content)))
                 alpha.checkpoints.put(version)
                 sent.clear()
-                await alpha._peers.ask(beta.server.address, "copy", version.head(), 3, alpha.server.address)
+                await alpha.client.ask(beta.server.address, "copy", version.head(), 3, alpha.server.address)
             assert [len(block) for block in sent if block is not None] == [BLOCK]
             assert bytes(beta.checkpoints.newest("shop")[0].payload) == content
 
@@ -135,7 +138,7 @@ def test_nodes_of_one_machine_share_the_file_and_it_outlives_the_first(tmp_path)
     async def work():
         async with Node(tmp_path) as alpha, Node(tmp_path) as beta:
             version = CheckpointVersion.of("shop", 1, 1, state_of(alpha.states))
-            assert await alpha._peers.ask(beta.server.address, "copy", version.head(), 3, "nowhere") is None
+            assert await alpha.client.ask(beta.server.address, "copy", version.head(), 3, "nowhere") is None
             alpha.states.close()
             (copy,) = beta.checkpoints.newest("shop")
             assert bytes(copy.payload) == CONTENT
@@ -152,7 +155,7 @@ def test_a_control_plane_on_another_machine_copies_the_state_of_the_only_node(tm
             assert hold_here(elsewhere) is None
 
             def read(offset):
-                return beta._peers.ask(alpha.server.address, "read", "shop", (1, 1), offset, None)
+                return beta.client.ask(alpha.server.address, "read", "shop", (1, 1), offset, None)
 
             held = await hold_copy(elsewhere, read)
             assert (bytes(held.payload), held.good) == (CONTENT, True)
@@ -176,7 +179,7 @@ def test_a_copy_whose_source_has_gone_is_not_stored(tmp_path, far_apart):
         async with Node(tmp_path) as alpha, Node(tmp_path) as beta:
             head = CheckpointVersion.of("shop", 1, 1, state_of(alpha.states)).head()
             with pytest.raises(FileNotFoundError):
-                await alpha._peers.ask(beta.server.address, "copy", head, 3, alpha.server.address)
+                await alpha.client.ask(beta.server.address, "copy", head, 3, alpha.server.address)
             assert not beta.checkpoints.newest("shop")
 
     run(work())
@@ -192,7 +195,6 @@ def test_the_file_of_a_dropped_state_is_deleted_at_once_after_trouble(
     async def work():
         async with Node(tmp_path) as alpha, Node(tmp_path) as beta:
             peers = [("beta", beta.server.address)]
-            alpha.worker.address = alpha.server.address
             if trouble == "lost":
                 await beta.server.close()
             elif trouble == "full":

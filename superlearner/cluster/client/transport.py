@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable
-from typing import Any, Protocol
+from typing import Any, NamedTuple, Protocol
 
 from superlearner import setting
 from superlearner._util.clocks import unix_time
@@ -44,9 +44,9 @@ from superlearner.errors import (
 )
 from superlearner.sandbox.pickling import payload
 from superlearner.sandbox.protocol.responses import outcome, unpack
+from superlearner.sandbox.protocol.statuses import OK
 
 logger = logging.getLogger(__name__)
-InstanceAddress = tuple[str, int]  # (address, epoch)
 #: Seconds between attempts to reconnect to a control plane that is being restarted. Where a scheduler answers without
 #: one, they double up to the second figure.
 _RETRY, _MOST_RETRY = 0.05, 2.0
@@ -70,6 +70,14 @@ _READ_VERBS = frozenset(
         "offers",
     }
 )
+
+
+class InstanceAddress(NamedTuple):
+    """Where an instance of a sandbox runs."""
+
+    #: The address of its node.
+    address: str
+    epoch: int
 
 
 class NodeChannel(Protocol):
@@ -131,8 +139,9 @@ class ClusterTransport:
         self._control: Channel | None = None
         self._nodes: NodeChannels = nodes or ChannelPool(CHANNEL_OP, connection_args)
         self._kinds = kinds
-        #: The last list of sandboxes, with the answer that it was read from: the next one is often the same.
-        self._listed: tuple[Any, list[Any]] = (None, [])
+        #: The last list of sandboxes, and the response body it was decoded from: the next one is often the same.
+        self._listed: list[Any] = []
+        self._listed_body: Any = None
         self._instance_addresses: dict[str, InstanceAddress] = {}
         #: Addresses of lost nodes. A lookup that was answered before the loss must not lead there.
         self._lost: set[str] = set()
@@ -288,11 +297,11 @@ class ClusterTransport:
                     f"The control plane at {self.address} has not answered within {limit:g} s: "
                     "it is frozen, or the machine is overloaded."
                 ) from None
-            if verb != "sandboxes" or status != 0:
+            if verb != "sandboxes" or status != OK:
                 return unpack(status, body)
-            if self._listed[0] != body:
-                self._listed = body, unpack(status, body)
-            return list(self._listed[1])
+            if self._listed_body != body:
+                self._listed, self._listed_body = unpack(status, body), body
+            return list(self._listed)
 
     async def ask_exempt(self, verb: str, **kwargs: Any) -> Any:
         """Send a request to the control plane over a separate connection that is exempt from faults."""
@@ -377,7 +386,7 @@ class ClusterTransport:
             self._lost.discard(str(event.detail.get("address")))
         if event.sandbox is not None and event.epoch is not None:
             place = self._instance_addresses.get(event.sandbox)
-            if place is not None and place[1] < event.epoch:
+            if place is not None and place.epoch < event.epoch:
                 del self._instance_addresses[event.sandbox]
         self._handlers.dispatch(event)
 
@@ -386,7 +395,7 @@ class ClusterTransport:
         self._lost.add(address)
         self._nodes.abandon(address)
         for sandbox, place in list(self._instance_addresses.items()):
-            if place[0] == address:
+            if place.address == address:
                 del self._instance_addresses[sandbox]
 
     # -- Sandboxes -------------------------------------------------------------------------------------
@@ -419,19 +428,19 @@ class ClusterTransport:
             while True:
                 # Fast path: address and channel are known, so only the response is awaited.
                 place = None if stale is not None else self._instance_addresses.get(sandbox)
-                channel = None if place is None else self._nodes.ready(place[0])
+                channel = None if place is None else self._nodes.ready(place.address)
                 try:
                     if first and place is not None and channel is not None:
                         first = False
                         status, answer = await channel.request(
-                            verb, sandbox, place[1], target, body, timeout, limit=timeout
+                            verb, sandbox, place.epoch, target, body, timeout, limit=timeout
                         )
                     else:
                         async with asyncio.timeout_at(deadline):
                             patience = None if timeout is None else 0.8 * timeout
                             place, channel = await self.connect_to_sandbox(sandbox, stale, patience)
                         status, answer = await channel.request(
-                            verb, sandbox, place[1], target, body, timeout, deadline=deadline
+                            verb, sandbox, place.epoch, target, body, timeout, deadline=deadline
                         )
                 except NotSent:
                     stale = place  # safe to send elsewhere
@@ -446,7 +455,7 @@ class ClusterTransport:
                     if isinstance(error, SuperlearnerError):
                         raise
                     raise CallTimeout(_named(sandbox, target), timeout) from None
-                if status == 0:
+                if status == OK:
                     return payload.loads(answer, "the answer")
                 ended = outcome(status, answer)
                 doubt = doubt or leaves_doubt(ended)
@@ -477,7 +486,7 @@ class ClusterTransport:
         deadline: float | None = None
         while True:
             place = None if stale is not None else self._instance_addresses.get(sandbox)
-            channel = None if place is None else self._nodes.ready(place[0])
+            channel = None if place is None else self._nodes.ready(place.address)
             if place is None or channel is None:
                 limit = setting.get("call-timeout")
                 deadline = deadline or asyncio.get_running_loop().time() + limit
@@ -487,7 +496,7 @@ class ClusterTransport:
                 except TimeoutError:
                     raise await self._not_sent(sandbox, target, limit) from None
             try:
-                channel.post(verb, sandbox, place[1], target, body, None)
+                channel.post(verb, sandbox, place.epoch, target, body, None)
             except ChannelClosed:
                 stale = place
             else:
@@ -497,7 +506,7 @@ class ClusterTransport:
         """Return why the channel closed during a request, as far as that is known."""
         if self._ended:
             return "the connection to the cluster was closed"
-        if place is not None and place[0] in self._lost:
+        if place is not None and place.address in self._lost:
             return "its node is gone"
         return "its node is gone, or the link to it has broken"
 
@@ -520,7 +529,7 @@ class ClusterTransport:
         while True:
             place = await self._locate(sandbox, stale, patience)
             try:
-                return place, await self._nodes.get(place[0])
+                return place, await self._nodes.get(place.address)
             except OSError:
                 stale = place
 
@@ -533,9 +542,10 @@ class ClusterTransport:
         elif (known := self._instance_addresses.get(sandbox)) is not None:
             return known
         while True:
-            found = await self.ask("lookup", sandbox=sandbox, stale=stale, patience=patience)
+            # A plain tuple: the control plane may run another release, which cannot unpickle this class.
+            found = await self.ask("lookup", sandbox=sandbox, stale=stale and tuple(stale), patience=patience)
             _, address, epoch, *_, heirs = found
-            stale = (address, epoch)
+            stale = InstanceAddress(address, epoch)
             if address not in self._lost:
                 for heir in heirs:
                     if heir not in self._lost:

@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 from superlearner._util.clocks import unix_time
 from superlearner.cluster.storage.checkpoint_files import CheckpointFiles
@@ -17,9 +17,7 @@ from superlearner.core.durability.retention import SYNC_INTERVAL, Version
 from superlearner.core.history import Event
 from superlearner.core.spec import Checkpoint
 from superlearner.errors import StaleEpoch, SuperlearnerError
-
-if TYPE_CHECKING:
-    from superlearner.cluster.node.node import Node
+from superlearner.sandbox.instance.lifecycle import Instance, NodeServices
 
 #: Up to this size in bytes a checkpoint is written on the event loop, which is faster than using a thread.
 INLINE_WRITE_LIMIT = 256 * 1024
@@ -28,6 +26,14 @@ SYNC_OVERDUE = 10.0
 #: Concurrent syncs; a file system commits them together.
 _THREADS = 8
 _IN_DIRECTORY = {"in": "state directory"}
+
+
+class CheckpointSource(NodeServices, Protocol):
+    """What a `CheckpointWriter` uses of its node."""
+
+    @property
+    def instances(self) -> Mapping[tuple[str, int], Instance]:
+        """The node's instances, by sandbox and epoch."""
 
 
 class CheckpointWriter:
@@ -47,7 +53,7 @@ class CheckpointWriter:
         Seconds between attempts to write one that failed.
     """
 
-    def __init__(self, node: Node, files: CheckpointFiles, retry: float) -> None:
+    def __init__(self, node: CheckpointSource, files: CheckpointFiles, retry: float) -> None:
         self.files = files
         self._node = node
         self._retry = retry

@@ -16,6 +16,7 @@ from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.spec import SandboxSpec
 from superlearner.errors import SuperlearnerError
 from superlearner.sandbox.pickling import payload
+from superlearner.sandbox.protocol.statuses import ERROR, OK
 
 if TYPE_CHECKING:
     from distributed.comm import Comm
@@ -96,7 +97,7 @@ class ChannelNodeClient:
         """Return the result in a response, or raise its error."""
         status, body = response
         value = payload.loads(body, "the answer")
-        if status:
+        if status != OK:
             try:
                 raise value
             finally:
@@ -137,7 +138,7 @@ class Commands:
         def handle(message: tuple[Any, ...]) -> None:
             command, id, body = message
             if command == "store":  # never blocks, and replies wait for it, so it needs no task
-                channel.answer(id, 0, payload.dumps(self._store(*payload.loads(body))))
+                channel.answer(id, OK, payload.dumps(self._store(*payload.loads(body))))
             else:
                 channel.spawn(self._answer(channel, id, command, body))
 
@@ -146,11 +147,11 @@ class Commands:
     async def _answer(self, channel: ServedChannel, id: int, command: str, body: bytes) -> None:
         try:
             value = await self.run(command, *payload.loads(body))
-            answer = 0, payload.dumps(value, "the answer")
+            answer = OK, payload.dumps(value, "the answer")
         except (SuperlearnerError, InstanceGone) as error:
-            answer = 1, payload.dumps(error, "the error")  # expected errors are sent without a traceback
+            answer = ERROR, payload.dumps(error, "the error")  # expected errors are sent without a traceback
         except Exception as error:
-            answer = 1, payload.dumps_error(error)
+            answer = ERROR, payload.dumps_error(error)
         channel.answer(id, *answer)
 
     # -- Commands ------------------------------------------------------------------------------------
@@ -169,7 +170,8 @@ class Commands:
             raise InstanceGone(sandbox, epoch, verb)
         responses: asyncio.Queue[list[Any]] = asyncio.Queue()
         instance.request([verb, 1, epoch, target, body, None], responses.put_nowait)
-        return (await responses.get())[1:]
+        _, status, result = await responses.get()
+        return [status, result]
 
     async def signal(self, number: int, sandbox: str | None = None, epoch: int = 0) -> None:
         """Send a signal to this node's worker, or to the OS process of one of its sandboxes."""
@@ -211,9 +213,11 @@ class Commands:
         state = state_of(held, version)
         if state is None:
             raise FileNotFoundError(f"checkpoint {version} of {sandbox!r} is not here any more")
-        before = None if known is None else state_of(held, known[:2])
-        if before is not None and known is not None and before.checksum != known[2]:
-            before = None
+        before = None
+        if known is not None:
+            epoch, seq, checksum = known
+            if (base := state_of(held, (epoch, seq))) is not None and base.checksum == checksum:
+                before = base
         return await asyncio.to_thread(changed_block, state, before, offset)
 
     async def fetch(self, sandbox: str, known: frozenset[tuple[int, int]]) -> list[dict[str, Any]]:

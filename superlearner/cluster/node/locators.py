@@ -92,7 +92,7 @@ class LocalLocator:
     ) -> tuple[InstanceAddress, None]:
         """Return the address of a sandbox, without a channel."""
         _, address, epoch, *_ = await self._lookup(sandbox, stale, patience)
-        return (address, epoch), None
+        return InstanceAddress(address, epoch), None
 
     async def close(self) -> None:
         """Do nothing: no connection is open."""

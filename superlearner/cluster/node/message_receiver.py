@@ -24,9 +24,10 @@ from typing import Any
 from superlearner.errors import StaleEpoch
 from superlearner.sandbox.instance.lifecycle import Instance
 from superlearner.sandbox.instance.services import ResponseCallback
+from superlearner.sandbox.protocol.statuses import REFUSED, Refusal, no_connection
 
 #: The response to a request after the lease expired; the request may have been handled.
-FENCED = ["no_connection", False, "the lease of its node ran out"]
+FENCED = no_connection("the lease of its node ran out")
 #: Keys for monitors of processes on this node, unique in this OS process.
 _keys = itertools.count(1)
 
@@ -121,8 +122,8 @@ class MessageReceiver:
         self._open.pop((stream, seq), None)
         self._watches.pop((stream, seq), None)
         if not self._may_answer():
-            status, body = 2, FENCED
-        if status == 2 and body[0] == StaleEpoch.code:
+            status, body = REFUSED, FENCED
+        if status == REFUSED and Refusal.of(body).code == StaleEpoch.code:
             self._refuse(stream, generation, seq)
             return
         # A reply, or the end of a monitored process, must not overtake earlier messages of the same process.

@@ -199,7 +199,8 @@ class OutgoingMessages:
             del self._senders[sender.sandbox]
 
     def _answered(self, answer: list[Any]) -> None:
-        if self._pending.pop(answer[0], None) is not None:
+        number, _, _ = answer
+        if self._pending.pop(number, None) is not None:
             self._answer(answer)
 
     def close(self) -> None:

@@ -26,6 +26,7 @@ from superlearner.core.retry import decide, leaves_doubt
 from superlearner.sandbox.instance.services import ResponseCallback
 from superlearner.sandbox.pickling.payload import dumps_error
 from superlearner.sandbox.protocol.responses import outcome
+from superlearner.sandbox.protocol.statuses import ERROR, REFUSED, is_definite, no_connection, overloaded
 
 #: Maximum number of messages queued while a sandbox is being located; more are refused.
 MAX_QUEUED = 100_000
@@ -33,8 +34,8 @@ MAX_QUEUED = 100_000
 MAX_QUEUED_BYTES = 256 * 2**20
 #: Above this many bytes of unconfirmed casts and sends, the host must pause.
 HIGH_WATER = 16 * 2**20
-_OVERLOADED = ["overloaded", True, "Too many messages wait for that sandbox: nothing was sent."]
-_LOST = ["no_connection", False, "its node is gone"]
+_OVERLOADED = overloaded("Too many messages wait for that sandbox: nothing was sent.")
+_LOST = no_connection("its node is gone")
 
 
 class PeerChannel(Protocol):
@@ -143,7 +144,7 @@ class MessageSender:
         if len(self._queue) >= MAX_QUEUED or (
             waiting > MAX_QUEUED_BYTES and (message.number or not self._channel)
         ):
-            self._answer_host(message, 2, _OVERLOADED)
+            self._answer_host(message, REFUSED, _OVERLOADED)
             return
         self._count_bytes(message, len(message.body))
         if self._channel is not None:
@@ -251,9 +252,9 @@ class MessageSender:
             refused, self._queue = self._queue, {}
             for message in refused.values():
                 if message.may_have_run:
-                    self._done(message, 2, _LOST)
+                    self._done(message, REFUSED, _LOST)
                 else:
-                    self._done(message, 1, body)
+                    self._done(message, ERROR, body)
         self._locating = None
         self._end_if_done()
 
@@ -265,7 +266,7 @@ class MessageSender:
             message.seq,
             self._source,
             self.sandbox,
-            self._place[1],
+            self._place.epoch,
             message.target,
             message.body,
             time_left,
@@ -293,8 +294,8 @@ class MessageSender:
         message = self._sent.pop(seq, None)
         if message is None or (message.verb == "once" and self._resend(message, status, body)):
             return
-        if message.may_have_run and status == 2 and body[1]:
-            status, body = 2, _LOST
+        if message.may_have_run and is_definite(status, body):
+            status, body = REFUSED, _LOST
         self._done(message, status, body)
 
     def _resend(self, message: Message, status: int, body: Any) -> bool:
@@ -348,7 +349,7 @@ class MessageSender:
                 message.may_have_run = True
                 self._wait(message)
             else:
-                self._done(message, 2, _LOST)
+                self._done(message, REFUSED, _LOST)
         self._end_if_done()
 
     def _done(self, message: Message, status: int, body: Any) -> None:

@@ -8,6 +8,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from superlearner._util.clocks import monotonic, on_grid
+from superlearner.cluster.node.checkpoint_writer import CheckpointWriter
 from superlearner.cluster.node.loop_delay import LoopDelay
 from superlearner.cluster.node.message_router import MessageRouter
 from superlearner.cluster.wire.link_faults import LOCAL_ENDPOINT, Endpoint
@@ -20,10 +21,10 @@ from superlearner.sandbox.instance.host_connection import load_frame
 from superlearner.sandbox.instance.lifecycle import Instance
 from superlearner.sandbox.instance.services import NodeServices, OutgoingMessages, ResponseCallback
 from superlearner.sandbox.pickling import payload
+from superlearner.sandbox.protocol.statuses import ERROR, OK, REFUSED, stale_epoch
 from superlearner.sandbox.spawn.forkserver import ForkServer
 
 if TYPE_CHECKING:
-    from superlearner.cluster.node.checkpoint_writer import CheckpointWriter
     from superlearner.cluster.node.sandbox_actor import SandboxActor
 
 #: Requests that the instance answers itself, not its host process.
@@ -116,6 +117,19 @@ class Node(NodeServices):
     async def copy_state(self, head: Mapping[str, Any], address: str) -> LargeState:
         """Copy a large state from another node; `head` is from `CheckpointVersion.head`."""
         raise NotImplementedError
+
+    @property
+    def has_instances(self) -> bool:
+        """Whether any instance is running or starting."""
+        return bool(self.instances or self._starts)
+
+    async def fence_instances(self) -> list[str]:
+        """Kill every sandbox of this node immediately; return their ids."""
+        for start in self._starts:
+            start.cancel()
+        instances = list(self.instances.values())
+        await asyncio.gather(*(instance.fence() for instance in instances))
+        return [instance.spec.id for instance in instances]
 
     async def end_instances(self) -> None:
         """Stop every sandbox of this node."""
@@ -246,9 +260,9 @@ class Node(NodeServices):
             args, kwargs = payload.loads(body)
             value = await getattr(instance, method)(*args, **kwargs)
         except Exception as error:
-            answer([id, 1, payload.dumps_error(error)])
+            answer([id, ERROR, payload.dumps_error(error)])
         else:
-            answer([id, 0, payload.dumps(value, "the answer")])
+            answer([id, OK, payload.dumps(value, "the answer")])
 
     # -- Telemetry -------------------------------------------------------------------------------------
 
@@ -303,5 +317,5 @@ def failure_reason(error: Exception) -> Any:
 def refusals(message: tuple[Any, ...]) -> list[list[Any]]:
     """Return the refusals of a message for an instance that is not on this node; it was not handled."""
     verb, id, sandbox, epoch, *_ = message
-    why = ["stale_epoch", True, str(StaleEpoch(sandbox, epoch))]
-    return [[one, 2, why] for one in (id if verb == "calls" else (id,))]
+    why = stale_epoch(str(StaleEpoch(sandbox, epoch)))
+    return [[one, REFUSED, why] for one in (id if verb == "calls" else (id,))]

@@ -18,6 +18,7 @@ from superlearner.otp._process import Process, Sender
 from superlearner.sandbox.pickling.payload import loads
 from superlearner.sandbox.protocol.batch_policy import Turn
 from superlearner.sandbox.protocol.frames import FrameStream, response_frame
+from superlearner.sandbox.protocol.statuses import OK
 
 #: Maximum calls, or replies, in a batch, and the maximum size of each in bytes. The limits let the receiver start on
 #: one batch while the sender prepares the next.
@@ -26,19 +27,18 @@ MAX_BATCHED_SIZE = 4096
 
 
 class ResponseBatcher:
-    """Merges consecutive responses ``[number, 0, payload]`` into one frame ``[numbers, 0, payloads]``.
+    """Merges consecutive responses ``[number, OK, payload]`` into one frame ``[numbers, OK, payloads]``.
 
     Parameters
     ----------
     stream
         The stream to the instance; all frames are sent in order.
-    after_handlers
-        Called before the responses of this iteration of the event loop are sent; their handlers have returned.
     """
 
-    def __init__(self, stream: FrameStream, after_handlers: Callable[[], None]) -> None:
+    def __init__(self, stream: FrameStream) -> None:
         self._stream = stream
-        self._after_handlers = after_handlers
+        #: Called before the responses of this iteration of the event loop are sent; their handlers have returned.
+        self.after_handlers: Callable[[], None] = lambda: None
         self._turn = Turn(self._end_turn)
         self._numbers: list[int] = []
         self._payloads: list[bytes] = []
@@ -52,7 +52,7 @@ class ResponseBatcher:
     def write(self, frame: list[Any]) -> None:
         """Send a response at the end of this iteration of the event loop at the latest, with the others of it."""
         number, status, payload = frame
-        if status != 0 or len(payload) > MAX_BATCHED_SIZE:
+        if status != OK or len(payload) > MAX_BATCHED_SIZE:
             self.write_unbatched(frame)
             return
         self._numbers.append(number)
@@ -61,7 +61,7 @@ class ResponseBatcher:
             self.flush()
 
     def _end_turn(self) -> None:
-        self._after_handlers()
+        self.after_handlers()
         self.flush()
 
     def flush(self) -> None:

@@ -8,20 +8,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from typing import Any, Protocol
+from typing import Any
 
 from superlearner.core.durability.replies import GroupCommit
 from superlearner.otp._kernel import Kernel
 from superlearner.otp._pid import Pid
 from superlearner.otp._process import Sender, current
 from superlearner.otp._server import ServerProcess
-
-
-class ResponseWriter(Protocol):
-    """Sends responses ``[number, status, payload]``."""
-
-    def write(self, frame: list[Any]) -> None:
-        """Send a response."""
 
 
 class CheckpointedResponses:

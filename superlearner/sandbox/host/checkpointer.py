@@ -210,7 +210,7 @@ class Checkpointer:
         # A child takes the next one of a state that is small, but slow: that holds up nobody.
         if _costs(frame) or (slow and not self._forks):
             self._pace.begin(began)
-        if not isinstance(frame[2], list):  # else when its copies are stored
+        if not _in_file(frame):  # else when its copies are stored
             self._pace.end(self._loop.time())
         try:
             self._write(frame)
@@ -251,11 +251,12 @@ class Checkpointer:
                 self._forked = None
                 if not _costs(frame):
                     self._pace = CheckpointPace()  # the next one need not wait
-                if not isinstance(frame[2], list):
+                if not _in_file(frame):
                     self._forks = self._loop.time() - began >= _FORK_FROM
                     self._pace.end(self._loop.time())
-                if frame[0] == "saved":
-                    self._unsaved.saved_by_child(dict(frame[5]))
+                match frame:
+                    case ["saved", *_, skipped]:
+                        self._unsaved.saved_by_child(dict(skipped))
                 self._write(frame)
                 return
             delete(path)
@@ -298,7 +299,16 @@ class Checkpointer:
 def _costs(frame: list[Any]) -> bool:
     """Tell whether the checkpoint after this one waits for long: it was large, or has failed."""
     kind, _, payload, *_ = frame
-    return kind == "not_saved" or (payload[1] if isinstance(payload, list) else len(payload)) >= LARGE
+    if isinstance(payload, list):
+        _path, size, _checksum = payload
+        return bool(size >= LARGE)
+    return kind == "not_saved" or len(payload) >= LARGE
+
+
+def _in_file(frame: list[Any]) -> bool:
+    """Return whether a checkpoint frame refers to a file instead of containing the state."""
+    _kind, _number, payload, *_ = frame
+    return isinstance(payload, list)
 
 
 def _large_state(path: str | None, snapshot: dict[str, Any]) -> list[Any] | None:

@@ -20,6 +20,7 @@ from superlearner.otp.messages import one_line
 from superlearner.sandbox.pickling.payload import cut, dumps, loads
 from superlearner.sandbox.protocol.frames import FrameError
 from superlearner.sandbox.protocol.responses import unpack
+from superlearner.sandbox.protocol.statuses import OK
 
 #: Receives the status and the body of a response.
 OnResponse = Callable[[int, Any], None]
@@ -112,7 +113,7 @@ class ClusterGateway:
 
         def tell(pid: Pid | None, reason: Any) -> None:
             self._watched.pop(key, None)
-            self._write([number, 0, _dump_exit(pid, reason)])
+            self._write([number, OK, _dump_exit(pid, reason)])
 
         try:
             self._watched[key] = (number, kernel.watch(target, tell))
@@ -124,7 +125,7 @@ class ClusterGateway:
         number, end = self._watched.pop(key, (0, None))
         if end is not None:
             end()
-            self._write([number, 0, b""])
+            self._write([number, OK, b""])
 
 
 def _set_result(future: asyncio.Future[Any], to: SandboxAddress, status: int, body: Any) -> None:

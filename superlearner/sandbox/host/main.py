@@ -4,13 +4,13 @@
 ---|---|
  ``["load", title, limits, application]`` | ``["loaded"]``, also if it has failed, which ``start`` reports |
  ``["start", config]`` | ``["ready"]`` or ``["failed", reason]`` |
- ``["call" or "command", number, target, payload, timeout]`` | ``[number, 0, value]`` or ``[number, 1, error]`` |
- ``["calls", first number, target, payloads, timeout]`` | as for calls, or ``[numbers, 0, values]`` |
+ ``["call" or "command", number, target, payload, timeout]`` | ``[number, OK, value]`` or ``[number, ERROR, error]`` |
+ ``["calls", first number, target, payloads, timeout]`` | as for calls, or ``[numbers, OK, values]`` |
  ``["cast" or "send", 0, target, payload, None]`` | none |
  ``["ask", number, target, payload, timeout]``: a call from another sandbox, ``(caller, request)`` | as for a call |
  ``["once", number, target, payload, timeout]``: a call with a request id, ``(caller, id, request)`` | as for a call |
- ``["watch", number, target, key, None]`` | ``[number, 0, (pid, text, reason)]`` when that process ends |
- ``["unwatch", 0, key, payload, None]`` | ``[number of the watch, 0, nothing]`` |
+ ``["watch", number, target, key, None]`` | ``[number, OK, (pid, text, reason)]`` when that process ends |
+ ``["unwatch", 0, key, payload, None]`` | ``[number of the watch, OK, nothing]`` |
  ``["in", number, status, payload]``: the response to an ``out`` | none |
  ``["save", number, settle]`` | ``["saved", number, payload, handled, next_serial, skipped]``, ``["not_saved", ...]`` |
  ``["stored"]``: the checkpoint for durable responses was stored, or has failed | none |
@@ -36,7 +36,6 @@ import asyncio
 import contextlib
 import faulthandler
 import functools
-import inspect
 import os
 import signal
 import socket
@@ -50,39 +49,35 @@ from typing import Any, NoReturn
 from superlearner.core.spec import Resources
 from superlearner.core.supervision.restart import is_normal
 from superlearner.errors import (
-    CallTimeout,
-    MessageTooLarge,
     NotSerializable,
-    ProcessDied,
     StartFailed,
     SuperlearnerError,
-    Unsupported,
     in_words,
 )
 from superlearner.otp import Runtime, as_application
 from superlearner.otp._blocking import blocking_at
-from superlearner.otp._deadlines import Deadline, Deadlines
 from superlearner.otp._kernel import Kernel
-from superlearner.otp.messages import add_explainer, explain, normalize_reason, one_line
-from superlearner.sandbox.host.batched_calls import BatchedCalls, ResponseBatcher
+from superlearner.otp.messages import add_explainer, normalize_reason, one_line
+from superlearner.sandbox.host.batched_calls import ResponseBatcher
+from superlearner.sandbox.host.call_dispatcher import CallDispatcher
 from superlearner.sandbox.host.checkpointed_responses import (
     CheckpointedResponses,
-    ResponseWriter,
-    post_deferred,
 )
 from superlearner.sandbox.host.checkpointer import Checkpointer
 from superlearner.sandbox.host.cluster_gateway import ClusterGateway
-from superlearner.sandbox.host.deduplication import OnceCalls, Response
+from superlearner.sandbox.host.commands import CommandRunner
+from superlearner.sandbox.host.deduplication import OnceCalls
 from superlearner.sandbox.host.event_sender import EventSender
 from superlearner.sandbox.host.held_actors import held_actors
+from superlearner.sandbox.host.lease_guard import LeaseGuard
 from superlearner.sandbox.host.message_reporter import MessageReporter
+from superlearner.sandbox.host.response_encoder import ResponseEncoder
 from superlearner.sandbox.host.state_losses import check_restore, report_reset
 from superlearner.sandbox.host.tree_reports import TreeReports
-from superlearner.sandbox.pickling.payload import cut, dumps, dumps_error, loads
-from superlearner.sandbox.protocol.frames import FrameError, FrameStream
+from superlearner.sandbox.pickling.payload import cut, loads
+from superlearner.sandbox.protocol.frames import FrameStream
 from superlearner.sandbox.spawn.limits import (
     EXIT_BROKEN,
-    EXIT_FENCED,
     EXIT_MEMORY,
     EXIT_ORPHANED,
     SHOW_BLOCKING,
@@ -93,41 +88,10 @@ from superlearner.sandbox.spawn.limits import (
 from superlearner.sandbox.spawn.prctl import PR_SET_NAME, prctl
 from superlearner.sandbox.state_files import read_snapshot
 
-#: The commands that clients may send; call, cast and send have frames of their own.
-COMMANDS = frozenset(
-    {
-        *(
-            "kill",
-            "suspend",
-            "resume",
-            "get_state",
-            "replace_state",
-            "tree",
-            "processes",
-            "process",
-            "events",
-        ),
-        *("reload", "trace", "whereis", "start_child", "terminate_child", "restart_child", "delete_child"),
-        *("which_children", "count_children", "change_supervisor", "pause_supervision", "resume_supervision"),
-        *("terminate", "crash", "start_trace", "read_trace", "stop_trace"),
-    }
-)
-#: Commands that neither read nor change a state, or that end its process: with ``durability="reply"`` their responses
-#: need no checkpoint.
-UNSAVED_COMMANDS = frozenset(
-    {
-        *("kill", "terminate", "crash"),
-        *("tree", "processes", "process", "events", "trace", "whereis", "which_children", "count_children"),
-        *("start_trace", "read_trace", "stop_trace", "held_actors"),
-    }
-)
 #: Seconds that an ending host waits for its last frames to be read.
 _CLOSE_TIMEOUT = 5.0
 #: Seconds for which events are batched during the start.
 _START_BATCH = 0.01
-_LEASE_GRACE = 0.05
-#: Maximum number of different timeouts with a shared timer; calls with other timeouts get a timer each.
-_MAX_SHARED_TIMERS = 16
 
 
 def main(sock: socket.socket) -> int:
@@ -231,17 +195,14 @@ class Host:
         self._stream: FrameStream
         #: Batches responses; all frames go through it, so that they stay in order.
         self._answers: ResponseBatcher
-        #: Where responses are written: this host, or with ``durability="reply"`` a `CheckpointedResponses`.
-        self._replies: ResponseWriter
         self._checkpointed: CheckpointedResponses | None = None
-        self._post_call: Callable[[Any, Any, Any], asyncio.Future[Any]]
-        self._once_calls: OnceCalls
+        self._calls: CallDispatcher
+        self._commands: CommandRunner
         self._gateway = ClusterGateway(self._loop, self.write)
         self._rt: Runtime
         self._kernel: Kernel
         #: The loaded application, or why it cannot be loaded.
         self._application: asyncio.Future[Any] = self._loop.create_future()
-        self._config: dict[str, Any] = {}
         self._tasks: set[asyncio.Task[Any]] = set()
         self._event_sender = EventSender(self._send_events)
         #: None until the tree has started.
@@ -252,19 +213,12 @@ class Host:
         #: Whether the whole tree has started; a checkpoint before that would lack processes.
         self._started = False
         self._leaving = False
-        #: By timeout: the deadlines of calls, with one timer for all calls with that timeout.
-        self._deadlines: dict[float, Deadlines] = {}
-        #: By timeout: the unanswered batched calls.
-        self._batches: dict[float | None, BatchedCalls] = {}
-        #: When the node's lease expires, on the event loop's clock; None: never.
-        self._lease: float | None = None
-        #: Fires when it does.
-        self._lease_timer: asyncio.TimerHandle | None = None
+        self._lease = LeaseGuard(exit)
 
     async def run(self, sock: socket.socket) -> int:
         """Serve until the application has ended; return the exit code."""
         self._stream = await FrameStream.open(sock, self._on_frame, self._on_close)
-        self._answers = ResponseBatcher(self._stream, self._save_if_due)
+        self._answers = ResponseBatcher(self._stream)
         # The application may cancel all tasks of the loop, but it means its own.
         while not self._done.done():
             with contextlib.suppress(asyncio.CancelledError):
@@ -309,9 +263,6 @@ class Host:
         """Send what has changed in the process tree since the last report."""
         self._send_events([])
 
-    def _save_if_due(self) -> None:
-        self._checkpointer.save_if_due()
-
     def _finish(self, code: int) -> None:
         if not self._done.done():
             self._done.set_result(code)
@@ -323,13 +274,13 @@ class Host:
             self._trees.schedule_states()
         match frame:
             case ["call", number, target, payload, timeout]:
-                self._calls(number, _target(target), [payload], timeout)
+                self._calls.calls(number, _target(target), [payload], timeout)
             case ["calls", first, target, payloads, timeout]:
-                self._calls(first, _target(target), payloads, timeout)
+                self._calls.calls(first, _target(target), payloads, timeout)
             case ["cast" | "send" as verb, _, target, payload, _]:
                 self._post(verb, _target(target), payload)
             case ["ask", number, target, payload, timeout]:
-                self._ask(number, _target(target), payload, timeout)
+                self._calls.ask(number, _target(target), payload, timeout)
             case ["in", number, status, payload]:
                 self._gateway.answered(number, status, payload)
             case ["watch", number, target, key, _]:
@@ -337,11 +288,11 @@ class Host:
             case ["unwatch", _, key, _, _]:
                 self._gateway.remove_monitor(key)
             case ["command", number, verb, payload, _]:
-                self._spawn(self._command(number, verb, payload))
+                self._spawn(self._commands.run(number, verb, payload))
             case ["ping", until]:
-                self._lease = until or self._lease
+                self._lease.until = until or self._lease.until
                 if self._started:
-                    self._watch_lease()
+                    self._lease.watch()
                     self._pong()
                     self._checkpointer.resume()
             case ["stored"]:
@@ -350,7 +301,7 @@ class Host:
             case ["copied"] if self._started:
                 self._checkpointer.copied()
             case ["once", number, target, payload, timeout]:
-                self._once(number, _target(target), payload, timeout)
+                self._calls.once(number, _target(target), payload, timeout)
             case ["save", number, _] if not self._started:
                 self.write(["not_saved", number, "it has not started yet"])
             case ["save", number, settle]:
@@ -361,110 +312,9 @@ class Host:
                 self._configure(title, limits)
                 self._load(application)
             case ["start", config]:
-                self._config = config
                 if self._configure is _configure:  # simulated hosts share their OS process
                     held_actors.sandbox = config["sandbox"]
-                self._spawn(self._start())
-
-    def _call(self, number: int, target: Any, payload: bytes, timeout: float | None) -> None:
-        # A callback on the reply's future is cheaper than a task per call.
-        try:
-            answer = self._post_call(target, loads(payload, "the request"), self._kernel.outside)
-        except BaseException as error:
-            self._reply_error(self._replies, number, error)
-        else:
-            self._await(number, target, answer, timeout, self._on_reply)
-
-    def _calls(self, first: int, target: Any, payloads: list[bytes], timeout: float | None) -> None:
-        """Handle calls, also a single one; as `BatchedCalls` if the target is a process with a registered name."""
-        together = self._batches.get(timeout)
-        if together is None and len(self._batches) < _MAX_SHARED_TIMERS:
-            together = BatchedCalls(self._kernel, timeout, self._reply_batched, self._fail_batched)
-            self._batches[timeout] = together
-        # Partitions, pids, unknown names and durable responses need a separate call each.
-        plain = isinstance(target, str) and self._checkpointed is None
-        callee = self._kernel.addresses.get(target) if plain else None
-        if callee is None or together is None:
-            for number, payload in enumerate(payloads, first):
-                self._call(number, target, payload, timeout)
-        else:
-            together.take(first, target, callee, payloads)
-
-    def _reply_batched(self, number: int, value: Any) -> None:
-        # Called from within a handler: send its events first. The checkpoint waits until the handler has returned.
-        self._event_sender.flush_first()
-        try:
-            self._reply(self._answers, number, value)
-        except MemoryError:
-            self._exit(EXIT_MEMORY)
-
-    def _fail_batched(self, number: int, error: BaseException) -> None:
-        # Send the events that led to the error first; they may not be recorded yet.
-        self._loop.call_soon(self._reply_error, self._answers, number, error)
-
-    def _ask(self, number: int, target: Any, payload: bytes, timeout: float | None) -> None:
-        """Handle a call from a process of another sandbox, which the callee sees as the sender."""
-        try:
-            caller, request = loads(payload, "the request")
-            answer = self._post_call(target, request, caller)
-        except BaseException as error:
-            self._reply_error(self._replies, number, error)
-        else:
-            self._await(number, target, answer, timeout, self._on_reply)
-
-    def _once(self, number: int, target: Any, payload: bytes, timeout: float | None) -> None:
-        """Handle a call with a request id, from a client (without a caller) or from another sandbox."""
-        try:
-            caller, id, request = loads(payload, "the request")
-            caller = self._kernel.outside if caller is None else caller
-            answer = self._once_calls.call(self._kernel, id, target, request, caller, payload)
-        except BaseException as error:
-            self._reply_error(self._replies, number, error)
-        else:
-            self._await(number, target, answer, timeout, self._on_once_response)
-
-    def _await(
-        self,
-        number: int,
-        target: Any,
-        answer: asyncio.Future[Any],
-        timeout: float | None,
-        then: Callable[[int, asyncio.TimerHandle | Deadline | None, asyncio.Future[Any]], None],
-    ) -> None:
-        timer: asyncio.TimerHandle | Deadline | None = None
-        if timeout is not None:
-            limits = self._deadlines.get(timeout)
-            if limits is None and len(self._deadlines) < _MAX_SHARED_TIMERS:
-                limits = self._deadlines[timeout] = Deadlines(self._loop, timeout)
-            if limits is not None:
-                timer = limits.add(answer, target)
-            else:
-                timer = self._loop.call_later(timeout, _expire, answer, target, timeout)
-        answer.add_done_callback(functools.partial(then, number, timer))
-
-    def _on_reply(
-        self, number: int, timer: asyncio.TimerHandle | Deadline | None, answer: asyncio.Future[Any]
-    ) -> None:
-        if timer is not None:
-            timer.cancel()
-        if answer.cancelled():
-            self._reply_error(self._replies, number, ProcessDied("the call was cancelled"))
-        elif (error := answer.exception()) is not None:
-            self._reply_error(self._replies, number, error)
-        else:
-            self._reply(self._replies, number, answer.result())
-            self._save_if_due()
-
-    def _on_once_response(
-        self, number: int, timer: asyncio.TimerHandle | Deadline | None, answer: asyncio.Future[Response]
-    ) -> None:
-        """Send the response to a call with a request id."""
-        if timer is not None:
-            timer.cancel()
-        if (error := answer.exception()) is not None:
-            self._reply_error(self._replies, number, error)
-        else:
-            self._replies.write([number, *answer.result()])
+                self._spawn(self._start(config))
 
     def _post(self, verb: str, target: Any, payload: bytes) -> None:
         try:
@@ -487,53 +337,6 @@ class Host:
         waiting = sum(len(process.mailbox) for process in processes)
         self.write(["pong", self._rt.handled, waiting, len(processes), self._checkpointer.delay()])
 
-    async def _command(self, number: int, verb: str, payload: bytes) -> None:
-        replies = self if verb in UNSAVED_COMMANDS else self._replies
-        try:
-            method = self._method(verb)
-            arguments, keywords = loads(payload, "the request")
-            value = method(*arguments, **keywords)
-            if inspect.isawaitable(value):
-                value = await value
-        except BaseException as error:
-            self._reply_error(replies, number, error)
-        else:
-            self._reply(replies, number, value, "the state" if verb == "get_state" else "the reply")
-
-    def _method(self, verb: str) -> Callable[..., Any]:
-        if verb == "held_actors":
-            return held_actors.among
-        if verb not in COMMANDS:
-            known = ", ".join(sorted(COMMANDS))
-            raise Unsupported(f"A sandbox has no command {verb!r}. There are: {known}.")
-        return getattr(self._rt, verb)  # type: ignore[no-any-return]
-
-    def _reply(self, replies: ResponseWriter, number: int, value: Any, what: str = "the reply") -> None:
-        try:
-            data = dumps(value, what)
-            if len(data) <= self._config["limit"]:
-                replies.write([number, 0, data])
-            else:
-                limit = self._config["limit"]
-                self._reply_error(replies, number, MessageTooLarge(what, len(data), limit))
-        except FrameError as error:
-            self._reply_error(replies, number, NotSerializable(what, error))
-        except BaseException as error:  # pickling a value may raise SystemExit
-            self._reply_error(replies, number, error)
-
-    def _reply_error(self, replies: ResponseWriter, number: int, error: BaseException) -> None:
-        explain(error)
-        replies.write([number, 1, dumps_error(error)])
-
-    def _encode(self, value: Any, error: BaseException | None) -> Response:
-        """Return the status and body of a response, to store it for repeated requests."""
-        caught = _ResponseRecorder()
-        if error is None:
-            self._reply(caught, 0, value)
-        else:
-            self._reply_error(caught, 0, error)
-        return caught.outcome
-
     # -- Start and end
 
     def _load(self, application: bytes) -> None:
@@ -544,16 +347,16 @@ class Host:
             self._application.set_exception(error)
         self.write(["loaded"])
 
-    async def _start(self) -> None:
-        config = self._config
+    async def _start(self, config: dict[str, Any]) -> None:
         self._event_sender.pause = _START_BATCH
         data_before = data_size() if config["forks"] else 0
         limit, age = config["request_ids"]
-        self._once_calls = OnceCalls(limit, age, self._encode)
+        encoder = ResponseEncoder(config["limit"])
+        once_calls = OnceCalls(limit, age, encoder.encode)
         try:
             restore = _restored(config["restore"])
             if restore is not None and "answers" in restore:
-                self._once_calls.restore(restore["answers"])
+                once_calls.restore(restore["answers"])
             self._rt = Runtime(
                 self._application.result(),
                 asynchronous=True,
@@ -570,20 +373,7 @@ class Host:
             self._kernel = kernel = self._rt.kernel
             if restore is not None:
                 check_restore(kernel, restore, strict=config.get("strict", False))
-            self._checkpointer = Checkpointer(kernel, self._once_calls, config, self._stream, self.write)
-            trees = TreeReports(
-                lambda: self._rt.tree_now,
-                lambda: len(kernel.processes),
-                self.report_tree,
-            )
-            self._trees, kernel.on_change = trees, trees.schedule
-            self._replies, self._post_call = self, self._kernel.post_call
-            if config["durable"]:
-                self._replies = self._checkpointed = CheckpointedResponses(
-                    self._loop, self.write, self._checkpointer.save_soon
-                )
-                self._post_call = functools.partial(post_deferred, self._kernel)
-                kernel.on_reset = report_reset
+            self._attach(config, once_calls, encoder)
         except BaseException as error:
             reason = error.reason if isinstance(error, StartFailed) else error
             if isinstance(reason, BaseException) and not isinstance(reason, SuperlearnerError):
@@ -593,6 +383,7 @@ class Host:
             self._finish(1)
             return
         self._event_sender.flush()
+        assert self._trees is not None
         self._trees.schedule()
         self._event_sender.pause = None
         self.write(["ready"])
@@ -600,8 +391,30 @@ class Host:
         self._spawn(self._wait())
         self._checkpointer.start(restore, data_before)
         if config["lease"] is not None:
-            self._lease = max(config["lease"], self._lease or 0.0)
-            self._watch_lease()
+            self._lease.until = max(config["lease"], self._lease.until or 0.0)
+            self._lease.watch()
+
+    def _attach(self, config: dict[str, Any], once_calls: OnceCalls, encoder: ResponseEncoder) -> None:
+        """Create the parts that serve the application, which has just started."""
+        kernel = self._kernel
+        self._checkpointer = Checkpointer(kernel, once_calls, config, self._stream, self.write)
+        self._answers.after_handlers = self._checkpointer.save_if_due
+        self._trees = TreeReports(lambda: self._rt.tree_now, lambda: len(kernel.processes), self.report_tree)
+        kernel.on_change = self._trees.schedule
+        write_durable = self.write
+        if config["durable"]:
+            self._checkpointed = CheckpointedResponses(self._loop, self.write, self._checkpointer.save_soon)
+            write_durable, kernel.on_reset = self._checkpointed.write, report_reset
+        self._commands = CommandRunner(self._rt, encoder, self.write, write_durable)
+        self._calls = CallDispatcher(
+            kernel,
+            once_calls,
+            encoder,
+            self._answers,
+            checkpointed=self._checkpointed,
+            flush_events=self._event_sender.flush_first,
+            exit=self._exit,
+        )
 
     async def _wait(self) -> None:
         while True:
@@ -617,36 +430,6 @@ class Host:
 
     async def _stop(self, reason: str, timeout: float) -> None:
         await self._rt.stop(reason, timeout)
-
-    def _watch_lease(self, *, overdue: bool = False) -> None:
-        """Exit when the node's lease expires: another node may have taken over."""
-        if self._lease_timer is not None:
-            self._lease_timer.cancel()
-        if self._lease is None:
-            return
-        left = self._lease - self._loop.time()
-        if left > 0:
-            self._lease_timer = self._loop.call_later(left, self._watch_lease)
-        elif overdue:
-            self._exit(EXIT_FENCED)
-        else:
-            # After a long handler the frame that extends the lease may still be unread: read it, then check again.
-            overdue_again = functools.partial(self._watch_lease, overdue=True)
-            self._lease_timer = self._loop.call_later(_LEASE_GRACE, overdue_again)
-
-
-class _ResponseRecorder:
-    """Records one response instead of sending it."""
-
-    outcome: Response
-
-    def write(self, frame: list[Any]) -> None:
-        self.outcome = (frame[1], frame[2])
-
-
-def _expire(answer: asyncio.Future[Any], target: Any, timeout: float) -> None:
-    if not answer.done():
-        answer.set_exception(CallTimeout(target, timeout))
 
 
 def _restored(checkpoint: bytes | list[Any] | None) -> Any:

@@ -9,6 +9,7 @@ from superlearner.core.durability.replies import ReplyGate
 from superlearner.sandbox.instance.host_connection import HostConnection
 from superlearner.sandbox.instance.request_queue import RequestQueue
 from superlearner.sandbox.instance.services import ResponseCallback
+from superlearner.sandbox.protocol.statuses import OK, REFUSED, not_durable
 
 
 class DurableRequestQueue(RequestQueue):
@@ -45,7 +46,7 @@ class DurableRequestQueue(RequestQueue):
             return
         for number, status, _ in self._gate.lost(mark):
             _, _, target, _ = self._inflight.get(number, (None, None, None, None))
-            self.reply(number, 2, ["not_durable", False, trouble, target, status == 0])
+            self.reply(number, REFUSED, not_durable(trouble, target, succeeded=status == OK))
 
     def _release(self) -> None:
         for answer in self._gate.due():
@@ -84,6 +85,6 @@ class DurableRequestQueue(RequestQueue):
     def fail(self, reason: Any, handled: Collection[int] = ()) -> None:
         """Respond to all requests in flight, and to those with a held response, that the host has died."""
         # An error may tell that the process itself has ended, and its host with it.
-        held = {number for number, status, _ in self._gate.lost(self._gate.mark()) if status == 0}
+        held = {number for number, status, _ in self._gate.lost(self._gate.mark()) if status == OK}
         self._gate.clear()
         super().fail(reason, held.union(handled))

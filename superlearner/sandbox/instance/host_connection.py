@@ -21,6 +21,7 @@ from superlearner.sandbox.instance.output import Output
 from superlearner.sandbox.instance.services import OutgoingMessages, ResponseCallback
 from superlearner.sandbox.instance.watchdog import Watchdog
 from superlearner.sandbox.protocol.frames import FrameError, FrameStream, pack
+from superlearner.sandbox.protocol.statuses import REFUSED, not_serializable
 from superlearner.sandbox.spawn.forkserver import ForkServer, HostProcess
 from superlearner.sandbox.spawn.limits import (
     EXIT_BROKEN,
@@ -291,11 +292,13 @@ class HostConnection:
     # -- Frames from the host
 
     def _on_frame(self, frame: list[Any]) -> None:
+        # A response begins with its number, a batch with a list of numbers, every other frame with its kind.
         if type(frame[0]) is int:
             self._owner.on_response(*frame)
             return
         if type(frame[0]) is list:
-            self._owner.on_reply_batch(frame[0], frame[2])
+            numbers, _, payloads = frame
+            self._owner.on_reply_batch(numbers, payloads)
             return
         match frame:
             case ["out", *message]:
@@ -341,7 +344,8 @@ class HostConnection:
         try:
             self.write(["in", *answer])
         except FrameError as error:
-            self.write(["in", answer[0], 2, ["not_serializable", False, "the reply", str(error)]])
+            number, _, _ = answer
+            self.write(["in", number, REFUSED, not_serializable("the reply", str(error), definite=False)])
 
     def _set_started(self, error: StartFailed | None) -> None:
         if self._ready.done():

@@ -39,6 +39,7 @@ from superlearner.sandbox.instance.services import (
     ResponseCallback,
 )
 from superlearner.sandbox.pickling.payload import cut
+from superlearner.sandbox.protocol.frames import Request
 from superlearner.sandbox.state_files import StateFile
 
 __all__ = ["NODES", "Instance", "NodeServices", "Peer", "ResponseCallback"]
@@ -175,19 +176,12 @@ class Instance:
         Parameters
         ----------
         frame
-            ``[verb, call_id, epoch, target, payload, timeout]``, where verb is ``call``, ``once`` (a call with a
-            request id), ``cast``, ``send`` or ``command``. A cast or send gets no response, unless it has a call_id and
-            is refused. With the verb ``calls``, a batch, call_id and payload are sequences.
+            The fields of a `Request`. A cast or send gets no response, unless it has an id and is refused.
         answer
-            Receives ``[call_id, status, payload]``: 0 and the value, 1 and the exception, or 2 and a refusal:
-            ``["stale_epoch", True, word, sandbox, epoch, current]``,
-            ``["process_died", False, reason, target]``, which ends with `BYSTANDER` if it died under another request,
-            ``["not_durable", False, reason, target, succeeded]`` (its effect is not stored as required),
-            ``["call_timeout", True, message, target, timeout]`` (it was never sent to the host),
-            ``["not_serializable", True, what, message]`` or ``["overloaded", True, message]``. Successful responses to
-            calls with the same `answer` may be batched: then call_id and payload are lists.
+            Receives ``[id, status, payload]``; see `superlearner.sandbox.protocol.statuses`. Successful responses to
+            calls with the same `answer` may be batched: then id and payload are lists.
         """
-        if self._checkpoints.on_trial and frame[2] == self.epoch:
+        if self._checkpoints.on_trial and Request(*frame).epoch == self.epoch:
             # Clients only know this epoch if this instance is the owner, although `set_peers` has not arrived yet.
             self._spawn(self._run(self._checkpoints.end_trial()))
         self._requests.request(frame, answer)

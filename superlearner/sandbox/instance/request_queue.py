@@ -14,8 +14,9 @@ from typing import Any
 from superlearner.core.health.latency import LatencyHistogram
 from superlearner.sandbox.instance.host_connection import HostConnection
 from superlearner.sandbox.instance.services import ResponseCallback
-from superlearner.sandbox.protocol.frames import FrameError, response_frame
-from superlearner.sandbox.protocol.responses import BYSTANDER
+from superlearner.sandbox.protocol import statuses
+from superlearner.sandbox.protocol.frames import FrameError, Request, response_frame
+from superlearner.sandbox.protocol.statuses import ERROR, OK, REFUSED
 
 logger = logging.getLogger(__name__)
 
@@ -23,7 +24,7 @@ logger = logging.getLogger(__name__)
 MAX_REQUESTS = 200_000
 #: Maximum number of bytes that the host has not read yet; more requests are refused.
 MAX_QUEUED_BYTES = 256 * 2**20
-_OVERLOADED = ["overloaded", True, "Too many requests wait for this sandbox: nothing was done."]
+_OVERLOADED = statuses.overloaded("Too many requests wait for this sandbox: nothing was done.")
 
 
 class RequestQueue:
@@ -41,8 +42,9 @@ class RequestQueue:
         self._sandbox = sandbox
         self._epoch = epoch
         # Virtual time on a simulated cluster; looked up once, because every call reads it twice.
-        loop = asyncio._get_running_loop()  # noqa: SLF001 - raises no error where there is none
-        self._clock: Callable[[], float] = getattr(loop, "unix_time", time.monotonic)
+        self._clock: Callable[[], float] = time.monotonic
+        with contextlib.suppress(RuntimeError):  # no event loop is running
+            self._clock = getattr(asyncio.get_running_loop(), "unix_time", time.monotonic)
         self._host: HostConnection | None = None
         self._closed: str | None = None
         self._numbers = itertools.count(1)
@@ -103,9 +105,8 @@ class RequestQueue:
                 first.setdefault(str(target), number)
         unanswered, self._inflight, self._watches = {**self._inflight, **self._watches}, {}, {}
         for number, (call_id, respond, target, came) in unanswered.items():
-            bystander = came and first.get(str(target)) != number
-            why = ["process_died", False, reason, target, *([BYSTANDER] if bystander else [])]
-            _deliver(respond, [call_id, 2, why])
+            bystander = bool(came) and first.get(str(target)) != number
+            _deliver(respond, [call_id, REFUSED, statuses.process_died(reason, target, bystander=bystander)])
         if self._idle is not None:
             self._idle.set()
 
@@ -132,10 +133,11 @@ class RequestQueue:
 
     def request(self, frame: list[Any], respond: ResponseCallback) -> None:
         """Handle one request, or a batch of calls; see `Instance.request`."""
-        if frame[0] == "calls":
+        verb, _, epoch, _, _, _ = frame
+        if verb == "calls":
             self._request_batch(frame, respond)
-        elif frame[2] != self._epoch or self._closed is not None:
-            self.turned_away += frame[2] == self._epoch
+        elif epoch != self._epoch or self._closed is not None:
+            self.turned_away += epoch == self._epoch
             self._refuse(frame, respond, self._stale_refusal(frame, self._closed or "another epoch"))
         elif self._host is not None:
             self._send(self._host, frame, respond, self._clock())
@@ -185,7 +187,7 @@ class RequestQueue:
         except FrameError as error:
             self._inflight.pop(number, None)
             self._watches.pop(number, None)
-            self._refuse(frame, respond, ["not_serializable", True, "the request", str(error)])
+            self._refuse(frame, respond, statuses.not_serializable("the request", str(error), definite=True))
 
     def reply(self, number: int, status: int, payload: Any) -> None:
         """Pass on a response of the host."""
@@ -195,18 +197,19 @@ class RequestQueue:
         found = self._inflight.pop(number, None)
         if found is None and (found := self._watches.pop(number, None)) is None:
             return
-        if found[3]:
+        call_id, respond, _, came = found
+        if came:
             self.answered += 1
-            self.errors += status == 1
-            self.latency.add(self._clock() - found[3])
+            self.errors += status == ERROR
+            self.latency.add(self._clock() - came)
         if self._idle is not None and not self._inflight:
             self._idle.set()
-        _deliver(found[1], [found[0], status, payload])
+        _deliver(respond, [call_id, status, payload])
 
     def reply_batch(self, numbers: list[int], payloads: list[bytes]) -> None:
         """Pass on the host's responses to a batch of calls; consecutive ones for the same client stay batched."""
         if self._frozen is not None:
-            self._frozen += [(number, 0, payload) for number, payload in zip(numbers, payloads, strict=True)]
+            self._frozen += [(number, OK, payload) for number, payload in zip(numbers, payloads, strict=True)]
             return
         ids: list[Any] = []
         bodies: list[bytes] = []
@@ -216,13 +219,14 @@ class RequestQueue:
             found = self._inflight.pop(number, None)
             if found is None:
                 continue
-            if found[1] is not way:
+            call_id, respond, _, came = found
+            if respond is not way:
                 if way is not None:
                     _deliver(way, response_frame(ids, bodies))
-                ids, bodies, way = [], [], found[1]
+                ids, bodies, way = [], [], respond
             self.answered += 1
-            self.latency.add(now - found[3])
-            ids.append(found[0])
+            self.latency.add(now - came)
+            ids.append(call_id)
             bodies.append(payload)
         if way is not None:
             _deliver(way, response_frame(ids, bodies))
@@ -244,16 +248,19 @@ class RequestQueue:
             self._idle.set()
 
     def _refuse(self, frame: list[Any], respond: ResponseCallback, why: list[Any]) -> None:
-        if frame[0] in ("call", "command") or frame[1] is not None:
-            _deliver(respond, [frame[1], 2, why])
+        request = Request(*frame)
+        if request.verb in ("call", "command") or request.id is not None:
+            _deliver(respond, [request.id, REFUSED, why])
 
     def _stale_refusal(self, frame: list[Any], word: str) -> list[Any]:
-        return ["stale_epoch", True, word, self._sandbox, frame[2], self._epoch]
+        return statuses.stale_epoch(word, self._sandbox, Request(*frame).epoch, self._epoch)
 
     def _expire(self, entry: _QueuedRequest) -> None:
         self._waiting.remove(entry)
-        # It was never sent to the host, so it certainly had no effect.
-        why = ["call_timeout", True, "the sandbox was still starting", entry.frame[3], entry.frame[5]]
+        request = Request(*entry.frame)
+        why = statuses.call_timeout(
+            "the sandbox was still starting", request.target, request.timeout, definite=True
+        )
         self._refuse(entry.frame, entry.respond, why)
 
 
@@ -282,9 +289,9 @@ class _QueuedRequest:
         self.came = came
         self._deadline: float | None = None
         self._timer: asyncio.TimerHandle | None = None
-        if frame[5] is not None:
+        if (timeout := Request(*frame).timeout) is not None:
             loop = asyncio.get_running_loop()
-            self._deadline = loop.time() + frame[5]
+            self._deadline = loop.time() + timeout
             self._timer = loop.call_at(self._deadline, expire, self)
 
     def release(self) -> list[Any]:
@@ -292,4 +299,5 @@ class _QueuedRequest:
         if self._timer is None or self._deadline is None:
             return self.frame
         self._timer.cancel()
-        return [*self.frame[:5], max(0.0, self._deadline - asyncio.get_running_loop().time())]
+        remaining = max(0.0, self._deadline - asyncio.get_running_loop().time())
+        return list(Request(*self.frame)._replace(timeout=remaining))

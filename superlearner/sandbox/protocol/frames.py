@@ -13,12 +13,13 @@ import asyncio
 import socket
 import struct
 from collections.abc import Callable
-from typing import Any
+from typing import Any, NamedTuple
 
 import msgpack
 
 from superlearner.errors import SuperlearnerError
 from superlearner.sandbox.protocol.batch_policy import Turn
+from superlearner.sandbox.protocol.statuses import OK
 
 #: Default maximum size of a frame in bytes.
 MAX_FRAME = 256 * 2**20
@@ -34,13 +35,28 @@ MUCH = 2**16
 _LARGE = 2**20
 
 
+class Request(NamedTuple):
+    """The fields of a request to an instance. It travels as a list, which the call path unpacks directly."""
+
+    #: ``call``, ``calls`` (a batch), ``once`` (a call with a request id), ``ask``, ``cast``, ``send``, ``command``,
+    #: ``watch`` or ``unwatch``.
+    verb: str
+    #: Identifies the response; a sequence in a batch, None if no response is wanted.
+    id: Any
+    epoch: int
+    target: Any
+    #: Pickled; a sequence in a batch.
+    payload: Any
+    timeout: float | None
+
+
 def response_frame(ids: list[Any], payloads: list[bytes]) -> list[Any]:
     """Return the frame of successful responses: a batch, or the plain frame of a single one.
 
     >>> response_frame([7], [b"a"]), response_frame([7, 8], [b"a", b"b"])
     ([7, 0, b'a'], [[7, 8], 0, [b'a', b'b']])
     """
-    return [ids, 0, payloads] if len(ids) > 1 else [ids[0], 0, payloads[0]]
+    return [ids, OK, payloads] if len(ids) > 1 else [ids[0], OK, payloads[0]]
 
 
 def _packer() -> Callable[[Any], bytes]:

@@ -15,15 +15,15 @@ from superlearner.errors import (
     SuperlearnerError,
 )
 from superlearner.sandbox.pickling import payload
+from superlearner.sandbox.protocol.statuses import BYSTANDER, ERROR, OK, REFUSED, Refusal
 
 
 def unpack(status: int, body: Any, target: str | None = None) -> Any:
     """Return the value of a response, or raise its error."""
-    match status:
-        case 0:
-            return payload.loads(body, "the answer")
-        case 1:
-            raise payload.loads(body, "the error")
+    if status == OK:
+        return payload.loads(body, "the answer")
+    if status == ERROR:
+        raise payload.loads(body, "the error")
     match body:
         case ("process_died", _, reason, *_):
             raise ProcessDied(reason, target)
@@ -46,13 +46,15 @@ def unpack(status: int, body: Any, target: str | None = None) -> Any:
 
 def outcome(status: int, body: Any) -> AttemptFailure:
     """Classify a failed request for `superlearner.core.retry`."""
-    if status != 2:
+    if status != REFUSED:
         return "refused"
-    return "bystander" if BYSTANDER in body[4:] else _OUTCOMES.get(body[0], "refused")
+    match Refusal.of(body):
+        case Refusal(details=[_reason, _target, last]) if last == BYSTANDER:
+            return "bystander"
+        case refusal:
+            return _OUTCOMES.get(refusal.code, "refused")
 
 
-#: Ends the refusal of a request whose OS process died under another one.
-BYSTANDER = "bystander"
 _OUTCOMES: dict[str, AttemptFailure] = {
     StaleEpoch.code: "stale",
     ProcessDied.code: "died",

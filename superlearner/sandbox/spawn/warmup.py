@@ -46,10 +46,12 @@ async def _run_host(application: bytes, checkpoint: bytes | None) -> bytes:
     life = asyncio.create_task(host.run(theirs))
 
     async def wait_for(first: Any) -> list[Any]:
-        while (frame := await frames.get())[0] != first:
-            if frame[0] == "failed":
-                raise StartFailed(frame[1], "the warm-up of the fork server")
-        return frame
+        while True:
+            match await frames.get():
+                case [kind, *fields] if kind == first:
+                    return fields
+                case ["failed", reason]:
+                    raise StartFailed(reason, "the warm-up of the fork server")
 
     config = {
         "sandbox": _NAME,
@@ -74,8 +76,8 @@ async def _run_host(application: bytes, checkpoint: bytes | None) -> bytes:
     await wait_for(1)
     host.report_tree()
     stream.write(["save", 1, 0])
-    saved = await wait_for("saved")
+    _number, payload, *_ = await wait_for("saved")
     stream.write(["stop", "shutdown", 5.0])
     await life
     stream.close()
-    return bytes(saved[2])
+    return bytes(payload)

@@ -1,0 +1,88 @@
+"""Saves and stops the sandboxes of a node that is shutting down."""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from typing import Any
+
+from superlearner.cluster.node.client_server import ClientServer
+from superlearner.cluster.node.lease import Lease
+from superlearner.cluster.node.node import Node
+from superlearner.cluster.node.replicator import MAX_LEFT_SIZE
+from superlearner.cluster.node.sandbox_actor import SandboxActor
+
+#: Seconds that the last checkpoint of a sandbox may take: a nanny kills a worker that takes more than four to close.
+_LAST_SAVE = 3.0
+#: The same for a worker that is retired, which nobody kills.
+_LAST_SAVE_OF_RETIRED = 8.0
+
+
+class Departure:
+    """The orderly shutdown of `node`.
+
+    The other nodes may be shutting down too, so the last checkpoints go to the state directory, or else to the control
+    plane. They are reported immediately, as there may be little time. The control plane asks for those of a retired
+    worker, because Dask no longer accepts its reports.
+    """
+
+    def __init__(self, node: Node, lease: Lease, clients: ClientServer) -> None:
+        self._node, self._lease, self._clients = node, lease, clients
+        self._task: asyncio.Task[list[dict[str, Any]]] | None = None
+        #: Whether the worker was retired, which leaves more time.
+        self._retired = False
+
+    @property
+    def started(self) -> bool:
+        """Whether the node is shutting down."""
+        return self._task is not None
+
+    async def leave(self, *, retired: bool) -> list[dict[str, Any]]:
+        """Start the shutdown, or wait for the one in progress; return the checkpoints that are stored nowhere else."""
+        self._retired |= retired
+        if self._task is None:
+            self._task = asyncio.create_task(self._leave(), name="superlearner-leave")
+        return await asyncio.shield(self._task)
+
+    async def _leave(self) -> list[dict[str, Any]]:
+        node = self._node
+        left = await asyncio.gather(*map(self._save, list(node.instances.values())))
+        self._lease.end()
+        await node.end_instances()
+        # Every remaining caller then has its refusal, and retries elsewhere.
+        await asyncio.gather(self._clients.leave(), node.message_router.leave())
+        if node.writer is not None:
+            await node.writer.close()
+        return [version for version in left if version is not None]
+
+    async def _save(self, instance: SandboxActor) -> dict[str, Any] | None:
+        """Take the last checkpoint of an instance; return it unless the state directory has it."""
+        # The state directory takes any; it is written below, where it also gets what was saved before.
+        saving = asyncio.create_task(
+            instance.leave(MAX_LEFT_SIZE if self._node.writer is None else sys.maxsize)
+        )
+        try:
+            await asyncio.wait((saving,), timeout=_LAST_SAVE)
+            version = await self._keep(instance)
+            if not saving.done() and self._retired:
+                await asyncio.wait((saving,), timeout=_LAST_SAVE_OF_RETIRED - _LAST_SAVE)
+                version = await self._keep(instance)
+        finally:
+            saving.cancel()
+            await asyncio.gather(saving, return_exceptions=True)
+        return version
+
+    async def _keep(self, instance: SandboxActor) -> dict[str, Any] | None:
+        """Write the newest checkpoint of an instance to the state directory, or else report and return it."""
+        id, writer = instance.spec.id, self._node.writer
+        newest = next(iter(self._node.checkpoints.newest(id)), None)
+        if newest is None or newest.epoch != instance.epoch:
+            return None
+        if writer is not None and writer.files.newest(id) == newest.version:
+            return None
+        written = writer is not None and (await writer.write(newest, instance.spec.checkpoint)).in_directory
+        if written or newest.size > MAX_LEFT_SIZE:
+            return None
+        version = newest.plain()
+        self._node.report("checkpoint_left", version=version)
+        return version

@@ -1,0 +1,177 @@
+"""Copies checkpoints to other nodes, and fetches them from there."""
+
+from __future__ import annotations
+
+import asyncio
+import pickle
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+from typing import Any
+
+from superlearner.cluster.node.confirmed_reports import ConfirmedReports
+from superlearner.cluster.node.lease import Lease
+from superlearner.cluster.node.node import Node
+from superlearner.cluster.node.peers import Peers
+from superlearner.cluster.node.state_copies import copy_blocks, state_of
+from superlearner.cluster.storage.file_format import damaged
+from superlearner.cluster.wire.channel import Response
+from superlearner.core.durability.checkpoints import CheckpointVersion
+from superlearner.core.durability.replies import Copies, patience
+from superlearner.sandbox.state_files import StateFile
+
+#: Maximum bytes of a checkpoint that the control plane keeps when no other place has it.
+MAX_LEFT_SIZE = 512 * 2**20
+
+
+class Replicator:
+    """Replicates the checkpoints of `node`, which its peers reach at `address`."""
+
+    def __init__(
+        self, node: Node, address: str, lease: Lease, peers: Peers, reports: ConfirmedReports
+    ) -> None:
+        self._node, self._address, self._lease = node, address, lease
+        self._peers, self._reports = peers, reports
+
+    async def replicate(
+        self,
+        version: CheckpointVersion,
+        peers: Iterable[tuple[str, str]],
+        *,
+        answers_wait: bool,
+        written: bool,
+    ) -> Copies:
+        """Store a checkpoint on `peers`, and in parallel in the state directory; return where it was stored.
+
+        Unless it is to be `written`, the state directory gets it only if no peer takes it.
+        """
+        if not self._lease.holds:
+            return Copies(trouble="the lease of its node has run out", stale=True)
+        writer, client = self._node.writer, self._peers.client
+        policy = self._node.policy_of(version)
+        keep, written = version.kept(policy.keep), written or policy.fsync
+        # A peer reads a large state from here in blocks.
+        command, body = (
+            ("copy", pickle.dumps((version.head(), keep, self._address)))
+            if version.large
+            else ("store", pickle.dumps((version.plain(), keep), pickle.HIGHEST_PROTOCOL))
+        )
+        reachable = tuple((node, address) for node, address in peers if address not in self._peers.lost)
+        if version.large:
+            self._node.copying[version.sandbox, *version.version] = version
+        limit = patience(version.size, needed=True)
+        asked = [
+            (node, address, client.start_request(address, command, body, limit=limit))
+            for node, address in self._peers.silent.choose(reachable, needed=writer is None or not written)
+        ]
+        try:
+            await asyncio.sleep(0)  # lets the requests be sent, so that peers work while the file is written
+            if writer is None:
+                copies = Copies()
+            else:
+                copies = await writer.write(version, policy) if written else Copies(in_directory=False)
+            if late := [answer for _, _, answer in asked if not answer.done()]:
+                await asyncio.wait(late, timeout=patience(version.size, needed=not answers_wait))
+            for node, address, answer in sorted(asked, key=_pending):
+                if not answer.done() and not copies.none:
+                    self._peers.mark_silent(address)
+                    continue
+                # Its error is not raised here: that would refer to this frame, and so to the state's file, until a
+                # garbage collection.
+                await asyncio.wait((answer,))
+                error = answer.exception()
+                if isinstance(error, TimeoutError):
+                    self._peers.mark_silent(address)
+                    continue
+                if isinstance(error, OSError):
+                    continue
+                try:
+                    refused = client.result(answer.result())
+                except OSError:
+                    continue
+                copies = copies.answered(node, stored=not refused)
+            if copies.none and not copies.stale and writer is not None and not written:
+                copies = await writer.write(version, policy)
+            elif copies.none and not copies.stale and writer is None and version.size <= MAX_LEFT_SIZE:
+                left = await self._leave_copy(version, limit)
+                copies = replace(
+                    copies, left=left, trouble="" if left else "the control plane does not answer"
+                )
+        finally:
+            for _, _, answer in asked:
+                answer.cancel()
+            self._node.copying.pop((version.sandbox, *version.version), None)
+        return copies
+
+    async def _leave_copy(self, version: CheckpointVersion, limit: float) -> bool:
+        """Have the control plane keep a checkpoint that no other node has; return whether it says that it does.
+
+        A report that was only sent is lost with this process.
+        """
+        if version.large:
+            head = {"version": version.head(), "address": self._address}
+            return await self._reports.send(limit, "large_checkpoint_left", **head)
+        return await self._reports.send(limit, "checkpoint_left", version=version.plain())
+
+    async def fetch(self, sandbox: str, sources: Iterable[tuple[str, str]]) -> list[CheckpointVersion]:
+        """Return the checkpoints of a sandbox on this node and on `sources`, without duplicates."""
+        # Another place may have what is damaged or missing here.
+        found = {version.version: version for version in self._node.checkpoints.newest(sandbox)}
+        known = frozenset(key for key, version in found.items() if version.good)
+
+        async def ask(address: str) -> list[dict[str, Any]]:
+            try:
+                return list(await self._peers.ask(address, "fetch", sandbox, known))
+            except (OSError, TimeoutError):
+                return []
+
+        addresses = [address for _, address in sources if address != self._address]
+        answers = await asyncio.gather(*map(ask, addresses))
+        for address, answer in zip(addresses, answers, strict=True):
+            for plain in answer:
+                key = plain["epoch"], plain["seq"]
+                if key in found and found[key].good:
+                    continue
+                try:
+                    if not isinstance(plain["payload"], bytes):
+                        plain["payload"] = await self.copy_state(plain, address)
+                    found[key] = CheckpointVersion(**plain)
+                except (OSError, TimeoutError):
+                    found[key] = damaged(sandbox, key)  # an older one must not pass for the newest
+        return list(found.values())
+
+    async def copy_state(self, head: Mapping[str, Any], address: str) -> StateFile:
+        """Copy a large state from another node; `head` is from `CheckpointVersion.head`.
+
+        Nodes of one machine share the file. From others come the blocks that differ from the newest version here.
+
+        Raises
+        ------
+        OSError, TimeoutError
+            The node does not answer, or does not have it any more; or the copy is damaged, or cannot be written.
+        """
+        states = self._node.states
+        if states is None:
+            raise OSError("this node keeps no states as files")
+        if (shared := states.link(head["payload"], head["size"], head["checksum"])) is not None:
+            return shared
+        sandbox = head["sandbox"]
+        held = next((version for version in self._node.checkpoints.newest(sandbox) if version.large), None)
+        known = None if held is None else (*held.version, held.checksum)
+        before = None if held is None else state_of([held], held.version)
+
+        async def read(offset: int) -> bytes:
+            which = sandbox, (head["epoch"], head["seq"])
+            block: bytes | None = await self._peers.ask(address, "read", *which, offset, known)
+            if block is not None:
+                return block
+            assert before is not None
+            return await asyncio.to_thread(before.read, offset)
+
+        with states.new() as writer:
+            await copy_blocks(head["size"], read, writer)
+            return writer.finish(head["size"], head["checksum"])
+
+
+def _pending(request: tuple[str, str, asyncio.Future[Response]]) -> bool:
+    _node, _address, response = request
+    return not response.done()

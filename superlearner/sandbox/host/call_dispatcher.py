@@ -1,0 +1,169 @@
+"""Delivers the calls that a host receives to its processes, and sends their responses."""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+from collections.abc import Callable
+from typing import Any, NoReturn
+
+from superlearner.errors import CallTimeout, ProcessDied
+from superlearner.otp._deadlines import Deadline, Deadlines
+from superlearner.otp._kernel import Kernel
+from superlearner.sandbox.host.batched_calls import BatchedCalls, ResponseBatcher
+from superlearner.sandbox.host.checkpointed_responses import CheckpointedResponses, post_deferred
+from superlearner.sandbox.host.deduplication import OnceCalls, Response
+from superlearner.sandbox.host.response_encoder import ResponseEncoder, Write
+from superlearner.sandbox.pickling.payload import loads
+from superlearner.sandbox.spawn.limits import EXIT_MEMORY
+
+#: Maximum number of different timeouts with a shared timer; calls with other timeouts get a timer each.
+_MAX_SHARED_TIMERS = 16
+
+
+class CallDispatcher:
+    """The calls to one running application.
+
+    Parameters
+    ----------
+    kernel, once_calls
+        The processes to call, and the request ids seen so far.
+    encoder, batcher
+        Serialise and send the responses.
+    checkpointed
+        Sends the responses instead if the sandbox has ``durability="reply"``.
+    flush_events
+        Sends the events that must precede a response.
+    exit
+        Exits the process immediately.
+    """
+
+    def __init__(
+        self,
+        kernel: Kernel,
+        once_calls: OnceCalls,
+        encoder: ResponseEncoder,
+        batcher: ResponseBatcher,
+        *,
+        checkpointed: CheckpointedResponses | None,
+        flush_events: Callable[[], None],
+        exit: Callable[[int], NoReturn],
+    ) -> None:
+        self._kernel, self._once_calls, self._encoder = kernel, once_calls, encoder
+        self._flush_events, self._exit = flush_events, exit
+        self._loop = kernel.loop
+        self._durable = checkpointed is not None
+        self._write: Write = batcher.write_unbatched if checkpointed is None else checkpointed.write
+        self._write_batched, self._after_handlers = batcher.write, batcher.after_handlers
+        self._post_call: Callable[[Any, Any, Any], asyncio.Future[Any]] = (
+            functools.partial(post_deferred, kernel) if self._durable else kernel.post_call
+        )
+        #: By timeout: the deadlines of calls, with one timer for all calls with that timeout.
+        self._deadlines: dict[float, Deadlines] = {}
+        #: By timeout: the unanswered batched calls.
+        self._batches: dict[float | None, BatchedCalls] = {}
+
+    def _call(self, number: int, target: Any, payload: bytes, timeout: float | None) -> None:
+        # A callback on the reply's future is cheaper than a task per call.
+        try:
+            answer = self._post_call(target, loads(payload, "the request"), self._kernel.outside)
+        except BaseException as error:
+            self._encoder.fail(self._write, number, error)
+        else:
+            self._await(number, target, answer, timeout, self._on_reply)
+
+    def calls(self, first: int, target: Any, payloads: list[bytes], timeout: float | None) -> None:
+        """Handle calls, also a single one; as `BatchedCalls` if the target is a process with a registered name."""
+        together = self._batches.get(timeout)
+        if together is None and len(self._batches) < _MAX_SHARED_TIMERS:
+            together = BatchedCalls(self._kernel, timeout, self._reply_batched, self._fail_batched)
+            self._batches[timeout] = together
+        # Partitions, pids, unknown names and durable responses need a separate call each.
+        plain = isinstance(target, str) and not self._durable
+        callee = self._kernel.addresses.get(target) if plain else None
+        if callee is None or together is None:
+            for number, payload in enumerate(payloads, first):
+                self._call(number, target, payload, timeout)
+        else:
+            together.take(first, target, callee, payloads)
+
+    def _reply_batched(self, number: int, value: Any) -> None:
+        # Called from within a handler: send its events first. The checkpoint waits until the handler has returned.
+        self._flush_events()
+        try:
+            self._encoder.reply(self._write_batched, number, value)
+        except MemoryError:
+            self._exit(EXIT_MEMORY)
+
+    def _fail_batched(self, number: int, error: BaseException) -> None:
+        # Send the events that led to the error first; they may not be recorded yet.
+        self._loop.call_soon(self._encoder.fail, self._write_batched, number, error)
+
+    def ask(self, number: int, target: Any, payload: bytes, timeout: float | None) -> None:
+        """Handle a call from a process of another sandbox, which the callee sees as the sender."""
+        try:
+            caller, request = loads(payload, "the request")
+            answer = self._post_call(target, request, caller)
+        except BaseException as error:
+            self._encoder.fail(self._write, number, error)
+        else:
+            self._await(number, target, answer, timeout, self._on_reply)
+
+    def once(self, number: int, target: Any, payload: bytes, timeout: float | None) -> None:
+        """Handle a call with a request id, from a client (without a caller) or from another sandbox."""
+        try:
+            caller, id, request = loads(payload, "the request")
+            caller = self._kernel.outside if caller is None else caller
+            answer = self._once_calls.call(self._kernel, id, target, request, caller, payload)
+        except BaseException as error:
+            self._encoder.fail(self._write, number, error)
+        else:
+            self._await(number, target, answer, timeout, self._on_once_response)
+
+    def _await(
+        self,
+        number: int,
+        target: Any,
+        answer: asyncio.Future[Any],
+        timeout: float | None,
+        then: Callable[[int, asyncio.TimerHandle | Deadline | None, asyncio.Future[Any]], None],
+    ) -> None:
+        timer: asyncio.TimerHandle | Deadline | None = None
+        if timeout is not None:
+            limits = self._deadlines.get(timeout)
+            if limits is None and len(self._deadlines) < _MAX_SHARED_TIMERS:
+                limits = self._deadlines[timeout] = Deadlines(self._loop, timeout)
+            if limits is not None:
+                timer = limits.add(answer, target)
+            else:
+                timer = self._loop.call_later(timeout, _expire, answer, target, timeout)
+        answer.add_done_callback(functools.partial(then, number, timer))
+
+    def _on_reply(
+        self, number: int, timer: asyncio.TimerHandle | Deadline | None, answer: asyncio.Future[Any]
+    ) -> None:
+        if timer is not None:
+            timer.cancel()
+        if answer.cancelled():
+            self._encoder.fail(self._write, number, ProcessDied("the call was cancelled"))
+        elif (error := answer.exception()) is not None:
+            self._encoder.fail(self._write, number, error)
+        else:
+            self._encoder.reply(self._write, number, answer.result())
+            self._after_handlers()
+
+    def _on_once_response(
+        self, number: int, timer: asyncio.TimerHandle | Deadline | None, answer: asyncio.Future[Response]
+    ) -> None:
+        """Send the response to a call with a request id."""
+        if timer is not None:
+            timer.cancel()
+        if (error := answer.exception()) is not None:
+            self._encoder.fail(self._write, number, error)
+        else:
+            self._write([number, *answer.result()])
+
+
+def _expire(answer: asyncio.Future[Any], target: Any, timeout: float) -> None:
+    if not answer.done():
+        answer.set_exception(CallTimeout(target, timeout))

@@ -1,0 +1,74 @@
+"""Runs the commands that clients send to a host, such as ``get_state`` and ``restart_child``."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable
+from typing import Any
+
+from superlearner.errors import Unsupported
+from superlearner.otp import Runtime
+from superlearner.sandbox.host.held_actors import held_actors
+from superlearner.sandbox.host.response_encoder import ResponseEncoder, Write
+from superlearner.sandbox.pickling.payload import loads
+
+#: The commands that clients may send; call, cast and send have frames of their own.
+COMMANDS = frozenset(
+    {
+        *(
+            "kill",
+            "suspend",
+            "resume",
+            "get_state",
+            "replace_state",
+            "tree",
+            "processes",
+            "process",
+            "events",
+        ),
+        *("reload", "trace", "whereis", "start_child", "terminate_child", "restart_child", "delete_child"),
+        *("which_children", "count_children", "change_supervisor", "pause_supervision", "resume_supervision"),
+        *("terminate", "crash", "start_trace", "read_trace", "stop_trace"),
+    }
+)
+#: Commands that neither read nor change a state, or that end its process: with ``durability="reply"`` their responses
+#: need no checkpoint.
+UNSAVED_COMMANDS = frozenset(
+    {
+        *("kill", "terminate", "crash"),
+        *("tree", "processes", "process", "events", "trace", "whereis", "which_children", "count_children"),
+        *("start_trace", "read_trace", "stop_trace", "held_actors"),
+    }
+)
+
+
+class CommandRunner:
+    """Calls methods of `runtime`; responds through `write_durable`, or `write` for `UNSAVED_COMMANDS`."""
+
+    def __init__(
+        self, runtime: Runtime, encoder: ResponseEncoder, write: Write, write_durable: Write
+    ) -> None:
+        self._rt, self._encoder = runtime, encoder
+        self._write, self._write_durable = write, write_durable
+
+    async def run(self, number: int, verb: str, payload: bytes) -> None:
+        """Run a command and send its response."""
+        write = self._write if verb in UNSAVED_COMMANDS else self._write_durable
+        try:
+            method = self._method(verb)
+            arguments, keywords = loads(payload, "the request")
+            value = method(*arguments, **keywords)
+            if inspect.isawaitable(value):
+                value = await value
+        except BaseException as error:
+            self._encoder.fail(write, number, error)
+        else:
+            self._encoder.reply(write, number, value, "the state" if verb == "get_state" else "the reply")
+
+    def _method(self, verb: str) -> Callable[..., Any]:
+        if verb == "held_actors":
+            return held_actors.among
+        if verb not in COMMANDS:
+            known = ", ".join(sorted(COMMANDS))
+            raise Unsupported(f"A sandbox has no command {verb!r}. There are: {known}.")
+        return getattr(self._rt, verb)  # type: ignore[no-any-return]

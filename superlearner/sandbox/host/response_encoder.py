@@ -1,0 +1,51 @@
+"""Serialises the results and errors of a host's requests as responses."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from superlearner.errors import MessageTooLarge, NotSerializable
+from superlearner.otp.messages import explain
+from superlearner.sandbox.host.deduplication import Response
+from superlearner.sandbox.pickling.payload import dumps, dumps_error
+from superlearner.sandbox.protocol.frames import FrameError
+from superlearner.sandbox.protocol.statuses import ERROR, OK
+
+#: Sends a response ``[number, status, payload]``.
+Write = Callable[[list[Any]], None]
+
+
+class ResponseEncoder:
+    """Encodes responses; a value that cannot be pickled, or is larger than `limit` bytes, becomes an error."""
+
+    def __init__(self, limit: int) -> None:
+        self._limit = limit
+
+    def reply(self, write: Write, number: int, value: Any, what: str = "the reply") -> None:
+        """Respond with a value; `what` names it in error messages."""
+        try:
+            data = dumps(value, what)
+            if len(data) <= self._limit:
+                write([number, OK, data])
+            else:
+                self.fail(write, number, MessageTooLarge(what, len(data), self._limit))
+        except FrameError as error:
+            self.fail(write, number, NotSerializable(what, error))
+        except BaseException as error:  # pickling a value may raise SystemExit
+            self.fail(write, number, error)
+
+    def fail(self, write: Write, number: int, error: BaseException) -> None:
+        """Respond with an error."""
+        explain(error)
+        write([number, ERROR, dumps_error(error)])
+
+    def encode(self, value: Any, error: BaseException | None) -> Response:
+        """Return the status and body of a response, to store it for repeated requests."""
+        frames: list[list[Any]] = []
+        if error is None:
+            self.reply(frames.append, 0, value)
+        else:
+            self.fail(frames.append, 0, error)
+        _, status, body = frames.pop()
+        return status, body
