@@ -100,7 +100,7 @@ class StateWriter:
     def finish(self, size: int, checksum: int) -> StateFile:
         """Return the state that was written; raise OSError if its size or checksum is not this."""
         if (self.size, self.checksum) != (size, checksum):
-            raise OSError("a copy of a state does not match its checksum")
+            raise OSError("the copied state does not match its checksum")
         self._finished = True
         return StateFile(self.path, checksum)
 
@@ -161,7 +161,7 @@ class StateFolder:
             raise CheckpointFailed(None, f"its state cannot be read: {error}") from error
         state = StateFile(path, checksum)
         if len(state) != size:
-            raise CheckpointFailed(None, f"its state has {len(state):,} bytes of {size:,}")
+            raise CheckpointFailed(None, f"its state has {len(state):,} bytes instead of {size:,}")
         return state
 
     def forget_host(self, pid: int) -> None:

@@ -167,7 +167,7 @@ ENDS = {
     "closed descriptors": (
         lambda: os.closerange(3, 256),
         {},
-        "its own machinery broke (OSError: [Errno 9] Bad file descriptor)",
+        "internal error in the sandbox runtime (OSError: [Errno 9] Bad file descriptor)",
     ),
     "another program in its place": (
         lambda: os.execvp("sleep", ["sleep", "60"]),
@@ -178,7 +178,7 @@ ENDS = {
     "rubbish among the frames": (
         lambda: os.write(3, b"\xff" * 100) and time.sleep(60),
         {},
-        "its frames broke: A message of 4,294,967,295 bytes came, above the limit of 268,435,456.",
+        "protocol error: Received a message of 4,294,967,295 bytes, which exceeds the limit of 268,435,456.",
     ),
     "a handler that never returns": (
         lambda: time.sleep(60),
@@ -440,7 +440,7 @@ async def test_what_breaks_the_machinery_of_a_host_is_named(node):
     with pytest.raises(Refused):
         await box.command("tree")
     told = await node.heard("host_exited")
-    assert told["reason"] == "its own machinery broke (ZeroDivisionError: division by zero)"
+    assert told["reason"] == "internal error in the sandbox runtime (ZeroDivisionError: division by zero)"
 
 
 class Leaving:

@@ -89,7 +89,7 @@ async def test_a_dead_fork_server_ends_its_hosts_and_is_started_again(node):
     *children, _ = await box.do(breed)
     os.kill(node.fork_server.pid, signal.SIGKILL)
     told = await node.heard("instance_restarted")
-    assert told["reason"] == "lost with the fork server"
+    assert told["reason"] == "its fork server died"
     assert gone(host, *children)
     assert await box.call("increment") == 1
 

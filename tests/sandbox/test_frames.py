@@ -42,7 +42,7 @@ def test_frames_of_every_size_arrive_in_order(size):
 def test_a_frame_above_the_limit_is_refused_and_the_stream_goes_on():
     async def check():
         sender, receiver, inbox, _ = await pair(limit=1000)
-        with pytest.raises(FrameError, match="send less at once"):
+        with pytest.raises(FrameError, match="split it into smaller ones"):
             sender.write([b"x" * 1001])
         sender.write(["fine"])
         assert await inbox.get() == ["fine"]

@@ -72,7 +72,7 @@ async def test_the_last_words_of_a_host_stay_readable_after_its_restart(node):
     await box.instance.restart("asked for")
     logs = await box.instance.logs()
     first, second = (
-        logs.index(f"--- OS process {pid} ended: killed (SIGSEGV) ---"),
+        logs.index(f"--- OS process {pid} exited: killed (SIGSEGV) ---"),
         logs.index("and here I am"),
     )
     assert (

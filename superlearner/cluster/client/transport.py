@@ -163,7 +163,8 @@ class ClusterTransport:
             await self._connect(setting.get("connect-timeout"))
         except (OSError, TimeoutError) as error:
             raise ClusterNotFound(
-                f"No cluster of superlearner answers at {self.address} ({error})."
+                f"No superlearner cluster responds at {self.address} ({error}). "
+                "Check the address, and that the cluster is running."
             ) from error
         self._reconnecting = asyncio.create_task(self._keep_connected(), name="superlearner-link")
 
@@ -270,7 +271,7 @@ class ClusterTransport:
                 f"the scheduler at {self.address} was started again, and runs no sandboxes until somebody "
                 "connects to it with superlearner.connect()"
             )
-        return f"the scheduler at {self.address} does not answer"
+        return f"the scheduler at {self.address} is not responding"
 
     def _closed_error(self) -> ClusterClosed:
         why = f": {self.why_silent}" if self._uninstalled else ""
@@ -291,10 +292,10 @@ class ClusterTransport:
                 self._reconnected.clear()
                 if verb in _READ_VERBS or verb == "lookup":
                     continue  # reads can be repeated safely
-                raise NoConnection(f"the control plane at {self.address}", "it has ended") from None
+                raise NoConnection(f"the control plane at {self.address}", "it has exited") from None
             except TimeoutError:
                 raise ClusterSilent(
-                    f"The control plane at {self.address} has not answered within {limit:g} s: "
+                    f"The control plane at {self.address} did not respond within {limit:g} s: "
                     "it is frozen, or the machine is overloaded."
                 ) from None
             if verb != "sandboxes" or status != OK:
@@ -353,7 +354,7 @@ class ClusterTransport:
             except ChannelClosed:
                 return  # disconnected again: the next reconnect registers them
             except SuperlearnerError as error:  # another client has taken the name or place
-                logger.warning("superlearner: %s is not offered any more: %s", offer.name, error)
+                logger.warning("superlearner: %s is no longer offered: %s", offer.name, error)
                 self._offer_handlers.forget(offer.name)
 
     async def withdraw(self, name: str) -> None:
@@ -456,7 +457,7 @@ class ClusterTransport:
                         raise
                     raise CallTimeout(_named(sandbox, target), timeout) from None
                 if status == OK:
-                    return payload.loads(answer, "the answer")
+                    return payload.loads(answer, "the reply")
                 ended = outcome(status, answer)
                 doubt = doubt or leaves_doubt(ended)
                 deaths += ended == "died"

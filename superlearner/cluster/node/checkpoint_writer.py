@@ -91,7 +91,7 @@ class CheckpointWriter:
         if sandbox not in self._unsynced and self._unwritten.pop(sandbox, None) is not None:
             self._report("checkpoint_written", sandbox, version.version, _IN_DIRECTORY)
         if not self.files.has_spec(sandbox):
-            why = f"the sandbox itself could not be written to {self.files.path} yet"
+            why = f"the sandbox's specification could not be written to {self.files.path} yet"
             return Copies(in_directory=False, trouble=why)
         return Copies(in_directory=True)
 
@@ -127,7 +127,7 @@ class CheckpointWriter:
         syncing = asyncio.create_task(self._in_thread(partial(self.files.sync, sandbox)))
         _, overdue = await asyncio.wait((syncing,), timeout=SYNC_OVERDUE)
         if overdue:
-            why = f"its checkpoint has not reached the disk of {self.files.path} within {SYNC_OVERDUE:g} s"
+            why = f"its checkpoint was not synced to disk in {self.files.path} within {SYNC_OVERDUE:g} s"
             self._report("state_at_risk", sandbox, version, {"risk": "fsync", "until_restart": True}, why)
         try:
             await syncing

@@ -96,7 +96,7 @@ class ChannelNodeClient:
     def result(response: Response) -> Any:
         """Return the result in a response, or raise its error."""
         status, body = response
-        value = payload.loads(body, "the answer")
+        value = payload.loads(body, "the reply")
         if status != OK:
             try:
                 raise value
@@ -147,7 +147,7 @@ class Commands:
     async def _answer(self, channel: ServedChannel, id: int, command: str, body: bytes) -> None:
         try:
             value = await self.run(command, *payload.loads(body))
-            answer = OK, payload.dumps(value, "the answer")
+            answer = OK, payload.dumps(value, "the reply")
         except (SuperlearnerError, InstanceGone) as error:
             answer = ERROR, payload.dumps(error, "the error")  # expected errors are sent without a traceback
         except Exception as error:
@@ -201,7 +201,7 @@ class Commands:
     async def copy(self, head: dict[str, Any], keep: int, address: str) -> str | None:
         """Copy a peer's checkpoint with a large state from `address`; return the reason if it is refused."""
         if head["epoch"] < self._agent.checkpoints.epoch(head["sandbox"]):
-            return "its epoch is over"
+            return "its epoch is stale"
         return self._store({**head, "payload": await self._agent.copy_state(head, address)}, keep)
 
     async def read(
@@ -212,7 +212,7 @@ class Commands:
         held = [*([copying] if copying else []), *self._agent.checkpoints.newest(sandbox)]
         state = state_of(held, version)
         if state is None:
-            raise FileNotFoundError(f"checkpoint {version} of {sandbox!r} is not here any more")
+            raise FileNotFoundError(f"checkpoint {version} of {sandbox!r} is no longer on this node")
         before = None
         if known is not None:
             epoch, seq, checksum = known

@@ -27,7 +27,7 @@ from superlearner.sandbox.instance.services import ResponseCallback
 from superlearner.sandbox.protocol.statuses import REFUSED, Refusal, no_connection
 
 #: The response to a request after the lease expired; the request may have been handled.
-FENCED = no_connection("the lease of its node ran out")
+FENCED = no_connection("its node's lease expired")
 #: Keys for monitors of processes on this node, unique in this OS process.
 _keys = itertools.count(1)
 

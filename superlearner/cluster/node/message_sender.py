@@ -34,7 +34,7 @@ MAX_QUEUED = 100_000
 MAX_QUEUED_BYTES = 256 * 2**20
 #: Above this many bytes of unconfirmed casts and sends, the host must pause.
 HIGH_WATER = 16 * 2**20
-_OVERLOADED = overloaded("Too many messages wait for that sandbox: nothing was sent.")
+_OVERLOADED = overloaded("Too many messages are queued for that sandbox; this one was not sent. Retry later.")
 _LOST = no_connection("its node is gone")
 
 

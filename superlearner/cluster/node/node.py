@@ -262,7 +262,7 @@ class Node(NodeServices):
         except Exception as error:
             answer([id, ERROR, payload.dumps_error(error)])
         else:
-            answer([id, OK, payload.dumps(value, "the answer")])
+            answer([id, OK, payload.dumps(value, "the reply")])
 
     # -- Telemetry -------------------------------------------------------------------------------------
 

@@ -45,7 +45,7 @@ class Replicator:
         Unless it is to be `written`, the state directory gets it only if no peer takes it.
         """
         if not self._lease.holds:
-            return Copies(trouble="the lease of its node has run out", stale=True)
+            return Copies(trouble="its node's lease has expired", stale=True)
         writer, client = self._node.writer, self._peers.client
         policy = self._node.policy_of(version)
         keep, written = version.kept(policy.keep), written or policy.fsync
@@ -55,7 +55,7 @@ class Replicator:
             if version.large
             else ("store", pickle.dumps((version.plain(), keep), pickle.HIGHEST_PROTOCOL))
         )
-        reachable = tuple((node, address) for node, address in peers if address not in self._peers.lost)
+        reachable = [(node, address) for node, address in peers if address not in self._peers.lost]
         if version.large:
             self._node.copying[version.sandbox, *version.version] = version
         limit = patience(version.size, needed=True)
@@ -151,7 +151,7 @@ class Replicator:
         """
         states = self._node.states
         if states is None:
-            raise OSError("this node keeps no states as files")
+            raise OSError("this node does not store states as files")
         if (shared := states.link(head["payload"], head["size"], head["checksum"])) is not None:
             return shared
         sandbox = head["sandbox"]

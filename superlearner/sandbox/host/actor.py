@@ -149,7 +149,7 @@ class ActorServer(ClassHost):
             if limit is not None and waiting.expired():
                 reason = timed_out(limit)
                 error = StartFailed(reason, cls.__name__)
-                error.advice = "If it needs longer, give the actor a higher start_timeout."
+                error.advice = "If it needs more time, increase the actor's start_timeout."
             process = this_process("__init__")
             process.kernel.record("start_failed", process, reason=reason)
             return NoReply(_Unmade(dumps_error(error)))
@@ -223,7 +223,7 @@ class ActorServer(ClassHost):
                 outcome = "value", dumps(described, "the description")
             case _:
                 raise TypeError(
-                    f"An actor takes calls of its methods, through cluster.actor(name), not {request!r}."
+                    f"An actor accepts only method calls, not {request!r}. Call it through cluster.actor(name)."
                 )
         return outcome
 

@@ -56,7 +56,11 @@ def install_audit_hook(processes: int | None) -> None:
 
 
 def _check_threads(host: int, allowed: int) -> None:
-    """Check the start of threads; before Python 3.12 there is no audit event for it."""
+    """Check the start of threads; before Python 3.12 there is no audit event for it.
+
+    This replaces a private name of `threading`. If that is missing, the node's watchdog still enforces the limit, by
+    killing the host at its next check.
+    """
     start = _thread.start_new_thread
 
     def start_new_thread(*arguments: Any) -> int:
@@ -64,7 +68,8 @@ def _check_threads(host: int, allowed: int) -> None:
         return start(*arguments)
 
     for module, name in ((_thread, "start_new_thread"), (threading, "_start_new_thread")):
-        setattr(module, name, start_new_thread)
+        if hasattr(module, name):
+            setattr(module, name, start_new_thread)
 
 
 def _check_count(host: int, allowed: int) -> None:
@@ -85,8 +90,7 @@ def _check_signal(host: int, target: int, number: int) -> None:
     )
     raise PermissionError(
         errno.EPERM,
-        f"A sandbox may send signals to itself and to what it has started only, so {_name(number)} to {whom} "
-        "was not sent",
+        f"A sandbox may only signal itself and the processes it started, so {_name(number)} to {whom} was not sent",
     )
 
 

@@ -210,7 +210,8 @@ class Checkpointer:
         # A child takes the next one of a state that is small, but slow: that holds up nobody.
         if _costs(frame) or (slow and not self._forks):
             self._pace.begin(began)
-        if not _in_file(frame):  # else when its copies are stored
+        _kind, _number, payload, *_ = frame
+        if not isinstance(payload, list):  # else when its copies are stored
             self._pace.end(self._loop.time())
         try:
             self._write(frame)
@@ -251,12 +252,13 @@ class Checkpointer:
                 self._forked = None
                 if not _costs(frame):
                     self._pace = CheckpointPace()  # the next one need not wait
-                if not _in_file(frame):
+                kind, _number, payload, *details = frame
+                if not isinstance(payload, list):
                     self._forks = self._loop.time() - began >= _FORK_FROM
                     self._pace.end(self._loop.time())
-                match frame:
-                    case ["saved", *_, skipped]:
-                        self._unsaved.saved_by_child(dict(skipped))
+                if kind == "saved":
+                    _handled, _next_serial, skipped = details
+                    self._unsaved.saved_by_child(dict(skipped))
                 self._write(frame)
                 return
             delete(path)
@@ -303,12 +305,6 @@ def _costs(frame: list[Any]) -> bool:
         _path, size, _checksum = payload
         return bool(size >= LARGE)
     return kind == "not_saved" or len(payload) >= LARGE
-
-
-def _in_file(frame: list[Any]) -> bool:
-    """Return whether a checkpoint frame refers to a file instead of containing the state."""
-    _kind, _number, payload, *_ = frame
-    return isinstance(payload, list)
 
 
 def _large_state(path: str | None, snapshot: dict[str, Any]) -> list[Any] | None:

@@ -70,5 +70,7 @@ class CommandRunner:
             return held_actors.among
         if verb not in COMMANDS:
             known = ", ".join(sorted(COMMANDS))
-            raise Unsupported(f"A sandbox has no command {verb!r}. There are: {known}.")
+            raise Unsupported(
+                f"Unknown sandbox command {verb!r}; nothing was executed. Valid commands: {known}."
+            )
         return getattr(self._rt, verb)  # type: ignore[no-any-return]

@@ -123,4 +123,4 @@ def _text(value: Any, how: Callable[[Any], str]) -> str:
     try:
         return how(value)
     except Exception as error:
-        return f"<a {type(value).__name__} that cannot be shown: {type(error).__name__}>"
+        return f"<a {type(value).__name__} that cannot be displayed: {type(error).__name__}>"

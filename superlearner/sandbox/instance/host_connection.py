@@ -220,7 +220,7 @@ class HostConnection:
             async with asyncio.timeout(timeout):
                 return await saved
         except TimeoutError:
-            raise CheckpointFailed(None, f"the sandbox did not answer within {timeout:g} s") from None
+            raise CheckpointFailed(None, f"the sandbox did not respond within {timeout:g} s") from None
         finally:
             self._saves.pop(number, None)
 
@@ -234,7 +234,7 @@ class HostConnection:
         self.write(["stop", reason, timeout])
         await asyncio.wait((self.ended,), timeout=timeout)
         if not self.ended.done():
-            self._cause = f"killed: it had not stopped within {timeout:g} s"
+            self._cause = f"killed: it did not stop within {timeout:g} s"
         await self.kill()
         return await self.ended
 
@@ -268,7 +268,7 @@ class HostConnection:
             self._linger_timer.cancel()
         for saved in self._saves.values():
             if not saved.done():
-                saved.set_exception(CheckpointFailed(None, "the sandbox died meanwhile"))
+                saved.set_exception(CheckpointFailed(None, "the sandbox died while it was being saved"))
         if self.outgoing is not None:
             self.outgoing.close()
         if hasattr(self, "_stream"):
@@ -386,7 +386,7 @@ class HostConnection:
             self._drained.set_result(None)
         # Kill a host that sends invalid frames. One that has closed the stream should exit by itself.
         if error is not None and not isinstance(error, OSError):
-            self._kill_now(f"its frames broke: {error}")
+            self._kill_now(f"protocol error: {error}")
         elif not self._process.exited.done():
             self._linger_timer = self._loop.call_later(_LINGER_TIMEOUT, self._kill_lingering)
 

@@ -346,7 +346,7 @@ class Instance:
         """Take over the file in which the host has written a large state."""
         states = self._node_services().states
         if states is None:
-            raise CheckpointFailed(self.spec.id, "the node keeps no states as files")
+            raise CheckpointFailed(self.spec.id, "the node does not store states as files")
         return states.adopt(*written)
 
     def on_checkpoint_taken(self) -> int:

@@ -109,8 +109,8 @@ def with_exit_line(past: bytes, output: bytes, pid: int, reason: object) -> byte
     r"""Append a host's output to that of earlier ones, with a line that reports its end; return the tail.
 
     >>> with_exit_line(b"", b"good bye", 77, "exit code 3")
-    b'good bye\n--- OS process 77 ended: exit code 3 ---\n'
+    b'good bye\n--- OS process 77 exited: exit code 3 ---\n'
     """
     text = past + output
     newline = b"" if not text or text.endswith(b"\n") else b"\n"
-    return (text + newline + f"--- OS process {pid} ended: {reason} ---\n".encode())[-PAST_KEPT:]
+    return (text + newline + f"--- OS process {pid} exited: {reason} ---\n".encode())[-PAST_KEPT:]

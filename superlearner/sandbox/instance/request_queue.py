@@ -24,7 +24,9 @@ logger = logging.getLogger(__name__)
 MAX_REQUESTS = 200_000
 #: Maximum number of bytes that the host has not read yet; more requests are refused.
 MAX_QUEUED_BYTES = 256 * 2**20
-_OVERLOADED = statuses.overloaded("Too many requests wait for this sandbox: nothing was done.")
+_OVERLOADED = statuses.overloaded(
+    "Too many requests are queued for this sandbox; this one was not executed. Retry later."
+)
 
 
 class RequestQueue:

@@ -69,7 +69,9 @@ def _checked(version: tuple[int, int], value: Any) -> Any:
     here = sys.version_info[:2]
     if here != tuple(version):
         theirs, ours = (".".join(map(str, one)) for one in (version, here))
-        raise PythonVersionMismatch(f"its code was written by Python {theirs}, and Python {ours} runs here")
+        raise PythonVersionMismatch(
+            f"its code was pickled by Python {theirs}, but this process runs Python {ours}"
+        )
     return value
 
 

@@ -112,7 +112,9 @@ def dumps_error(error: BaseException, what: str = "the error") -> bytes:
         data = _try_error(candidate, its_cause, note, what)
         if data is not None:
             return data
-    return pickle.dumps(SuperlearnerError(f"{type(error).__name__} (its text could not be read)."), _PROTOCOL)
+    return pickle.dumps(
+        SuperlearnerError(f"{type(error).__name__} (its message could not be read)."), _PROTOCOL
+    )
 
 
 def _try_error(
@@ -200,7 +202,7 @@ def _one_line(error: BaseException) -> str:
         return f"{type(error).__name__}: {error}".removesuffix(": ")
     except Exception:
         # If the user's __str__ raises, at least name the class.
-        return f"{type(error).__name__} (its text could not be read)"
+        return f"{type(error).__name__} (its message could not be read)"
 
 
 def cut(text: str, longest: int = LONGEST_TEXT) -> str:

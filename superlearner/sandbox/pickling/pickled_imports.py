@@ -41,5 +41,5 @@ class PickledImports:
         if frame.f_code in self._picklers:
             found = importlib.machinery.PathFinder.find_spec(name, path, target)
             if found is not None and found.origin is not None and not self._is_installed(found.origin):
-                raise ModuleNotFoundError(f"{name} is not imported for pickle", name=name)
+                raise ModuleNotFoundError(f"{name} is not installed, so pickle may not import it", name=name)
         return None

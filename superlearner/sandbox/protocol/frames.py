@@ -101,7 +101,7 @@ def _pieces(frame: list[Any], limit: int) -> list[bytes]:
     body = packed(frame)
     if len(body) > limit:
         raise FrameError(
-            f"A message of {len(body):,} bytes is above the limit of {limit:,}: send less at once"
+            f"A message of {len(body):,} bytes exceeds the limit of {limit:,}; split it into smaller ones"
         )
     return pieces(_LENGTH.pack(len(body)), body)
 
@@ -271,7 +271,9 @@ class FrameStream(asyncio.BufferedProtocol):
             while end - start >= 4:
                 size = _LENGTH.unpack_from(view, start)[0]
                 if size > self.limit:
-                    raise FrameError(f"A message of {size:,} bytes came, above the limit of {self.limit:,}.")
+                    raise FrameError(
+                        f"Received a message of {size:,} bytes, which exceeds the limit of {self.limit:,}."
+                    )
                 stop = start + 4 + size
                 if stop > end:
                     self._needed = 4 + size

@@ -21,7 +21,7 @@ from superlearner.sandbox.protocol.statuses import BYSTANDER, ERROR, OK, REFUSED
 def unpack(status: int, body: Any, target: str | None = None) -> Any:
     """Return the value of a response, or raise its error."""
     if status == OK:
-        return payload.loads(body, "the answer")
+        return payload.loads(body, "the reply")
     if status == ERROR:
         raise payload.loads(body, "the error")
     match body:
@@ -40,7 +40,8 @@ def unpack(status: int, body: Any, target: str | None = None) -> Any:
             error.definite = bool(definite)
             raise error
     raise SuperlearnerError(
-        f"The node refused the request in words that this version does not know: {body!r}."
+        f"The node refused the request for a reason that this version does not recognise: {body!r}. "
+        "Run the same version of superlearner on the client and the cluster."
     )
 
 

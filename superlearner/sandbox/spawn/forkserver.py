@@ -334,7 +334,7 @@ class ForkServer:
             await asyncio.wait_for(self._ask("kill", pid), _KILL_TIMEOUT)
         except TimeoutError:
             raise SuperlearnerError(
-                f"Processes of group {pid} are still there {_KILL_TIMEOUT:g} s after SIGKILL."
+                f"Processes of group {pid} are still running {_KILL_TIMEOUT:g} s after SIGKILL."
             ) from None
         except _ServerDied:
             # The server died during the request, and all hosts with it.
@@ -358,7 +358,7 @@ class ForkServer:
     async def _ask(self, verb: str, pid: int, descriptors: list[int] | None = None) -> Any:
         control = self._control
         if control is None:
-            raise _ServerDied("it has ended", "the fork server")
+            raise _ServerDied("it has exited", "the fork server")
         self._number += 1
         number = self._number
         answer: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
@@ -368,7 +368,7 @@ class ForkServer:
                 await _send(control, msgpack.packb([verb, number, pid]), descriptors or [])
             return await answer
         except OSError as error:
-            raise _ServerDied(f"it is gone ({error})", "the fork server") from error
+            raise _ServerDied(f"it is unreachable ({error})", "the fork server") from error
         finally:
             self._answers.pop(number, None)
 
@@ -411,7 +411,7 @@ class ForkServer:
             if not exited.done():
                 exited.set_result(ExitStatus(None))
         self._exits.clear()
-        gone = _ServerDied("it has ended", "the fork server")
+        gone = _ServerDied("it has exited", "the fork server")
         for answer in (ready, *self._answers.values()):
             if not answer.done():
                 answer.set_exception(gone)

@@ -108,15 +108,15 @@ def name_exit(status: ExitStatus, limits: Resources) -> str:
     """
     code = status.code
     if code is None:
-        return "lost with the fork server"
+        return "its fork server died"
     if code == EXIT_MEMORY and limits.memory is not None:
         return name_memory(limits)
     if code == EXIT_ORPHANED:
-        return "its instance was gone"
+        return "it lost the connection to its node"
     if code == EXIT_FENCED:
         return "its node's lease has run out"
     if code == EXIT_BROKEN:
-        return "its own machinery broke"
+        return "internal error in the sandbox runtime"
     if code >= 0:
         return f"exit code {code}"
     cpu_time = limits.cpu_time
