@@ -8,6 +8,7 @@ import random
 import pytest
 from cluster_kit import run
 
+from superlearner.cluster.client.transport import InstanceAddress
 from superlearner.cluster.node.message_receiver import MessageReceiver
 from superlearner.cluster.node.message_router import MAX_SENDERS, MessageRouter, OutgoingMessages
 from superlearner.cluster.node.message_sender import (
@@ -105,14 +106,14 @@ class World:
     async def locate(self, sandbox, stale, patience):
         """Play the way: of the sender, over a route; of outgoing messages, by its short cut."""
         if sandbox != "shop" or self.sender.idle:
-            return ("there", self.box.epoch), None
+            return InstanceAddress("there", self.box.epoch), None
         self.reached.append((stale, patience))
         await self.gate.wait()
         if self.refusal is not None:
             raise self.refusal
         if self.route.broken:
             self.route = PeerChannel(self)
-        return ("there", self.box.epoch), self.route
+        return InstanceAddress("there", self.box.epoch), self.route
 
     def find(self, sandbox, epoch):
         return next((box for box in (self.box, self.old) if box.epoch == epoch), None)

@@ -10,7 +10,7 @@ import pytest
 from cluster_kit import run
 from distributed.core import Server
 
-from superlearner.cluster.client.transport import ClusterTransport
+from superlearner.cluster.client.transport import ClusterTransport, InstanceAddress
 from superlearner.cluster.wire.channel import CONTROL_OP, ChannelClosed, ServedChannel
 from superlearner.core.history import Event
 from superlearner.errors import ClusterClosed, NoConnection, NoQuorum, SandboxDown
@@ -87,7 +87,7 @@ def test_a_scheduler_that_lacks_a_control_plane_is_asked_for_nothing_until_someb
                 assert await transport.ask("status") == "well"
                 assert len(asked) == 3
             else:
-                with pytest.raises(ClusterClosed, match="was started again, and runs no sandboxes until"):
+                with pytest.raises(ClusterClosed, match="was restarted, and runs no sandboxes until"):
                     await transport.ask("status")
                 assert len(asked) < 6  # the pauses grow
             await transport.close()
@@ -115,9 +115,9 @@ def test_a_request_that_may_have_happened_is_never_said_not_to_have_happened(at_
         async def connect_to_sandbox(self, *_):
             self.times += 1
             if self.times == 1:
-                return ("there", 1), Breaks()
+                return InstanceAddress("there", 1), Breaks()
             if at_last == "refused":
-                return ("elsewhere", 2), Refuses()
+                return InstanceAddress("elsewhere", 2), Refuses()
             raise NoQuorum(1, 3)
 
     async def work():
@@ -134,7 +134,7 @@ def test_a_request_that_may_have_happened_is_never_said_not_to_have_happened(at_
 @pytest.mark.parametrize(
     ("event", "says"),
     [
-        (None, "its node is gone, or the link to it has broken"),
+        (None, "its node is gone, or the connection to it broke"),
         (Event("node_lost", detail={"address": "there"}), "its node is gone"),
         (Event("cluster_stopped"), "the connection to the cluster was closed"),
     ],
@@ -149,7 +149,7 @@ def test_a_request_whose_connection_breaks_says_what_is_known_of_the_loss(event,
         async def connect_to_sandbox(self, *_):
             if event is not None:
                 self._deliver(event)
-            return ("there", 1), Breaks()
+            return InstanceAddress("there", 1), Breaks()
 
     async def work():
         with pytest.raises(NoConnection) as told:

@@ -126,9 +126,8 @@ async def test_a_sandbox_whose_root_gave_up_says_because_of_whom(node):
     with pytest.raises(ProcessDied):
         await box.do(lambda: 1 / 0)
     exited = await node.heard("host_exited")
-    because = (
-        "'root' gave up, its child 'till' ended too often, at last with 'ZeroDivisionError: division by zero'"
-    )
+    because = "'root' gave up: its child 'till' exited too often, most recently with "
+    because += "'ZeroDivisionError: division by zero'"
     assert (exited["reason"], exited["detail"]["because"]) == ("shutdown", because)
     assert (await node.heard("instance_exited"))["reason"] == f"shutdown: {because}"
 

@@ -81,7 +81,7 @@ async def test_the_last_words_of_a_host_stay_readable_after_its_restart(node):
         < first
         < second
     )
-    assert logs.endswith("ended: asked for ---\n")
+    assert logs.endswith("exited: asked for ---\n")
     exited = await node.heard("host_exited")
     assert (exited["reason"], exited["detail"]["os_pid"]) == ("killed (SIGSEGV)", pid)
     assert "I have seen things" in exited["detail"]["output"]

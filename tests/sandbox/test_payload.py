@@ -55,7 +55,7 @@ def test_a_class_that_travelled_by_value_comes_home_as_itself():
 def test_what_cannot_travel_says_what_and_why():
     with pytest.raises(NotSerializable, match=r"the request.*lock"):
         dumps(threading.Lock())
-    with pytest.raises(NotSerializable, match="cannot be rebuilt here: ModuleNotFoundError"):
+    with pytest.raises(NotSerializable, match="cannot be unpickled here: ModuleNotFoundError"):
         loads(b"cnowhere\nthing\n.")
 
 
@@ -167,7 +167,7 @@ def test_code_of_another_python_is_refused_with_both_versions(monkeypatch):
         then.setattr(by_value.sys, "version_info", (3, 9, 1))
         data = dumps(double)
     here = "{}.{}".format(*sys.version_info)
-    with pytest.raises(NotSerializable, match=f"written by Python 3.9, and Python {here} runs here"):
+    with pytest.raises(NotSerializable, match=f"pickled by Python 3.9, but this process runs Python {here}"):
         loads(data)
 
 

@@ -268,7 +268,7 @@ class ClusterTransport:
         """Why the control plane does not answer, in words."""
         if self._uninstalled:
             return (
-                f"the scheduler at {self.address} was started again, and runs no sandboxes until somebody "
+                f"the scheduler at {self.address} was restarted, and runs no sandboxes until a client "
                 "connects to it with superlearner.connect()"
             )
         return f"the scheduler at {self.address} is not responding"
@@ -509,7 +509,7 @@ class ClusterTransport:
             return "the connection to the cluster was closed"
         if place is not None and place.address in self._lost:
             return "its node is gone"
-        return "its node is gone, or the link to it has broken"
+        return "its node is gone, or the connection to it broke"
 
     async def _not_sent(self, sandbox: str, target: Any, limit: float) -> SuperlearnerError:
         """Return the exception for a message that could not be sent in time."""

@@ -65,7 +65,7 @@ class Membership:
             self._acknowledged = True
             self.lease.granted(number)
         elif number == self._node.incarnation:
-            self._fence_and_rejoin("the control plane had given this node up")
+            self._fence_and_rejoin("the control plane had declared this node lost")
 
     def _extend_host_leases(self) -> None:
         if self._fenced:

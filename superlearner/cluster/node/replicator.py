@@ -55,7 +55,7 @@ class Replicator:
             if version.large
             else ("store", pickle.dumps((version.plain(), keep), pickle.HIGHEST_PROTOCOL))
         )
-        reachable = [(node, address) for node, address in peers if address not in self._peers.lost]
+        reachable = tuple((node, address) for node, address in peers if address not in self._peers.lost)
         if version.large:
             self._node.copying[version.sandbox, *version.version] = version
         limit = patience(version.size, needed=True)

@@ -487,4 +487,4 @@ def _as_frame(payload: bytes | LargeState) -> Any:
 def _describe_give_up(gave_up: Mapping[str, Any]) -> str:
     """Describe which supervisor gave up, and why."""
     child, reason = gave_up["detail"].get("child"), cut(in_words(gave_up["reason"]), MAX_REASON)
-    return f"{gave_up['name']!r} gave up, its child {child!r} ended too often, at last with {reason!r}"
+    return f"{gave_up['name']!r} gave up: its child {child!r} exited too often, most recently with {reason!r}"

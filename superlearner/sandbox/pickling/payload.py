@@ -90,7 +90,7 @@ def loads(data: bytes | memoryview, what: str = "the message") -> Any:
         refused.advice = "Run clients and workers with the same version of Python."
         raise refused from None
     except Exception as error:
-        raise NotSerializable(what, f"it cannot be rebuilt here: {_one_line(error)}") from error
+        raise NotSerializable(what, f"it cannot be unpickled here: {_one_line(error)}") from error
 
 
 def dumps_error(error: BaseException, what: str = "the error") -> bytes:
