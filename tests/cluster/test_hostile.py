@@ -89,7 +89,7 @@ def test_the_story_of_a_death_names_its_cause(cluster, fresh, neighbour, abuse):
     assert "these are my last words" in exited.detail["output"]
     assert reason in str(cluster.story(fresh))
     assert "these are my last words" in sandbox.logs()
-    assert f"ended: {reason} ---" in sandbox.logs()
+    assert f"exited: {reason} ---" in sandbox.logs()
     assert sandbox.call("it", "increment") == 1
     sandbox.stop()
 
