@@ -57,6 +57,7 @@ def export(path: Path, **outcomes: str) -> Path:
             for encoding in ("utf-8-sig", "utf-16", "utf-16-le", "utf-32")
         ),
         *(CSV.replace("\n", end).encode() for end in ("\r\n", "\r", ",,\n\n")),
+        JSON.replace(": 2", ': "2"').replace(": 1", ": 1.0").encode(),
         CSV.upper().encode(),
         JSON.replace("lessons", "Lessons").replace("passed", "PASSED").encode(),
         CSV.replace("True", "WAHR").replace(",2,", ",2.0,").encode(),
@@ -82,6 +83,8 @@ def test_resaved_file_gives_the_same_row(content):
         (HEAD, "no rows"),
         (JSON[:-5], "not valid JSON"),
         ("[" * 100_000, "not valid JSON"),
+        (JSON.replace("passed", "ok"), f"invalid value 'ok' for outcome of {LESSON}/hall"),
+        ('{"version": 99}', "format version 99"),
         ('{"nbformat": 4}', "is a notebook"),
         ("PK\x03\x04", "save it as CSV"),
     ],

@@ -7,7 +7,9 @@ import csv
 import io
 import json
 import re
+import unicodedata
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
 from typing import Any, get_args
@@ -29,6 +31,7 @@ _BOOLEANS = {
     ),
     **dict.fromkeys(["false", "no", "n", "0", "falsch", "faux", "falso", "onwaar", ""], False),
 }
+_NUMBER = re.compile(r"(\d{0,9})([.,]0{1,2})?(E\+00)?")
 _OTHER_FORMATS = {
     b"PK\x03\x04": "is a spreadsheet or an archive: save it as CSV",
     b"\xd0\xcf\x11\xe0": "is an Excel workbook: save it as CSV",
@@ -86,7 +89,7 @@ def _from_json(text: str, course: Course) -> list[Row]:
     if isinstance(document, dict) and "nbformat" in document:
         raise ValueError("is a notebook, not a progress export")
     if not is_whole(document):
-        raise ValueError("is JSON, but not a progress file that this version can read")
+        raise ValueError(_why_not_progress(document))
     recorded = {}
     for lesson, entries in read_entries(document).items():
         name = _spelling(lesson, course)
@@ -95,8 +98,26 @@ def _from_json(text: str, course: Course) -> list[Row]:
     return [replace(row, learner=learner, exported=saved) for row in to_rows(course, recorded)]
 
 
+def _why_not_progress(document: Any) -> str:
+    if not isinstance(document, dict) or "version" not in document:
+        return "is JSON, but not a progress file"
+    if not is_whole({"version": document["version"]}):
+        return f"has the format version {document['version']!r:.40}, which this release cannot read"
+    with suppress(AttributeError):
+        for lesson, entries in document.get("lessons", {}).items():
+            for id, entry in entries.items():
+                for field, value in entry.items():
+                    if not is_whole(
+                        {"version": document["version"], "lessons": {lesson: {id: {field: value}}}}
+                    ):
+                        return f"has the invalid value {value!r:.40} for {field} of {lesson}/{id}"
+    return "is a damaged progress file"
+
+
 def _fold_object(found: dict[str, Any]) -> dict[str, Any]:
-    return {_fold(key): _fold(value) if isinstance(value, str) else value for key, value in found.items()}
+    folded = {_fold(key): _fold(value) if isinstance(value, str) else value for key, value in found.items()}
+    numbers = {key: _NUMBER.fullmatch(str(folded.get(key))) for key in ("version", "tries", "hints")}
+    return folded | {key: int(number[1] or 0) for key, number in numbers.items() if number}
 
 
 def _from_csv(text: str, course: Course) -> list[Row]:
@@ -175,7 +196,7 @@ def _row(cells: Mapping[str, str], course: Course) -> Row:
 
 
 def _fold(value: Any) -> str:
-    return " ".join(str(value).split()).casefold()
+    return " ".join(unicodedata.normalize("NFKC", str(value)).split()).casefold()
 
 
 def _spelling(name: str, known: Iterable[str]) -> str:
@@ -201,7 +222,7 @@ def _outcome(cells: Mapping[str, str], column: str) -> str:
 
 
 def _count(cells: Mapping[str, str], column: str) -> int:
-    number = re.fullmatch(r"(\d{0,9})([.,]0{1,2})?", cells.get(column, ""))
+    number = _NUMBER.fullmatch(cells.get(column, ""))
     if number is None:
         raise ValueError(f"{column} is {cells[column][:40]!r}, but must be a whole number")
     return int(number[1] or 0)
