@@ -31,7 +31,7 @@ def from_texts(
         if name not in operation.beside_path:
             known = ", ".join(operation.beside_path) or "none"
             raise InvalidParameters(
-                operation.name, ((name, f"there is no such parameter (there are: {known})"),)
+                operation.name, ((name, f"there is no such parameter (valid parameters: {known})"),)
             )
         found[name] = value_of(operation.params, name, texts)
     return found
@@ -105,7 +105,7 @@ def from_body(operation: Operation, body: bytes) -> dict[str, Any]:
         raise InvalidParameters(operation.name, (("", "the body must be a JSON object"),))
     for name in found:
         if name in operation.in_path:
-            raise InvalidParameters(operation.name, ((name, "it stands in the path already"),))
+            raise InvalidParameters(operation.name, ((name, "it is already given in the path"),))
     return found
 
 

@@ -109,13 +109,13 @@ class Failure(BaseModel):
     model_config = ConfigDict(extra="forbid", frozen=True)
     code: str = Field(description="A stable name for programs.")
     message: str = Field(description="What happened, as a sentence.")
-    definite: bool = Field(description="True: it certainly did not take effect. False: it may have.")
-    details: dict[str, Any] = Field(description="What else is known, by name.")
+    definite: bool = Field(description="True: the request did not take effect. False: it may have.")
+    details: dict[str, Any] = Field(description="Additional fields that describe the error.")
     advice: str = Field(description="What to do.")
 
 
 class FailureBody(BaseModel):
-    """The body of every response without success."""
+    """The body of every error response."""
 
     model_config = ConfigDict(extra="forbid", frozen=True)
     error: Failure
@@ -140,7 +140,7 @@ def status_of(
 
 
 #: The advice for errors whose message already says what to do.
-ADVICE = "Mend what the message names, then ask again."
+ADVICE = "Fix the problem described in the message, then retry."
 #: Absolute file paths in a text; ``'/word'`` alone is none.
 _PATH = re.compile(r"(?<![\w/.:<])/(?:[\w.+@~-]+/)+[\w.+@~-]*")
 _TRACE = re.compile(r"Traceback \(most recent call last\):.*", re.DOTALL)
@@ -187,7 +187,7 @@ def wait_of(error: SuperlearnerError) -> int | None:
 
 def _advice(error: SuperlearnerError) -> str:
     wait, advice = wait_of(error), error.next_step() or ADVICE
-    return advice if wait is None else f"{advice} Wait {wait} s before you ask again."
+    return advice if wait is None else f"{advice} Retry in {wait} s."
 
 
 def to_failure(error: SuperlearnerError) -> Failure:

@@ -29,7 +29,7 @@ class InvalidParameters(SuperlearnerError, ValueError):
     operation
         Its name.
     problems
-        For each: its place, and its description.
+        The location and description of each problem.
     """
 
     code = "invalid_parameters"
@@ -79,17 +79,17 @@ class Unauthenticated(SuperlearnerError):
 
 
 class Forbidden(SuperlearnerError):
-    """The caller has not the required access; nothing was done."""
+    """The caller lacks the required access; nothing was done."""
 
     code = "forbidden"
     advice = "Use a token with the required access."
 
 
 class WrongOrigin(Forbidden):
-    """The request comes from a page of another site, or uses another name of this server; nothing was done."""
+    """The request is cross-origin, or uses an unknown host name; nothing was done."""
 
     code = "wrong_origin"
-    advice = "Use the address that the server has printed, and send the request from no other site's page."
+    advice = "Use the address that the server printed, and do not send the request from another site's page."
 
 
 class NoOperation(SuperlearnerError):
@@ -142,7 +142,7 @@ class MethodNotAllowed(SuperlearnerError):
     """
 
     code = "method_not_allowed"
-    advice = "Use one of those."
+    advice = "Use one of the allowed methods."
 
     def __init__(self, method: str = "GET", allowed: tuple[str, ...] = ()) -> None:
         super().__init__(method, allowed)
@@ -151,7 +151,7 @@ class MethodNotAllowed(SuperlearnerError):
 
     def what(self) -> str:
         """Say what happened."""
-        return f"This route does not know {self.method}, but {', '.join(self.allowed)}; nothing was done."
+        return f"This route does not support {self.method} (allowed: {', '.join(self.allowed)}); nothing was done."
 
 
 class TooLarge(SuperlearnerError):
@@ -178,7 +178,7 @@ class TooManyRequests(SuperlearnerError):
     """
 
     code = "too_many_requests"
-    advice = "Wait as long as the Retry-After header says, or follow events/stream in place of polling."
+    advice = "Wait for the time in the Retry-After header, or follow events/stream instead of polling."
 
     def __init__(self, wait: float = 1.0) -> None:
         super().__init__(wait)
@@ -186,7 +186,7 @@ class TooManyRequests(SuperlearnerError):
 
     def what(self) -> str:
         """Say what happened."""
-        return "There were too many requests; nothing was done."
+        return "Too many requests; nothing was done."
 
 
 class OperationTimeout(SuperlearnerError, TimeoutError):
@@ -209,11 +209,11 @@ class OperationTimeout(SuperlearnerError, TimeoutError):
         self.operation = operation
         self.timeout = timeout
         self.definite = reads
-        self.advice = "Ask again." if reads else "It may still take effect: look before you ask again."
+        self.advice = "Retry the request." if reads else "It may still take effect: check before you retry."
 
     def what(self) -> str:
         """Say what happened."""
-        return f"{self.operation} has not ended within {self.timeout:g} s."
+        return f"{self.operation} did not finish within {self.timeout:g} s."
 
 
 class RemoteFailure(SuperlearnerError):
@@ -240,7 +240,9 @@ class RemoteFailure(SuperlearnerError):
     def what(self) -> str:
         """Say what happened."""
         return str(
-            self.failure.get("message", f"It has failed with the status {self.status}; nothing tells why.")
+            self.failure.get(
+                "message", f"The operation failed with status {self.status} and no error message."
+            )
         )
 
 
@@ -255,7 +257,7 @@ class Unexpected(SuperlearnerError):
 
     code = "internal_error"
     definite = False
-    advice = "It may have taken effect. The details are logged under this id, by the server or else here."
+    advice = "The request may have taken effect. The details are logged under this id, by the server or this process."
 
     def __init__(self, id: Any = None) -> None:
         super().__init__(id)
@@ -263,4 +265,4 @@ class Unexpected(SuperlearnerError):
 
     def what(self) -> str:
         """Say what happened."""
-        return f"Something unexpected happened (id {self.id})."
+        return f"An unexpected error occurred (id {self.id})."

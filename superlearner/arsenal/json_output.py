@@ -52,7 +52,7 @@ def as_json(value: Any, what: str = "the reply") -> Any:
     >>> as_json(object())
     Traceback (most recent call last):
         ...
-    superlearner.errors.NotSerializable: Could not serialise the reply: JSON knows no object; the request was handled...
+    superlearner.errors.NotSerializable: Could not serialise the reply: JSON cannot represent object; the request...
     """
     try:
         return pydantic_core.from_json(
@@ -63,4 +63,4 @@ def as_json(value: Any, what: str = "the reply") -> Any:
 
 
 def _refuse(value: Any) -> Any:
-    raise TypeError(f"JSON knows no {type(value).__name__}")
+    raise TypeError(f"JSON cannot represent {type(value).__name__}")

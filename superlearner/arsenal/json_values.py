@@ -17,11 +17,11 @@ _DEEPEST, _MOST = 64, 20
 
 #: The description of parameters that contain user values.
 SPELLING = (
-    'Any JSON. An object whose only key is "tuple", with a list, stands for a tuple, at any depth: '
+    'Any JSON. An object of the form {"tuple": [...]} represents a tuple, at any depth: '
     '{"tuple": ["add", 5]} is ("add", 5).'
 )
 #: The description of results that contain user values.
-TOLD = 'As JSON; a tuple becomes {"tuple": [...]}, and values without a JSON form become text.'
+TOLD = 'As JSON; a tuple becomes {"tuple": [...]}, and values without a JSON form become strings.'
 
 
 def from_json_value(value: Any) -> Any:

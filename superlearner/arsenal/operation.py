@@ -49,7 +49,7 @@ class Params(BaseModel):
 
 
 class Result(BaseModel):
-    """The result of an operation. Its fields may be frozen dataclasses, such as those of `core.snapshots`."""
+    """The result of an operation. Its fields may be frozen dataclasses, such as those in `core.info`."""
 
     # Responses contain every field, so the schema also requires those with a default.
     model_config = ConfigDict(extra="forbid", frozen=True, json_schema_serialization_defaults_required=True)
@@ -148,11 +148,11 @@ def operation(
     dangerous
         Whether it cannot be undone, so that callers must confirm it.
     errors
-        The errors of superlearner that it may raise, with their HTTP statuses; None: the default status.
+        The superlearner errors that it may raise, with their HTTP statuses; None: the default status.
     creates
         The path of the created object, with fields of the result as parameters; the response is 201 with Location.
     name
-        Its name; by default, that of the function.
+        The operation's name; by default, the function's name.
 
     Raises
     ------
@@ -164,7 +164,7 @@ def operation(
         called = name or str(getattr(execute, "__name__", ""))
         refuse = _Refusal(called)
         if not _NAME.fullmatch(called):
-            refuse(f"{called!r} is no name: write small letters, digits and _")
+            refuse(f"{called!r} is not a valid name: use lowercase letters, digits and _")
         if method not in METHODS:
             refuse(f"method={method!r} must be one of {', '.join(METHODS)}")
         if access not in LEVELS:
@@ -174,14 +174,14 @@ def operation(
             or not isinstance(timeout, int | float)
             or not 0 < timeout <= MAX_TIMEOUT
         ):
-            refuse(f"timeout={timeout!r} must be seconds above 0 and up to {MAX_TIMEOUT:g}")
+            refuse(f"timeout={timeout!r} must be above 0 and at most {MAX_TIMEOUT:g} seconds")
         again = method in _IDEMPOTENT_METHODS if idempotent is None else idempotent
         if method in _IDEMPOTENT_METHODS and not again:
-            refuse(f"{method} may be sent again by anybody, so it must be idempotent: use POST")
+            refuse(f"clients may retry {method}, so it must be idempotent: use POST")
         if method == "GET" and (access != "read" or dangerous):
             refuse("GET changes nothing, so its access is read and it is not dangerous: use POST or DELETE")
         if access == "read" and dangerous:
-            refuse("what only reads is not dangerous: say which access it needs")
+            refuse("a read-only operation cannot be dangerous: declare the access that it needs")
         params, result = _models(execute, refuse)
         summary, description = _texts(execute, refuse)
         route = _route(path, "path", params, refuse)
@@ -230,30 +230,30 @@ def _group(execute: Any) -> str:
 def _models(execute: Any, refuse: _Refusal) -> tuple[type[BaseModel], type[BaseModel] | None]:
     """Return the models of the parameters and the result, according to the function's annotations."""
     if not inspect.iscoroutinefunction(execute):
-        refuse("it is no coroutine function: write `async def`")
+        refuse("it is not a coroutine function: write `async def`")
     arguments = list(inspect.signature(execute).parameters)
     if len(arguments) != 2:
         refuse(f"it takes ({', '.join(arguments)}): write (cluster, params: YourParams)")
     try:
         hints = get_type_hints(execute, include_extras=True)
     except NameError as error:
-        refuse(f"its annotations name what is not known at the top of its module ({error})")
+        refuse(f"its annotations use names that are not defined at module level ({error})")
     params, result = hints.get(arguments[1]), hints.get("return", ...)
     if not (isinstance(params, type) and issubclass(params, BaseModel)):
         refuse(f"its parameter {arguments[1]!r} has no model: annotate it with a subclass of Params")
     if params.model_config.get("extra") != "forbid":
         refuse(
-            f"{params.__name__} would take anything: derive it from Params, which refuses what it does not know"
+            f"{params.__name__} would accept any field: derive it from Params, which rejects unknown fields"
         )
     for name, given in params.model_fields.items():
         if given.alias or given.validation_alias or given.serialization_alias:
-            refuse(f"the parameter {name!r} has an alias: call it by the one name that requests use")
+            refuse(f"the parameter {name!r} has an alias: give it the name that requests use instead")
     if taken := RESERVED & set(params.model_fields):
-        refuse(f"the parameter {min(taken)!r} belongs to every operation: choose another name")
+        refuse(f"the parameter name {min(taken)!r} is reserved: choose another name")
     if result in {None, type(None)}:
         return params, None
     if not (isinstance(result, type) and issubclass(result, BaseModel)):
-        refuse("it says not what it returns: annotate that with a subclass of Result, or with None")
+        refuse("it has no valid return annotation: use a subclass of Result, or None")
     for model in (params, result):
         try:
             model.model_json_schema(mode="validation" if model is params else "serialization")
@@ -266,7 +266,7 @@ def _texts(execute: Any, refuse: _Refusal) -> tuple[str, str]:
     text = inspect.getdoc(execute) or ""
     summary, _, description = text.partition("\n")
     if not summary.strip():
-        refuse("it has no docstring, whose first line is its summary everywhere")
+        refuse("it has no docstring; the first line of the docstring is the operation's summary")
     return summary.strip(), description.strip()
 
 
@@ -275,10 +275,10 @@ def _route(path: str, option: str, model: type[BaseModel], refuse: _Refusal) -> 
     try:
         route = Route.parse(path)
     except InvalidPath as error:
-        refuse(f"{option}={path!r} is no path: {error}")
+        refuse(f"{option}={path!r} is not a valid path: {error}")
     for parameter in route.parameters:
         if parameter not in model.model_fields:
-            refuse(f"{{{parameter}}} in {path!r} is no field of {model.__name__}")
+            refuse(f"{{{parameter}}} in {path!r} is not a field of {model.__name__}")
         if option == "path" and not model.model_fields[parameter].is_required():
             refuse(f"{{{parameter}}} is in the path, so it cannot have a default")
     return route
@@ -293,7 +293,7 @@ def _errors(
     found = {}
     for error, status in own.items():
         if not (isinstance(error, type) and issubclass(error, SuperlearnerError)):
-            refuse(f"{error!r} in errors= is no error of superlearner")
+            refuse(f"{error!r} in errors= is not a superlearner error")
         found[error] = status_of(error) if status is None else status
         if found[error] not in STATUSES:
             refuse(

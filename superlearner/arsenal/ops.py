@@ -42,7 +42,7 @@ def user() -> str:
 
 
 class Ops(HasMode[Mode]):
-    """Every operation as a method. Parameters are given by name; those in the path also by position.
+    """Every operation as a method. Pass parameters by keyword; path parameters may also be positional.
 
     With an asynchronous cluster, the methods return awaitables. Operations registered by other processes are looked up
     on first use; with an asynchronous cluster, call `learn` first.
@@ -74,7 +74,7 @@ class Ops(HasMode[Mode]):
 
     def __repr__(self) -> str:
         lines = [f"{o.name:<28} {o.access:<8} {o.summary}" for o in self]
-        return "\n".join(["Operations of this cluster; help(cluster.ops.NAME) tells more.", *lines])
+        return "\n".join(["Operations of this cluster; see help(cluster.ops.NAME) for details.", *lines])
 
     @awaitable_if_async
     def learn(self) -> Ops[Mode]:
@@ -89,7 +89,7 @@ class Ops(HasMode[Mode]):
     def register(self, operation: Operation, *, replace: bool = False) -> Operation:
         """Add an operation to this process and to all interfaces of the cluster; its route exists when this returns.
 
-        The operation always runs in this process, as code of a notebook cell exists nowhere else. It stays until
+        The operation always runs in this process, because code in a notebook cell exists nowhere else. It lasts until
         `remove`, or until this cluster object is closed. Packages add operations to every process with the entry point
         ``superlearner.operations``, and servers with ``superlearner serve --operations MODULE``; a server prefers its
         own operations to those of other processes.

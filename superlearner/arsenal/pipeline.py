@@ -93,7 +93,7 @@ async def run_for_offer(
 def _check_access(operation: Operation, caller: Caller) -> None:
     if not allows(caller.access, operation.access):
         raise Forbidden(
-            f"{operation.name} asks for {operation.access} access, and {caller.name} has {caller.access}; "
+            f"{operation.name} requires {operation.access} access, but {caller.name} has {caller.access}; "
             "nothing was done."
         )
 
@@ -119,7 +119,9 @@ async def _within_limits(
     try:
         return operation.result.model_validate(made)
     except ValidationError as error:  # a bug of the operation
-        raise RuntimeError(f"{operation.name} returned what it does not declare: {error}") from None
+        raise RuntimeError(
+            f"{operation.name} returned a value that does not match its result model: {error}"
+        ) from None
 
 
 async def note_call(
@@ -145,5 +147,5 @@ async def note_call(
     except ClusterClosed:
         pass  # the log has ended with the cluster
     except (SuperlearnerError, TimeoutError, OSError) as error:
-        why = str(error) or f"the control plane has not taken it within {NOTE_TIMEOUT:g} s"
-        logger.warning("superlearner: the event of %s could not be told: %s", operation.name, why)
+        why = str(error) or f"the control plane did not accept it within {NOTE_TIMEOUT:g} s"
+        logger.warning("superlearner: the event for %s could not be recorded: %s", operation.name, why)

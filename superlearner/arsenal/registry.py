@@ -46,17 +46,17 @@ class Registry:
         Raises
         ------
         InvalidOperation
-            Its name or its route is in use, or it is no operation; nothing was changed.
+            The name or route is in use, or the object is not an operation; nothing was changed.
         """
         if not isinstance(operation, Operation):
             raise InvalidOperation(
-                f"{operation!r} is no operation; nothing was registered. Declare one with @operation(...)."
+                f"{operation!r} is not an operation; nothing was registered. Declare one with @operation(...)."
             )
         with self._lock:
             if operation.name in self._table and not replace:
                 raise InvalidOperation(
-                    f"There is an operation {operation.name!r} already; nothing was registered. "
-                    "Choose another name, or give replace=True."
+                    f"An operation {operation.name!r} already exists; nothing was registered. "
+                    "Choose another name, or pass replace=True."
                 )
             if (other := self.in_place_of(operation)) is not None:
                 raise InvalidOperation(

@@ -225,7 +225,7 @@ class OperationTable:
                 found = await cluster.offers.listed(self._mark)
         except TimeoutError:
             raise ClusterSilent(
-                f"The cluster has not listed the operations of other processes within {OFFERS_TIMEOUT:g} s."
+                f"The cluster did not list the operations of other processes within {OFFERS_TIMEOUT:g} s."
             ) from None
         if found is not None:
             self._offered = tuple(_readable(found[1]))
@@ -259,4 +259,4 @@ def _readable(offers: list[Offer]) -> Iterator[Operation]:
         try:
             yield remote_operation(offer)
         except (ValueError, TypeError, KeyError):
-            logger.exception("superlearner: the declaration of %s cannot be read; it is left out", offer.name)
+            logger.exception("superlearner: the declaration of %s cannot be read; it is skipped", offer.name)

@@ -40,17 +40,17 @@ class Route:
         >>> Route.parse("/Sandboxes")
         Traceback (most recent call last):
             ...
-        superlearner.arsenal.routes.InvalidPath: 'Sandboxes' in '/Sandboxes' is neither small letters nor a {parameter}
+        superlearner.arsenal.routes.InvalidPath: 'Sandboxes' in '/Sandboxes' must be lowercase letters or a {parameter}
         """
         if not path.startswith("/") or path.endswith("/"):
-            raise InvalidPath(f"{path!r} does not begin with a slash, or ends with one")
+            raise InvalidPath(f"{path!r} must begin with a slash and must not end with one")
         parts = tuple(path[1:].split("/"))
         for part in parts:
             if not _PART.fullmatch(part):
-                raise InvalidPath(f"{part!r} in {path!r} is neither small letters nor a {{parameter}}")
+                raise InvalidPath(f"{part!r} in {path!r} must be lowercase letters or a {{parameter}}")
         route = cls(path, parts)
         if len(set(route.parameters)) != len(route.parameters):
-            raise InvalidPath(f"{path!r} has a parameter twice")
+            raise InvalidPath(f"{path!r} repeats a parameter")
         return route
 
     @property

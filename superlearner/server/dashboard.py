@@ -46,9 +46,7 @@ class DashboardSocket(BaseHandler, WebSocketHandler):
         if not self.authorize_or_fail():
             return
         if self.request.headers.get("Upgrade", "").lower() != "websocket":
-            self.fail(
-                r.BadRequest("Only the dashboard's page can be sent what comes from here; nothing was done.")
-            )
+            self.fail(r.BadRequest("This endpoint accepts only WebSocket connections; nothing was done."))
         elif self.context.streams >= self.context.limits.streams:
             self.fail(r.TooManyRequests(1.0))
         else:

@@ -49,7 +49,7 @@ class WithToken(BaseHandler):
         served: Server = self.settings["served"]
         host = self.request.host
         if not served.accepts_host(host):
-            raise r.WrongOrigin("The request comes by another name than this server's; nothing was done.")
+            raise r.WrongOrigin("The request's Host header does not name this server; nothing was done.")
         origin = self.request.headers.get("Origin")
         site = self.request.headers.get("Sec-Fetch-Site", "none")
         if (origin is not None and urlsplit(origin).netloc != host) or site not in {"none", "same-origin"}:
@@ -60,7 +60,7 @@ class WithToken(BaseHandler):
         served: Server = self.settings["served"]
         token = served.tokens.find_token(_shown(self.request.headers.get_list("Authorization")))
         if token is None:
-            raise r.Unauthenticated("No valid token was shown; nothing was done.")
+            raise r.Unauthenticated("No valid token was provided; nothing was done.")
         return Caller(token.name, token.access, self.context.face)
 
 

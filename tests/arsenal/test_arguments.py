@@ -121,5 +121,5 @@ def test_a_query_is_refused_that_says_something_twice_or_what_is_not_known(query
 
 
 def test_what_is_in_the_path_is_not_in_the_body_too():
-    with pytest.raises(InvalidParameters, match="in the path already"):
+    with pytest.raises(InvalidParameters, match="already given in the path"):
         from_body(change, b'{"id": "y"}')

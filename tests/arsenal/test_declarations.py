@@ -94,33 +94,33 @@ async def unknown_names(cluster, params: Nowhere) -> Greeting:  # noqa: F821
     [
         ({"method": "FETCH"}, greet, "method='FETCH' must be one of GET"),
         ({"access": "root"}, greet, "access='root' must be one of read, operate, admin"),
-        ({"timeout": 0}, greet, "timeout=0 must be seconds above 0"),
-        ({"timeout": True}, greet, "timeout=True must be seconds"),
-        ({"timeout": 1e9}, greet, "up to 600"),
+        ({"timeout": 0}, greet, "timeout=0 must be above 0"),
+        ({"timeout": True}, greet, "timeout=True must be above 0"),
+        ({"timeout": 1e9}, greet, "at most 600 seconds"),
         ({"access": "admin"}, greet, "GET changes nothing, so its access is read"),
         ({"dangerous": True}, greet, "GET changes nothing"),
-        ({"method": "POST", "dangerous": True}, greet, "what only reads is not dangerous"),
+        ({"method": "POST", "dangerous": True}, greet, "a read-only operation cannot be dangerous"),
         ({"method": "DELETE", "access": "admin", "idempotent": False}, greet, "must be idempotent: use POST"),
-        ({"path": "greetings/{name}"}, greet, "does not begin with a slash"),
-        ({"path": "/greetings/{name}/"}, greet, "ends with one"),
-        ({"path": "/Greetings/{name}"}, greet, "neither small letters nor a {parameter}"),
-        ({"path": "/{name}/{name}"}, greet, "a parameter twice"),
-        ({"path": "/greetings/{who}"}, greet, "{who} in '/greetings/{who}' is no field of Greet"),
+        ({"path": "greetings/{name}"}, greet, "must begin with a slash"),
+        ({"path": "/greetings/{name}/"}, greet, "must not end with one"),
+        ({"path": "/Greetings/{name}"}, greet, "must be lowercase letters or a {parameter}"),
+        ({"path": "/{name}/{name}"}, greet, "repeats a parameter"),
+        ({"path": "/greetings/{who}"}, greet, "{who} in '/greetings/{who}' is not a field of Greet"),
         ({"path": "/greetings/{times}"}, greet, "so it cannot have a default"),
-        ({"name": "Greet"}, greet, "'Greet' is no name"),
-        ({"errors": [ValueError]}, greet, "is no error of superlearner"),
+        ({"name": "Greet"}, greet, "'Greet' is not a valid name"),
+        ({"errors": [ValueError]}, greet, "is not a superlearner error"),
         ({"errors": {NoSandbox: 302}}, greet, "has the status 302"),
-        ({"creates": "/greetings/{nobody}"}, greet, "is no field of Greeting"),
+        ({"creates": "/greetings/{nobody}"}, greet, "is not a field of Greeting"),
         ({}, no_docstring, "no docstring"),
         ({}, no_model, "'params' has no model"),
-        ({}, no_result, "says not what it returns"),
-        ({}, loose, "would take anything"),
-        ({"path": "/x"}, reserved, "'confirm' belongs to every operation"),
+        ({}, no_result, "no valid return annotation"),
+        ({}, loose, "would accept any field"),
+        ({"path": "/x"}, reserved, "'confirm' is reserved"),
         ({}, two_names, "'name' has an alias"),
         ({}, one_argument, "write (cluster, params: YourParams)"),
         ({}, blocking, "write `async def`"),
-        ({}, unknown_names, "not known at the top of its module"),
-        ({}, lambda cluster, params: None, "is no name"),  # noqa: ARG005
+        ({}, unknown_names, "not defined at module level"),
+        ({}, lambda cluster, params: None, "is not a valid name"),  # noqa: ARG005
     ],
 )
 def test_a_bad_declaration_is_refused(changes, execute, why):
@@ -161,11 +161,11 @@ def test_a_registry_routes_what_is_added_and_not_what_was_removed():
 def test_names_and_routes_are_given_once():
     registry = Registry()
     registry.add(declared())
-    with pytest.raises(InvalidOperation, match="already; nothing was registered"):
+    with pytest.raises(InvalidOperation, match="already exists; nothing was registered"):
         registry.add(declared())
     with pytest.raises(InvalidOperation, match=r"belongs to 'greet'; 'other' was not registered"):
         registry.add(declared(name="other", path="/greetings/{name}"))
-    with pytest.raises(InvalidOperation, match="is no operation"):
+    with pytest.raises(InvalidOperation, match="is not an operation"):
         registry.add(greet)
     again = declared()
     assert registry.add(again, replace=True) is again
@@ -199,7 +199,9 @@ def test_packages_bring_operations_and_a_broken_one_hurts_no_other(monkeypatch, 
 def test_the_document_describes_the_fields_of_dataclasses_and_requires_all_of_them():
     schemas = document(registries.shared())["components"]["schemas"]
     row = schemas["SandboxRow"]
-    assert row["properties"]["cpu"]["description"] == "Share of one core; null until measured."
+    assert (
+        row["properties"]["cpu"]["description"] == "CPU use as a fraction of one core; null until measured."
+    )
     assert row["properties"]["reason"]["anyOf"] == [{"type": "string"}, {"type": "null"}]
     assert row["required"] == list(row["properties"])
     assert schemas["LeaseInfo"]["properties"]["ends_at"]["description"].endswith("Unix time in seconds.")

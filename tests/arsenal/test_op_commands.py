@@ -111,7 +111,7 @@ def test_op_asks_a_server_where_it_is_told_to(run, server, world, tmp_path):
     done = run(
         "op", "restart_sandbox", sandbox.id, "--url", server.url, "--token-file", str(tmp_path / "token")
     )
-    assert "asks for operate access" in done.stderr
+    assert "requires operate access" in done.stderr
     done = run("op", "destroy_sandbox", sandbox.id, "--confirm", *through)
     assert (done.exit_code, done.stdout) == (0, "")
 
@@ -120,7 +120,7 @@ def test_a_server_that_is_not_there_is_said_in_one_sentence(run, tmp_path):
     (tmp_path / "token").write_text("x")
     done = run("op", "cluster_status", "--url", "http://127.0.0.1:9", "--token-file", str(tmp_path / "token"))
     assert done.exit_code == 1
-    assert "No server answers at http://127.0.0.1:9" in done.stderr
+    assert "No server responds at http://127.0.0.1:9" in done.stderr
     assert "superlearner serve" in done.stderr
 
 

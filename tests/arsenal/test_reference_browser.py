@@ -115,7 +115,7 @@ def test_a_reader_finds_reads_and_copies_with_the_keyboard(opened):
     assert page.locator(".op:visible").count() == page.locator(".op").count()
     page.click(".toc a[href='#create_sandbox']")
     page.locator("#create_sandbox").get_by_text("Fields of ResourceParams").click()
-    page.get_by_text("Share of one core that placement reserves for it.").first.wait_for()
+    page.get_by_text("Fraction of one CPU core that placement reserves.").first.wait_for()
     assert heard == [], "the page asks for nothing, and nothing in it fails"
 
 

@@ -230,7 +230,7 @@ def test_what_another_process_has_taken_is_refused_and_nothing_changes(guest, cl
 
 
 def test_what_is_no_operation_is_refused(cluster):
-    with pytest.raises(InvalidOperation, match="is no operation"):
+    with pytest.raises(InvalidOperation, match="is not an operation"):
         cluster.ops.register("greet")
 
 

@@ -26,6 +26,17 @@ def test_a_checkpoint_that_is_not_there_changes_nothing(cluster, world):
     assert (sandbox.info().pid, sandbox.get_state("Counter")) == (before.pid, 1)
 
 
+def test_resetting_a_running_sandbox_is_a_conflict(server, world):
+    url = f"{server.url}/api/v1/distributed/sandboxes/{world.sandbox().id}/resets?confirm=true"
+    answer = fetch(url, token=server.tokens["operate"], method="POST")
+    assert (answer.status, answer.json["error"]["code"]) == (409, "invalid_spec")
+
+
+def test_fsync_without_durable_replies_is_an_invalid_parameter(cluster, world):
+    with pytest.raises(InvalidParameters, match='fsync requires durability "reply"'):
+        cluster.ops.create_sandbox(id=world.fresh(), application=COUNTER, checkpoint={"fsync": True})
+
+
 class Till(GenServer):
     def init(self):
         return threading.Lock()

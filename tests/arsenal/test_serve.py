@@ -16,10 +16,10 @@ import pytest
 from arsenal_kit import fetch, serving
 from click.testing import CliRunner
 
-from superlearner.arsenal.http.server import serve_path
 from superlearner.arsenal.http.tokens import read, token_path
 from superlearner.cli.app import main
 from superlearner.cluster.storage.connection_file import find_connection
+from superlearner.server.standalone import serve_path
 
 
 @pytest.mark.slow

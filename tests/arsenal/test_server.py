@@ -115,7 +115,7 @@ def test_a_token_file_is_for_its_owner_alone(tmp_path):
     (first, *_) = read(path)
     assert file.find_token(first.secret) == first
     path.chmod(0o644)
-    with pytest.raises(InvalidTokenFile, match="open to others"):
+    with pytest.raises(InvalidTokenFile, match="accessible to other users"):
         TokenFile(path)
     path.unlink()
     assert file.find_token(first.secret) is None
@@ -299,7 +299,7 @@ def test_what_takes_too_long_is_broken_off(odd_server):
     is_failure(answer, 504, "operation_timeout")
     assert not answer.json["error"]["definite"]
     assert answer.headers["Retry-After"] == "2"
-    assert "Wait 2 s" in answer.json["error"]["advice"]
+    assert "Retry in 2 s" in answer.json["error"]["advice"]
 
 
 def test_an_operation_that_is_added_is_routed_at_once(odd_server):

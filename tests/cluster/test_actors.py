@@ -375,16 +375,16 @@ def test_what_cannot_be_saved_is_named_at_once_and_while_it_lasts(cluster, fresh
 
 
 def test_what_an_actor_is_asked_for_must_go_together(cluster, fresh, tmp_path):
-    with pytest.raises(sl.InvalidSpec, match="do not go together; nothing was created"):
+    with pytest.raises(sl.InvalidSpec, match="conflict; nothing was created"):
         cluster.actor(Counter, name=fresh, durable=True, checkpoint=sl.Checkpoint(durability="interval"))
     with pytest.raises(sl.InvalidSpec, match=r"write checkpoint=Checkpoint\(every=2.0\)"):
         cluster.actor(Counter, name=fresh, durable=True, checkpoint=5)
     counter = cluster.actor(Counter, name=fresh, durable=True, checkpoint=sl.Checkpoint(copies=1))
     os.mkfifo(tmp_path / "pipe")
     value = counter.reads(str(tmp_path / "pipe"))
-    with pytest.raises(sl.InvalidSpec, match="timeout='soon' is not a valid duration; the call goes on"):
+    with pytest.raises(sl.InvalidSpec, match="timeout='soon' is not a valid duration; the call continues"):
         value.result(timeout="soon")
-    with pytest.raises(TimeoutError, match="has not ended within 10 ms; it goes on"):
+    with pytest.raises(TimeoutError, match="did not finish within 10 ms; it was not cancelled"):
         value.result(timeout="10 ms")
     (tmp_path / "pipe").write_text("go")
     assert value.result(timeout=float("inf")) == 2
@@ -452,7 +452,7 @@ def test_an_unnamed_actor_ends_with_its_proxy_and_a_named_one_stays(cluster, fre
 def test_options_go_to_the_sandbox_and_what_both_know_is_refused(cluster, fresh):
     cluster.actor(Counter, n=3, name=fresh, node="beta")
     assert cluster.sandbox(fresh).info().node == "beta"
-    with pytest.raises(sl.InvalidSpec, match="Both the sandbox and Sums know 'node'; nothing was created"):
+    with pytest.raises(sl.InvalidSpec, match="Both the sandbox and Sums accept 'node'; nothing was created"):
         cluster.actor(Sums, node="beta")
     with pytest.raises(sl.InvalidSpec, match=r"actor\(Sums, node, node=\.\.\.\)"):
         cluster.actor(Sums, node="beta")
@@ -464,7 +464,7 @@ def test_options_go_to_the_sandbox_and_what_both_know_is_refused(cluster, fresh)
 
 
 def test_what_is_no_ordinary_class_is_refused_with_what_to_write(cluster):
-    with pytest.raises(sl.InvalidSpec, match=r"Write actor\(Counter, 41\)"):
+    with pytest.raises(sl.InvalidSpec, match=r"Use actor\(Counter, 41\)"):
         cluster.actor(Counter(), 1)
     with pytest.raises(sl.NoSandbox):
         cluster.actor("nobody")

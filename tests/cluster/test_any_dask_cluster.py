@@ -219,7 +219,9 @@ def test_an_actor_without_a_worker_shows_its_saved_state_and_has_dask_start_one(
         counter = cluster.actor(Counter, name="counter")
         counter.increment().result()
         retire(cluster, client, "a")
-        with pytest.raises(TimeoutError, match=r"within 0\.1 s: no worker is connected; it goes on"):
+        with pytest.raises(
+            TimeoutError, match=r"within 0\.1 s: no worker is connected; it was not cancelled"
+        ):
             counter.increment().result(timeout=0.1)
         info = cluster.sandbox("counter").info()
         assert (info.node, info.reason) == (None, "no worker is connected")

@@ -227,10 +227,10 @@ LOOKS = {
     ),
     "a sandbox alone": (lambda s: s.cluster.call("answers", 1), sl.InvalidSpec, 'such as "shop/counter"'),
     "nothing": (lambda s: s.cluster.call(None, 1), sl.InvalidSpec, "nothing was sent"),
-    "a number as a process": (lambda s: s.call(5, 1), sl.InvalidSpec, "5 names no process"),
-    "a list as a process": (lambda s: s.cast(["answers"], 1), sl.InvalidSpec, "names no process"),
+    "a number as a process": (lambda s: s.call(5, 1), sl.InvalidSpec, "5 is not a process address"),
+    "a list as a process": (lambda s: s.cast(["answers"], 1), sl.InvalidSpec, "is not a process address"),
     "a command to nobody": (lambda s: s.get_state("answer"), sl.NoProcess, "Did you mean 'answers'"),
-    "whereis of a number": (lambda s: s.cluster.whereis(5), sl.InvalidSpec, "5 names nothing"),
+    "whereis of a number": (lambda s: s.cluster.whereis(5), sl.InvalidSpec, "5 is not a valid name"),
     "a sandbox that is a number": (lambda s: s.cluster.sandbox(5), sl.InvalidSpec, "such as 'shop-1'"),
     "a status that is none": (
         lambda s: s.cluster.sandboxes(status="runing"),
@@ -238,7 +238,7 @@ LOOKS = {
         "mean 'running'",
     ),
     "a since that is a text": (lambda s: s.cluster.events(since="x"), sl.InvalidSpec, "since='x'"),
-    "a handler that is none": (lambda s: s.cluster.subscribe(5), sl.InvalidSpec, "5 is no function"),
+    "a handler that is none": (lambda s: s.cluster.subscribe(5), sl.InvalidSpec, "5 is not callable"),
     "two kinds of event": (
         lambda s: s.cluster.subscribe(print, ["node_lost", "node_joined"]),
         sl.InvalidSpec,
@@ -254,7 +254,7 @@ LOOKS = {
     "a fault between lists": (
         lambda s: s.cluster.chaos.cut([], "beta"),
         sl.InvalidSpec,
-        r"a=\[\] is no name",
+        r"a=\[\] is not a valid name",
     ),
     "a fault without a seed": (
         lambda s: s.cluster.chaos.delay("alpha", "beta", 0.1, seed="x"),
@@ -271,13 +271,17 @@ LOOKS = {
         sl.InvalidSpec,
         "schedule=5 must be a list",
     ),
-    "a version that is none": (lambda s: s.roll_back([]), sl.InvalidSpec, "number of a version"),
+    "a version that is none": (lambda s: s.roll_back([]), sl.InvalidSpec, "must be a version number"),
     "adapting at times": (
         lambda s: s.cluster.adapt(interval="often"),
         sl.InvalidSpec,
         "interval='often' is no",
     ),
-    "adapting never": (lambda s: s.cluster.adapt(wait_count=0), sl.InvalidSpec, "wait_count=0 must be 1"),
+    "adapting never": (
+        lambda s: s.cluster.adapt(wait_count=0),
+        sl.InvalidSpec,
+        "wait_count=0 must be at least 1",
+    ),
     "a move to nowhere": (lambda s: s.migrate("apha"), sl.UnknownNode, "Did you mean 'alpha'"),
     "a kill of a node that is none": (
         lambda s: s.cluster.chaos.kill_node("delta"),
@@ -337,8 +341,8 @@ def test_a_handle_in_a_message_or_an_application_is_told_what_to_send_instead(
 ):
     held = {"cluster": cluster, "sandbox": answers}[handle]
     says = {
-        "cluster": "a Cluster stays in the process",
-        "sandbox": r"send the id, 'answers'; .*call\('answers/",
+        "cluster": "a Cluster cannot be sent to another process",
+        "sandbox": r"send its id, 'answers'; .*call\('answers/",
     }
     with pytest.raises(NotSerializable, match=says[handle]) as caught:
         answers.call("answers", [held])

@@ -177,7 +177,7 @@ def test_a_fault_is_recorded_before_it_acts_and_so_is_its_end(cluster, counters)
         (lambda chaos: chaos.delay("alpha", "beta", -1), sl.InvalidSpec, "delay=-1"),
         (lambda chaos: chaos.run([(0, "melt", [])]), sl.InvalidSpec, "no fault 'melt'"),
         (lambda chaos: chaos.run([(0, "cut", ["alpha"])]), sl.InvalidSpec, "missing a required argument"),
-        (lambda chaos: chaos.run(["cut"]), sl.InvalidSpec, "no step"),
+        (lambda chaos: chaos.run(["cut"]), sl.InvalidSpec, "not a valid step"),
     ],
 )
 def test_what_cannot_be_broken_is_refused_in_a_sentence(cluster, make, error, word):

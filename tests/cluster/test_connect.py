@@ -44,7 +44,7 @@ def test_an_actor_starts_no_other_cluster(cluster):
         def connect(self):
             sl.connect()
 
-    with pytest.raises(errors.ClusterNotFound, match=r"starts none.*Pass cluster\.scheduler_address"):
+    with pytest.raises(errors.ClusterNotFound, match=r"cannot start one.*Pass cluster\.scheduler_address"):
         cluster.actor(Connects).connect().result()
 
 
@@ -96,7 +96,7 @@ def test_a_local_cluster_follows_the_tasks_and_keeps_nodes_with_sandboxes():
 
 
 def test_both_words_for_a_number_of_nodes_are_refused():
-    with pytest.raises(sl.InvalidSpec, match="mean the same; nothing was started"):
+    with pytest.raises(sl.InvalidSpec, match="are aliases; nothing was started"):
         sl.Cluster(nodes=2, n_workers=3)
 
 
@@ -146,7 +146,7 @@ def test_a_dask_cluster_is_taken_as_it_is_unless_a_setting_is_wrong():
                     sl.InvalidSpec, match="interval='often' is not a valid duration; nothing was changed"
                 ):
                     cluster.adapt(interval="often")
-                with pytest.raises(sl.InvalidSpec, match="n='two' must be a whole number"):
+                with pytest.raises(sl.InvalidSpec, match="n='two' must be a non-negative integer"):
                     cluster.scale("two")
 
     run(use())

@@ -207,7 +207,7 @@ def test_of_two_that_start_the_shared_cluster_at_once_one_does_and_the_other_fin
         with dask.config.set({"superlearner.connect-timeout": 0.5}):
             daemon.suspend()
             with pytest.raises(
-                ClusterSilent, match=rf"process {connection.pid}\) runs, but has not answered"
+                ClusterSilent, match=rf"process {connection.pid}\) is running, but did not respond"
             ):
                 sl.connect()
             with pytest.raises(ClusterSilent, match="frozen, or the machine is overloaded"):

@@ -106,5 +106,5 @@ def test_does_not_show_a_run_that_was_killed_as_running_until_the_next_one(tmp_p
 
 
 def test_a_moment_is_a_number(ended):
-    with pytest.raises(sl.InvalidSpec, match="give Unix time in seconds"):
+    with pytest.raises(sl.InvalidSpec, match="pass Unix time in seconds"):
         ended[0].at("18:06")

@@ -52,7 +52,7 @@ def ask(
         reason = getattr(error, "reason", error)
         raise RemoteFailure(
             {
-                "message": f"No server answers at {base} ({reason}).",
+                "message": f"No server responds at {base} ({reason}).",
                 "definite": False,
                 "advice": "Start one with `superlearner serve`.",
             }

@@ -65,7 +65,7 @@ class ClusterConnection:
         """Return the connected cluster."""
         async with self._opening:
             if self._closed:
-                raise ClusterClosed("This server is being stopped.")
+                raise ClusterClosed("This server is shutting down.")
             if self._cluster is None:
                 self._cluster = await self._connect()
             return self._cluster
@@ -143,7 +143,7 @@ class ServerContext:
             if cluster is not None:
                 await self.connection.lost(cluster)
         except (SuperlearnerError, OSError) as error:
-            logger.warning("superlearner: the cluster does not tell of its operations: %s", error)
+            logger.warning("superlearner: could not list the operations of the cluster: %s", error)
 
     def _document(self) -> _Document:
         """Return the document; it is created again when the operations have changed."""

@@ -146,7 +146,7 @@ def _of_tornado(status: int, error: Any, method: str) -> BaseException:
         case 401:
             return r.Unauthenticated("The caller is not authenticated; nothing was done.")
         case 403:
-            return r.Forbidden("The server does not let that request in; nothing was done.")
+            return r.Forbidden("The server rejected the request; nothing was done.")
         case 404:
             return r.NoRoute()
         case 405:
@@ -210,7 +210,7 @@ class Operations(BaseHandler):
         length = headers.get("Content-Length", "0")
         self._has_body = length != "0" or "Transfer-Encoding" in headers
         if not (length.isascii() and length.isdecimal()):
-            raise r.BadRequest("The request has no length that can be read; nothing was done.")
+            raise r.BadRequest("The request has no valid Content-Length; nothing was done.")
         self._length = int(length)
 
     def _too_large(self) -> r.TooLarge:
@@ -228,9 +228,7 @@ class Operations(BaseHandler):
             raise r.BadRequest(f"{self.request.method} takes no body; nothing was done.")
         kind, options = httputil._parse_header(headers.get("Content-Type", ""))  # noqa: SLF001 - the only parser there is
         if kind.lower() != JSON or options.get("charset", "utf-8").lower() != "utf-8":
-            raise r.UnknownContent(
-                "The body of the request is no JSON by its Content-Type; nothing was done."
-            )
+            raise r.UnknownContent("The request's Content-Type is not JSON; nothing was done.")
 
     def data_received(self, chunk: bytes) -> None:
         """Collect the body, up to the limit."""
@@ -326,7 +324,9 @@ class Operations(BaseHandler):
         try:
             body = to_json(result)
         except PydanticSerializationError as error:
-            raise RuntimeError(f"{operation.name} returned what JSON cannot carry: {error}") from None
+            raise RuntimeError(
+                f"{operation.name} returned a value that is not JSON-serialisable: {error}"
+            ) from None
         if operation.creates is not None:
             place = operation.creates.fill(
                 {name: getattr(result, name) for name in operation.creates.parameters}

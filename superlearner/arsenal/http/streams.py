@@ -115,11 +115,11 @@ class Events(BaseHandler):
         for name, values in self.request.query_arguments.items():
             if name not in self._KNOWN or len(values) != 1:
                 raise r.InvalidParameters(
-                    "events/stream", ((name, "there is no such query parameter, or it is twice"),)
+                    "events/stream", ((name, "this query parameter is unknown or repeated"),)
                 )
         last = self.request.headers.get("Last-Event-ID") or self.get_query_argument("since", None)
         if last is not None and not (last.isascii() and last.isdecimal() and len(last) < 19):
-            raise r.InvalidParameters("events/stream", (("since", "it must be the number of an event"),))
+            raise r.InvalidParameters("events/stream", (("since", "it must be an event's sequence number"),))
         kind, sandbox = self.get_query_argument("kind", None), self.get_query_argument("sandbox", None)
         return None if last is None else int(last), kind, sandbox
 

@@ -33,7 +33,9 @@ def token_path() -> Path:
 def new_token(name: str, access: str, expires: float | None = None) -> Token:
     """Return a new random token."""
     if access not in LEVELS:
-        raise InvalidTokenFile(f"The access {access!r} of the token {name!r} is none of {', '.join(LEVELS)}.")
+        raise InvalidTokenFile(
+            f"The access {access!r} of the token {name!r} is not one of {', '.join(LEVELS)}."
+        )
     return Token(name, access, secrets.token_urlsafe(SECRET_BYTES), expires)
 
 
@@ -56,12 +58,12 @@ def read(path: Path) -> list[Token]:
             facts = os.fstat(file.fileno())
             if facts.st_uid != os.getuid() or stat.S_IMODE(facts.st_mode) & 0o077:
                 raise InvalidTokenFile(
-                    f"The token file {path} is open to others: run `chmod 600 {path}`, or remove it."
+                    f"The token file {path} is accessible to other users: run `chmod 600 {path}`, or remove it."
                 )
             found = json.load(file)["tokens"]
         tokens = [Token(t["name"], t["access"], t["secret"], t.get("expires")) for t in found]
     except (OSError, ValueError, TypeError, KeyError) as error:
-        why = error.strerror if isinstance(error, OSError) else "it is no token file"
+        why = error.strerror if isinstance(error, OSError) else "it is not a token file"
         raise InvalidTokenFile(f"The token file {path} cannot be read: {why}.") from None
     for token in tokens:
         texts = (token.name, token.secret)
@@ -70,11 +72,9 @@ def read(path: Path) -> list[Token]:
                 f"The token file {path} has a token without a name, a secret or an access."
             )
         if token.expires is not None and not isinstance(token.expires, int | float):
-            raise InvalidTokenFile(f"The token {token.name!r} in {path} expires at no time.")
+            raise InvalidTokenFile(f"The token {token.name!r} in {path} has an invalid expiry time.")
         if len(token.secret) < 16:
-            raise InvalidTokenFile(
-                f"The secret of the token {token.name!r} in {path} is too short to be one."
-            )
+            raise InvalidTokenFile(f"The secret of the token {token.name!r} in {path} is too short.")
     return tokens
 
 

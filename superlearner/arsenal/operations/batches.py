@@ -1,4 +1,4 @@
-"""Batches: operations on many sandboxes at once; failures are listed beside the results."""
+"""Batches: operate on many sandboxes in one request; failures are listed alongside the results."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ MAX_CONCURRENT = 32
 
 
 class ItemFailure(Result):
-    """An item of a batch that has failed; others may have succeeded."""
+    """A failed item of a batch; the other items may have succeeded."""
 
     id: str
     error: Failure
@@ -60,7 +60,7 @@ class CreatedSandboxes(Result):
 
 @operation("POST", "/distributed/batches/sandboxes", access="operate", timeout=300.0)
 async def create_sandboxes(cluster: AwaitedCluster, params: NewSandboxes) -> CreatedSandboxes:
-    """Create many sandboxes; returns when each runs or has failed."""
+    """Create several sandboxes; returns once each is running or has failed."""
 
     async def make(wanted: NewSandbox) -> SandboxRow:
         return await create(cluster, wanted)
@@ -95,7 +95,7 @@ class DestroyedSandboxes(Result):
     dangerous=True,
 )
 async def destroy_sandboxes(cluster: AwaitedCluster, params: SomeSandboxes) -> DestroyedSandboxes:
-    """Stop many sandboxes for good and delete their checkpoints."""
+    """Stop several sandboxes permanently and delete their checkpoints."""
 
     async def destroy(id: str) -> str:
         await cluster.destroy_sandbox(id)
@@ -119,8 +119,8 @@ class OneCall(Params):
         None,
         min_length=1,
         max_length=200,
-        description="An id of your own for this request. It then takes effect once, however often it is sent, and is "
-        "sent again if its node is lost.",
+        description="A unique id that you choose. The request then takes effect once, however often it is sent, and is "
+        "retried if its node is lost.",
     )
 
 
@@ -128,14 +128,14 @@ class Calls(Params):
     """Requests to processes."""
 
     calls: Annotated[list[OneCall], Field(min_length=1, max_length=MAX_ITEMS)]
-    timeout: float = Field(5.0, ge=0.01, le=60, description="Seconds until a call counts as failed.")
+    timeout: float = Field(5.0, ge=0.01, le=60, description="Timeout of each call in seconds.")
 
 
 class CallAnswer(Result):
     """The reply of one process."""
 
     target: str
-    reply: Any = Field(description="Its reply, as JSON.")
+    reply: Any = Field(description="The reply, as JSON.")
 
 
 class CallAnswers(Result):
@@ -147,7 +147,7 @@ class CallAnswers(Result):
 
 @operation("POST", "/distributed/batches/calls", access="operate", timeout=300.0)
 async def call_sandboxes(cluster: AwaitedCluster, params: Calls) -> CallAnswers:
-    """Call processes in many sandboxes at the same time, and return their replies."""
+    """Call processes in several sandboxes concurrently and return their replies."""
 
     async def call(wanted: OneCall) -> CallAnswer:
         reply = await cluster.call(

@@ -1,4 +1,4 @@
-"""Chaos: real faults, made on purpose, which are recorded first and can be reverted."""
+"""Chaos: inject real faults. Each is recorded before it takes effect; lasting faults can be reverted."""
 
 from __future__ import annotations
 
@@ -30,17 +30,19 @@ End = Annotated[
     Field(
         min_length=1,
         max_length=63,
-        description='A node, "scheduler", "client" (every client together), or "*" for every other end.',
+        description='A node, "scheduler", "client" (all clients), or "*" for all other endpoints.',
     ),
 ]
-Seconds = Annotated[float | None, Field(ge=0, description="Duration in seconds; null: until it is healed.")]
+Seconds = Annotated[
+    float | None, Field(ge=0, description="Duration in seconds; null: until the fault is reverted.")
+]
 
 
 # -- Kills --------------------------------------------------------------------------------------------
 
 
 class KillProcess(Params):
-    """Kill one process of a sandbox; its supervisor handles that."""
+    """Kill one process of a sandbox; its supervisor handles the exit."""
 
     kind: Literal["kill_process"]
     target: str = Field(min_length=3, max_length=200, pattern=r"^[^/]+/.+$", description='"sandbox/process".')
@@ -48,21 +50,21 @@ class KillProcess(Params):
 
 
 class KillSandbox(Params):
-    """Kill the OS process of a sandbox with SIGKILL; its instance handles that."""
+    """Kill the OS process of a sandbox with SIGKILL; its node handles the exit."""
 
     kind: Literal["kill_sandbox"]
     id: SandboxId
 
 
 class KillNode(Params):
-    """Kill a node's worker process with SIGKILL, and so everything on it."""
+    """Kill a node's worker process with SIGKILL, along with everything that runs on it."""
 
     kind: Literal["kill_node"]
     node: NodeName
 
 
 class KillScheduler(Params):
-    """Kill the scheduler's process with SIGKILL. All nodes die with it; everything is restored from the disk."""
+    """Kill the scheduler process with SIGKILL. All nodes die with it; everything is restored from disk."""
 
     kind: Literal["kill_scheduler"]
 
@@ -87,7 +89,7 @@ class PauseSandbox(Params):
 
 
 class Partition(Params):
-    """Cut all links between groups of ends; nodes in no group form another one."""
+    """Cut all links between groups of endpoints; unlisted nodes form one more group."""
 
     kind: Literal["partition"]
     groups: list[Annotated[list[End], Field(max_length=1000)]] = Field(min_length=1, max_length=100)
@@ -98,7 +100,7 @@ class _OnLink(Params):
 
     a: End
     b: End
-    one_way: bool = Field(False, description="Only what `a` sends to `b`.")
+    one_way: bool = Field(False, description="Affect only traffic from `a` to `b`.")
 
 
 class Cut(_OnLink):
@@ -117,14 +119,14 @@ class Delay(_OnLink):
 
 
 class Slow(_OnLink):
-    """Limit the bytes per second."""
+    """Limit the bandwidth of a link."""
 
     kind: Literal["slow"]
     bytes_per_second: float = Field(ge=1)
 
 
 class Drop(_OnLink):
-    """Drop each message with a probability; a connection that has lost one breaks."""
+    """Drop each message with a given probability; a dropped message breaks its connection."""
 
     kind: Literal["drop"]
     probability: float = Field(ge=0, le=1)
@@ -132,7 +134,7 @@ class Drop(_OnLink):
 
 
 class Flap(_OnLink):
-    """Cut and open a link in turns."""
+    """Alternately cut and restore a link."""
 
     kind: Literal["flap"]
     cut_for: float = Field(1.0, ge=0.001, description="Seconds.")
@@ -164,7 +166,7 @@ async def list_faults(cluster: AwaitedCluster, params: NoParams) -> Faults:
 class OneFault(Params):
     """One fault."""
 
-    id: str = Field(min_length=1, max_length=100, description='Its id, such as "cut-3".')
+    id: str = Field(min_length=1, max_length=100, description='The fault id, such as "cut-3".')
 
 
 class FaultResult(Result):
@@ -183,7 +185,7 @@ async def get_fault(cluster: AwaitedCluster, params: OneFault) -> FaultResult:
 
 
 class NewFault(Params):
-    """A fault to make."""
+    """A fault to inject."""
 
     fault: Lasting = Field(discriminator="kind")
 
@@ -204,9 +206,9 @@ class InjectedFault(FaultResult):
     errors=[*_WRONG, NoConnection],
 )
 async def inject_fault(cluster: AwaitedCluster, params: NewFault) -> InjectedFault:
-    """Make a fault, which lasts until it is reverted or healed; returns when it is active.
+    """Inject a fault that lasts until it is reverted or healed; returns once it is active.
 
-    Pause a node or a sandbox, or cut, delay, slow or flap links, or drop their messages. Faults of links work in
+    Pause a node or a sandbox, cut, delay, throttle or flap a link, or drop its messages. Link faults work in
     clusters started by superlearner, and in clusters whose processes use ``faulty+tls://``.
     """
     given = params.fault.model_dump(exclude={"kind"})
@@ -236,10 +238,10 @@ class Killed(Result):
     errors=[*_WRONG, NoProcess, SandboxDown, SandboxFailed, NoConnection],
 )
 async def kill(cluster: AwaitedCluster, params: NewKill) -> Killed:
-    """Kill a process, a sandbox, a node or the scheduler; returns when its end is detected.
+    """Kill a process, a sandbox, a node or the scheduler; returns once the exit is detected.
 
-    It is restored as after an accident: by its supervisor, its instance, the control plane, or the guardian of a local
-    cluster.
+    The target recovers as it would from a real crash: through its supervisor, its node, the control plane, or the
+    guardian of a local cluster.
     """
     given = params.kill.model_dump(exclude={"kind"})
     pid = await getattr(cluster.chaos, params.kill.kind)(**given)
@@ -249,7 +251,7 @@ async def kill(cluster: AwaitedCluster, params: NewKill) -> Killed:
 
 @operation("DELETE", "/distributed/chaos/faults/{id}", access="operate", timeout=60.0, errors=[NoFault])
 async def revert_fault(cluster: AwaitedCluster, params: OneFault) -> None:
-    """Revert one fault; returns when it is not active any more."""
+    """Revert one fault; returns once it is no longer active."""
     for fault in await cluster.chaos.faults():
         if fault.id == params.id and await fault.revert():
             return
@@ -264,7 +266,7 @@ class Healed(Result):
 
 @operation("POST", "/distributed/chaos/heal", access="operate", timeout=60.0, idempotent=True)
 async def heal(cluster: AwaitedCluster, params: NoParams) -> Healed:
-    """Revert all faults, whoever made them; returns when none is active."""
+    """Revert all faults, including those of other clients; returns once none is active."""
     return Healed(healed=await cluster.chaos.heal())
 
 
@@ -274,7 +276,7 @@ class Step(Params):
     after: float = Field(ge=0, le=MAX_DURATION, description="Seconds from the start.")
     fault: Kill | Lasting = Field(
         discriminator="kind",
-        description='"any" as a node or sandbox: a running one, chosen by the seed.',
+        description='"any" in place of a node or sandbox selects a running one, using the seed.',
     )
 
 
@@ -286,7 +288,7 @@ class Schedule(Params):
         0,
         ge=0,
         lt=2**31,
-        description='Determines each "any", and the random numbers of faults without a seed.',
+        description='Seeds the choice of each "any", and any fault that has no seed of its own.',
     )
 
 
@@ -313,10 +315,10 @@ class Ran(Result):
     errors=[*_WRONG, NoProcess, SandboxDown, SandboxFailed, NoConnection],
 )
 async def run_schedule(cluster: AwaitedCluster, params: Schedule) -> Ran:
-    """Make faults on a schedule, then heal all; returns afterwards.
+    """Inject faults on a schedule, then heal them all; returns when the run is complete.
 
-    In equal clusters, the same schedule and seed choose the same targets. If the run is interrupted, all faults are
-    healed, too.
+    On identical clusters, the same schedule and seed select the same targets. All faults are also healed if the run
+    is interrupted.
     """
     steps = [
         (step.after, step.fault.kind, step.fault.model_dump(exclude={"kind"}, exclude_unset=True))

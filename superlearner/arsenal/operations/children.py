@@ -41,7 +41,7 @@ class ChildList(Result):
     errors=SUPERVISOR_ERRORS,
 )
 async def list_children(cluster: AwaitedCluster, params: OneSupervisor) -> ChildList:
-    """List the children of a supervisor, including those that do not run."""
+    """List the children of a supervisor, including those that are not running."""
     found = await cluster.sandbox(params.id).which_children(params.supervisor)
     return ChildList(
         id=params.id, supervisor=params.supervisor, children=[ChildRow.of(child) for child in found]
@@ -51,7 +51,7 @@ async def list_children(cluster: AwaitedCluster, params: OneSupervisor) -> Child
 class OneChild(OneSupervisor):
     """One child of one supervisor."""
 
-    child: str = Field(description="Its id.", min_length=1, max_length=300)
+    child: str = Field(description="The child id.", min_length=1, max_length=300)
 
 
 class ChildResult(Result):
@@ -90,12 +90,12 @@ async def get_child(cluster: AwaitedCluster, params: OneChild) -> ChildResult:
 
 
 class NewChild(OneSupervisor):
-    """A child to start, given by its import path: requests contain no code."""
+    """A child to start, identified by import path, because requests never contain code."""
 
     start: str = Field(
         max_length=500,
         pattern=r"^[A-Za-z_][\w.]*:[A-Za-z_][\w.]*$",
-        description='Its import path in the sandbox, such as "package.module:name": a GenServer or '
+        description='The import path in the sandbox, such as "package.module:name": a GenServer or '
         "Supervisor class, or a child or supervisor spec.",
     )
     arguments: list[Any] = Field(
@@ -104,16 +104,18 @@ class NewChild(OneSupervisor):
         description=f"Positional arguments for the init of a class. {SPELLING}",
     )
     child: str | None = Field(
-        None, min_length=1, max_length=200, description="Its id; null: that of the spec, or the class's name."
+        None, min_length=1, max_length=200, description="The child id; null: the spec's id or the class name."
     )
     name: str | None = Field(
-        None, min_length=1, max_length=200, description="The name under which it is registered."
+        None, min_length=1, max_length=200, description="The name to register the child under."
     )
-    restart: Restart | None = Field(None, description='Null: that of the spec, or "permanent".')
+    restart: Restart | None = Field(
+        None, description='The restart type; null: as in the spec, or "permanent".'
+    )
     shutdown: Annotated[float, Field(ge=0, le=60)] | Literal["brutal_kill", "infinity"] | None = Field(
-        None, description="Seconds to stop in an orderly way; null: that of the spec, or OTP's."
+        None, description="Seconds allowed for a graceful shutdown; null: as in the spec, or OTP's default."
     )
-    significant: bool | None = Field(None, description="Null: that of the spec, or false.")
+    significant: bool | None = Field(None, description="Null: as in the spec, or false.")
     recover: bool | None = Field(
         None, description="Whether its crash restarts the sandbox from its checkpoint; null: as in the spec."
     )
@@ -124,7 +126,7 @@ class StartedChild(Result):
 
     id: str
     supervisor: str
-    child: str = Field(description="Its id, which a dynamic supervisor may have changed.")
+    child: str = Field(description="The child id, which a dynamic supervisor may have changed.")
     pid: str | None = Field(description="Null if its init returned Ignore.")
 
 
@@ -138,10 +140,10 @@ class StartedChild(Result):
     creates="/distributed/sandboxes/{id}/supervisors/{supervisor}/children/{child}",
 )
 async def start_child(cluster: AwaitedCluster, params: NewChild) -> StartedChild:
-    """Add a child to a running supervisor and start it; returns when it runs.
+    """Add a child to a running supervisor and start it; returns once it is running.
 
-    Checkpoints contain the child, so it survives a restart of the sandbox, a migration and a fail-over. If the
-    supervisor is restarted by its own supervisor, the child is lost.
+    Checkpoints include the child, so it survives a sandbox restart, a migration and a failover. The child is lost if
+    the supervisor is restarted by its own supervisor.
     """
     sandbox = cluster.sandbox(params.id)
     options = {
@@ -170,9 +172,9 @@ async def start_child(cluster: AwaitedCluster, params: NewChild) -> StartedChild
     errors=[*SUPERVISOR_ERRORS, ChildNotFound],
 )
 async def terminate_child(cluster: AwaitedCluster, params: OneChild) -> ChildResult:
-    """Stop a child according to its shutdown option, without a restart; returns when it has ended.
+    """Stop a child according to its shutdown option, without restarting it; returns once it has exited.
 
-    Its spec is kept for `restart_child`, except that of a temporary child or in a dynamic supervisor.
+    Its spec is kept for `restart_child`, unless the child is temporary or the supervisor is dynamic.
     """
     found = await _found(cluster, params)
     await cluster.sandbox(params.id).terminate_child(params.supervisor, found.id)
@@ -191,7 +193,7 @@ async def terminate_child(cluster: AwaitedCluster, params: OneChild) -> ChildRes
     errors=[*_STARTS, ChildNotFound, ChildRunning],
 )
 async def restart_child(cluster: AwaitedCluster, params: OneChild) -> ChildResult:
-    """Start a child that was terminated, or has ended without a restart; returns when it runs."""
+    """Start a child that was terminated, or that exited and was not restarted; returns once it is running."""
     found = await _found(cluster, params)
     await cluster.sandbox(params.id).restart_child(params.supervisor, found.id)
     return await _row(cluster, params)
@@ -206,6 +208,6 @@ async def restart_child(cluster: AwaitedCluster, params: OneChild) -> ChildResul
     errors=[*SUPERVISOR_ERRORS, ChildNotFound, ChildRunning],
 )
 async def delete_child(cluster: AwaitedCluster, params: OneChild) -> None:
-    """Delete the spec of a child that does not run."""
+    """Delete the spec of a child that is not running."""
     found = await _found(cluster, params)
     await cluster.sandbox(params.id).delete_child(params.supervisor, found.id)

@@ -61,15 +61,17 @@ class Quorum(Result):
     quorum: bool
     reachable: int = Field(description="Number of reachable nodes.")
     known: int = Field(description="Number of nodes in the cluster, including those that are down.")
-    needed: int = Field(description="Number of nodes needed: more than half.")
-    partition: Partition = Field(description="The policy without a quorum.")
-    lease: float | None = Field(description="Seconds of silence after which a node is replaced.")
+    needed: int = Field(description="Number of nodes required for a quorum: more than half.")
+    partition: Partition = Field(description="The policy that applies without a quorum.")
+    lease: float | None = Field(
+        description="Seconds without a heartbeat after which a node's sandboxes fail over."
+    )
     unreachable: list[str] = Field(description="Nodes that are down or do not respond.")
 
 
 @operation("GET", "/distributed/cluster/quorum", access="read", timeout=30.0)
 async def cluster_quorum(cluster: AwaitedCluster, params: NoParams) -> Quorum:
-    """Tell whether more than half of the known nodes are reachable.
+    """Report whether more than half of the known nodes are reachable.
 
     Without a quorum, sandboxes are not created, migrated or replaced, unless the cluster was configured for
     ``availability``.
@@ -88,7 +90,7 @@ async def cluster_quorum(cluster: AwaitedCluster, params: NoParams) -> Quorum:
 
 
 class Place(Result):
-    """One end of the cluster's links."""
+    """An endpoint of the cluster's links."""
 
     name: str
     address: str
@@ -98,7 +100,7 @@ class Place(Result):
 
 
 class Copies(Result):
-    """Sandboxes on one node whose newest checkpoint another node holds, so that they survive the loss of the first."""
+    """Sandboxes on one node whose newest checkpoint is replicated to another node, to survive the first's loss."""
 
     source: str
     target: str
@@ -116,16 +118,16 @@ class Cut(Result):
 class Topology(Result):
     """The parts of the cluster and their links."""
 
-    scheduler: str = Field(description="Its address; every node is connected to it.")
+    scheduler: str = Field(description="The scheduler's address; every node is connected to it.")
     nodes: list[Place]
     copies: list[Copies]
     cuts: list[Cut]
-    ends: list[str] = Field(description="The names of all ends, for faults of links.")
+    ends: list[str] = Field(description="The names of all endpoints, for use in link faults.")
 
 
 @operation("GET", "/distributed/cluster/topology", access="read", timeout=30.0)
 async def cluster_topology(cluster: AwaitedCluster, params: NoParams) -> Topology:
-    """Return the nodes with their sandboxes, the copies that they hold for each other, and the links that are cut."""
+    """Return the nodes with their sandboxes, the replicas they hold for each other, and the links that are cut."""
     status, nodes, boxes, faults = await asyncio.gather(
         cluster.status(), cluster.nodes(), cluster.sandboxes(), cluster.chaos.faults()
     )
@@ -165,9 +167,9 @@ async def cluster_topology(cluster: AwaitedCluster, params: NoParams) -> Topolog
 
 
 class TreeQuery(Page):
-    """Which trees are wanted."""
+    """Filters for supervision trees."""
 
-    node: str | None = Field(None, max_length=63, description="Only those on this node.")
+    node: str | None = Field(None, max_length=63, description="Only sandboxes on this node.")
 
 
 class Tree(Result):
@@ -184,14 +186,14 @@ class Trees(Result):
 
     trees: list[Tree]
     failed: list[ItemFailure]
-    not_running: list[str] = Field(description="Sandboxes of this page that have no processes now.")
+    not_running: list[str] = Field(description="Sandboxes on this page that currently have no processes.")
     total: int = Field(description="Number of sandboxes on all pages.")
     next: Next
 
 
 @operation("GET", "/distributed/cluster/trees", access="read", timeout=30.0, errors=[UnknownNode])
 async def cluster_trees(cluster: AwaitedCluster, params: TreeQuery) -> Trees:
-    """Return the supervision trees of the sandboxes on all nodes; all are queried at the same time.
+    """Return the supervision trees of the sandboxes on all nodes, queried concurrently.
 
     Sandboxes that do not respond within 3 s are listed under ``failed``.
     """
@@ -203,7 +205,7 @@ async def cluster_trees(cluster: AwaitedCluster, params: TreeQuery) -> Trees:
             async with asyncio.timeout(NODE_TIMEOUT):
                 tree = await cluster.sandbox(info.id).tree()
         except TimeoutError:
-            raise NoConnection(info.id, f"it has not answered within {NODE_TIMEOUT:g} s") from None
+            raise NoConnection(info.id, f"it did not respond within {NODE_TIMEOUT:g} s") from None
         return Tree(id=info.id, node=str(info.node), epoch=info.epoch, tree=tree)
 
     running = [info for info in shown if info.status == "running"]
@@ -221,10 +223,10 @@ async def cluster_trees(cluster: AwaitedCluster, params: TreeQuery) -> Trees:
 
 
 class RegistryQuery(Page):
-    """Which entries are wanted."""
+    """Filters for registry entries."""
 
-    node: str | None = Field(None, max_length=63, description="Only those on this node.")
-    status: SandboxStatus | None = Field(None, description="Only those of this status.")
+    node: str | None = Field(None, max_length=63, description="Only sandboxes on this node.")
+    status: SandboxStatus | None = Field(None, description="Only sandboxes with this status.")
 
 
 class Entry(Result):
@@ -232,7 +234,7 @@ class Entry(Result):
 
     id: str
     node: str | None
-    epoch: int = Field(description="Grows with every migration and fail-over.")
+    epoch: int = Field(description="Increases with every migration and failover.")
     pid: int | None
     status: SandboxStatus
     group: str | None
@@ -277,7 +279,7 @@ class Where(Result):
     found: bool
     node: str | None
     epoch: int | None
-    pid: str | None = Field(description="A process's pid, or the OS process of a sandbox.")
+    pid: str | None = Field(description="The pid of the process, or the OS pid of the sandbox.")
 
 
 @operation("GET", "/distributed/registry/{target}", access="read", timeout=30.0)
@@ -305,7 +307,7 @@ class PlacementQuestion(Params):
 
 
 class PlacementTable(Result):
-    """The score of each node, the best first."""
+    """The score of each node, best first."""
 
     rows: list[PlacementRow]
     chosen: str | None = Field(description="The chosen node; null if no node is suitable.")
@@ -320,7 +322,7 @@ class PlacementTable(Result):
     errors=[InvalidSpec],
 )
 async def explain_placement(cluster: AwaitedCluster, params: PlacementQuestion) -> PlacementTable:
-    """Explain where such a sandbox would be placed now, and why not elsewhere; nothing is created."""
+    """Explain where a sandbox would be placed now, and why not on the other nodes; nothing is created."""
     options: dict[str, Any] = params.model_dump(exclude={"resources"})
     rows = await cluster.explain_placement(Resources(**params.resources.model_dump()), **options)
     return PlacementTable(rows=rows, chosen=next((row.node for row in rows if row.chosen), None))
@@ -356,7 +358,7 @@ async def plan_rebalance(cluster: AwaitedCluster, params: NoParams) -> Plan:
 class SeenPlan(Params):
     """A plan returned by `plan_rebalance`."""
 
-    plan: str = Field(max_length=20, description="`plan` of the response of `plan_rebalance`.")
+    plan: str = Field(max_length=20, description="The `plan` field returned by `plan_rebalance`.")
 
 
 class Rebalanced(Result):
@@ -397,13 +399,17 @@ EventKind = Annotated[str, WithJsonSchema({"type": "string", "enum": sorted(KIND
 
 
 class EventQuery(Params):
-    """Which events are wanted."""
+    """Filters for events."""
 
-    since: int = Field(0, ge=0, description="Only events after this number: `last` of the previous response.")
+    since: int = Field(
+        0, ge=0, description="Only events after this sequence number: `last` of the previous response."
+    )
     kind: EventKind | None = Field(None, description='One kind, such as "node_lost".')
-    sandbox: str | None = Field(None, max_length=63, description="Only those of this sandbox.")
-    node: str | None = Field(None, max_length=63, description="Only those of this node.")
-    limit: int = Field(100, ge=1, le=MAX_ITEMS, description="Maximum number; the oldest are returned.")
+    sandbox: str | None = Field(None, max_length=63, description="Only events of this sandbox.")
+    node: str | None = Field(None, max_length=63, description="Only events of this node.")
+    limit: int = Field(
+        100, ge=1, le=MAX_ITEMS, description="Maximum number of events; the oldest are returned."
+    )
 
 
 class EventPage(Result):
@@ -411,7 +417,7 @@ class EventPage(Result):
 
     events: list[Event]
     last: int = Field(description="Pass it as `since` to get the next events.")
-    more: bool = Field(description="Whether there are more now.")
+    more: bool = Field(description="Whether more events are available.")
     forgotten: bool = Field(description="Whether events after `since` were already dropped from memory.")
 
 

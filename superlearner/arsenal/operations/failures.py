@@ -1,4 +1,4 @@
-"""Failures below supervisors: restarts with their reasons, failure rates, and simulated failures."""
+"""Failures under supervisors: restart history, failure rates, and simulated failures."""
 
 from __future__ import annotations
 
@@ -17,16 +17,16 @@ from superlearner.errors import ChildNotFound, NoProcess, NotEnded
 
 
 class HistoryQuery(OneSupervisor):
-    """Which restarts are wanted."""
+    """Filters for restarts."""
 
     since: int = Field(
         0, ge=0, le=2**53, description="Only restarts after this event: `seq` of the last known one."
     )
-    limit: int = Field(100, ge=1, le=1000, description="Maximum number; the newest are returned.")
+    limit: int = Field(100, ge=1, le=1000, description="Maximum number of restarts; the newest are returned.")
 
 
 class History(Result):
-    """The restarts by a supervisor, oldest first, as far as the cluster's event log reaches."""
+    """A supervisor's restarts that are still in the cluster's event log, oldest first."""
 
     id: str
     supervisor: str
@@ -58,18 +58,20 @@ async def list_restarts(cluster: AwaitedCluster, params: HistoryQuery) -> Histor
 class Window(OneSupervisor):
     """The period to examine."""
 
-    window: float = Field(60.0, ge=0.1, le=86_400, description="Length of the period until now in seconds.")
+    window: float = Field(60.0, ge=0.1, le=86_400, description="Length of the period in seconds, ending now.")
 
 
 class FailureRate(Failures):
-    """How often the children of a supervisor have failed, as far as the cluster's event log reaches."""
+    """How often a supervisor's children have failed, according to the cluster's event log."""
 
     id: str
     supervisor: str
     window: float
     max_restarts: int
     max_seconds: float
-    spent: int = Field(description="Its restarts in the last max_seconds; above max_restarts it gives up.")
+    spent: int = Field(
+        description="Restarts in the last max_seconds; above max_restarts the supervisor gives up."
+    )
 
 
 @operation(
@@ -80,7 +82,7 @@ class FailureRate(Failures):
     errors=SUPERVISOR_ERRORS,
 )
 async def get_failure_rate(cluster: AwaitedCluster, params: Window) -> FailureRate:
-    """Count the failures of a supervisor's children, and its restarts that count for the restart intensity."""
+    """Count the failures of a supervisor's children, and the restarts that count toward its restart intensity."""
     info = await info_of(cluster, params)
     events, now = await cluster.events(sandbox=params.id), time.time()
     place = info.path or ()
@@ -101,13 +103,13 @@ async def get_failure_rate(cluster: AwaitedCluster, params: Window) -> FailureRa
 
 
 class Failing(OneSupervisor):
-    """The process that must fail."""
+    """The process to crash."""
 
     child: str | None = Field(
-        None, max_length=300, description="The id of the child that fails; null: the supervisor itself."
+        None, max_length=300, description="The id of the child to crash; null: the supervisor itself."
     )
     reason: str = Field("crash", min_length=1, max_length=200, description="The exit reason.")
-    timeout: float = Field(5.0, ge=0.01, le=30, description="Seconds to wait for its end.")
+    timeout: float = Field(5.0, ge=0.01, le=30, description="Seconds to wait for the process to exit.")
 
 
 class Failed(Result):
@@ -117,10 +119,10 @@ class Failed(Result):
     failed: str = Field(description="The id of the failed process.")
     pid: str
     reason: str = Field(description="Its exit reason.")
-    timestamp: float = Field(description="When its end was detected: Unix time in seconds.")
+    timestamp: float = Field(description="When the exit was detected, as Unix time in seconds.")
     children: list[ChildRow] | None = Field(
-        description="The children of its supervisor afterwards; null if the supervisor has ended too, is "
-        "suspended, or if the root has failed, as the whole sandbox restarts then."
+        description="The children of its supervisor afterwards; null if the supervisor has also exited or is "
+        "suspended, or if the root failed, which restarts the whole sandbox."
     )
 
 
@@ -135,8 +137,8 @@ class Failed(Result):
 async def simulate_failure(cluster: AwaitedCluster, params: Failing) -> Failed:
     """Crash a child, or the supervisor itself, as if its own code had raised the reason.
 
-    The process really ends: its state is lost, links and monitors are notified, and the supervisor above it acts.
-    Returns when that is done.
+    The process really exits: its state is lost, links and monitors are notified, and its supervisor reacts.
+    Returns once that is complete.
     """
     sandbox = cluster.sandbox(params.id)
     info = await info_of(cluster, params)

@@ -24,14 +24,16 @@ class NodeSample(Result):
     """One sample of a node; null: not measured."""
 
     at: float = Field(description="Unix time in seconds.")
-    cpu: float | None = Field(description="Percent of the machine's processors.")
+    cpu: float | None = Field(description="CPU utilisation of the machine, in percent.")
     memory: int = Field(description="Bytes used by the node and its sandboxes.")
-    memory_used: int = Field(description="Bytes in use on its machine, or by itself if it has a limit.")
-    memory_total: int = Field(description="Bytes that its machine has, or its own limit.")
-    network: float | None = Field(description="Bytes per second of its machine, in and out.")
-    delay: float = Field(description="The longest time that its event loop was late, in seconds.")
+    memory_used: int = Field(description="Bytes in use on the machine, or by the node if it has a limit.")
+    memory_total: int = Field(description="Total bytes of the machine, or the node's limit.")
+    network: float | None = Field(
+        description="Network traffic of the machine in bytes per second, in and out."
+    )
+    delay: float = Field(description="Maximum event loop lag in seconds.")
     uptime: float = Field(description="Seconds.")
-    processes: int = Field(description="Processes in all its sandboxes.")
+    processes: int = Field(description="Number of processes in all of the node's sandboxes.")
     sandboxes: int = Field(description="Number of measured sandboxes.")
 
     @classmethod
@@ -42,9 +44,9 @@ class NodeSample(Result):
 
 
 class NodeQuery(Params):
-    """Which nodes are wanted."""
+    """Filters for nodes."""
 
-    node: str | None = Field(None, max_length=63, description="Only this one.")
+    node: str | None = Field(None, max_length=63, description="Only this node.")
 
 
 class Newest(Result):
@@ -67,7 +69,7 @@ async def cluster_metrics(cluster: AwaitedCluster, params: NodeQuery) -> Newest:
 
 
 class HistoryQuery(NodeQuery):
-    """Which samples are wanted."""
+    """Filters for samples."""
 
     since: float = Field(0.0, ge=0, description="Only samples after this Unix time, for polling clients.")
     limit: int = Field(
@@ -83,7 +85,7 @@ class History(Result):
 
 @operation("GET", "/distributed/metrics/history", access="read", timeout=30.0, errors=[UnknownNode])
 async def metrics_history(cluster: AwaitedCluster, params: HistoryQuery) -> History:
-    """Return the samples of each node that are kept: the newest 100, unless the settings say otherwise."""
+    """Return the retained samples of each node: by default the newest 100."""
     await known_node(cluster, params.node)
     return History(
         nodes={
@@ -106,21 +108,21 @@ class Health(Result):
     score: int | None = Field(description="The cluster's score; null if nothing was measured.")
     why: str = Field(description="The reason for that score.")
     nodes: list[Score]
-    sandboxes: list[Score] = Field(description="Those below 100, the worst first, 100 at most.")
+    sandboxes: list[Score] = Field(description="Up to 100 sandboxes that score below 100, worst first.")
     sandboxes_well: int = Field(description="Number of sandboxes with a score of 100.")
     sandboxes_unknown: int = Field(
-        description="Number of sandboxes without a score, as they were not measured yet."
+        description="Number of sandboxes that have no score because they have not been measured yet."
     )
-    advice: list[str] = Field(description="Advice, at most 100 items, the most urgent first.")
+    advice: list[str] = Field(description="Up to 100 recommendations, most urgent first.")
 
 
 @operation("GET", "/distributed/cluster/health", access="read", timeout=30.0)
 async def cluster_health(cluster: AwaitedCluster, params: NoParams) -> Health:
     """Score the health of the cluster, from 0 to 100.
 
-    A figure scores 100 up to half of its limit, 50 at its limit, and 0 when the resource is full. A node or a sandbox
-    has the score of its worst figure. The cluster has the mean score of its nodes, or that of its sandboxes if it is
-    lower; without a quorum it scores 0. CPU use is the median of 5 samples; with fewer samples it has no score.
+    A metric scores 100 up to half of its limit, 50 at its limit, and 0 when the resource is exhausted. A node or a
+    sandbox gets the score of its worst metric. The cluster gets the mean score of its nodes or of its sandboxes,
+    whichever is lower, and 0 without a quorum. CPU use is the median of 5 samples, and is not scored with fewer.
     """
     scored = await cluster.health()
     known = [one for one in scored.sandboxes if one.score is not None]
@@ -139,11 +141,11 @@ async def cluster_health(cluster: AwaitedCluster, params: NoParams) -> Health:
 
 
 class BottleneckList(Result):
-    """Overloaded resources, the worst first."""
+    """Overloaded resources, worst first."""
 
     bottlenecks: list[Resource]
-    judged: int = Field(description="Number of judged resources.")
-    unjudged: int = Field(description="Number of others: with fewer than 5 samples, or without a limit.")
+    judged: int = Field(description="Number of resources evaluated.")
+    unjudged: int = Field(description="Number of resources skipped: fewer than 5 samples, or no limit.")
 
 
 @operation("GET", "/distributed/cluster/bottlenecks", access="read", timeout=30.0)
@@ -160,7 +162,7 @@ async def find_bottlenecks(cluster: AwaitedCluster, params: NoParams) -> Bottlen
 
 @immutable
 class AnomalyRow(Anomaly):
-    """An anomaly, with its figure."""
+    """An anomaly in one metric."""
 
     of: Literal["node", "sandbox"]
     name: str
@@ -168,15 +170,15 @@ class AnomalyRow(Anomaly):
 
 
 class AnomalyList(Result):
-    """Figures that have changed abnormally."""
+    """Metrics that have changed abnormally."""
 
     anomalies: list[AnomalyRow]
-    judged: int = Field(description="Number of figures with enough samples.")
+    judged: int = Field(description="Number of metrics with enough samples.")
     too_few: list[str] = Field(
-        description="Nodes, then sandboxes, with too few samples of a figure; at most 100."
+        description="Up to 100 nodes, then sandboxes, that have too few samples of a metric."
     )
-    too_few_total: int = Field(description="Total number of these.")
-    needed: int = Field(description="Number of samples that a figure needs; one is taken every 2 s.")
+    too_few_total: int = Field(description="Total number of nodes and sandboxes with too few samples.")
+    needed: int = Field(description="Number of samples required per metric; one is taken every 2 s.")
 
 
 #: Minimum change of each figure for an anomaly.
@@ -208,11 +210,11 @@ def series_of(metrics: dict[str, list[dict[str, Any]]], where: dict[str, str | N
 
 @operation("GET", "/distributed/cluster/anomalies", access="read", timeout=30.0)
 async def find_anomalies(cluster: AwaitedCluster, params: NoParams) -> AnomalyList:
-    """Find figures that have jumped or are drifting, compared with their own earlier samples.
+    """Detect spikes and drift in metrics, relative to their own earlier samples.
 
-    A jump: one of the newest 5 samples has a modified z-score above 3.5 against those before it (Iglewicz and Hoaglin,
-    1993). A drift: the exponentially weighted moving average of the newer half leaves the 3-sigma limits of the older
-    half (Roberts, 1959). Figures with fewer than 40 samples are not judged.
+    A spike: one of the newest 5 samples has a modified z-score above 3.5 against the earlier samples (Iglewicz and
+    Hoaglin, 1993). Drift: the exponentially weighted moving average of the newer half leaves the 3-sigma limits of the
+    older half (Roberts, 1959). Metrics with fewer than 40 samples are skipped.
     """
     where = {info.id: info.node for info in await cluster.sandboxes(status="running")}
     metrics = await cluster.metrics()
@@ -240,17 +242,17 @@ async def find_anomalies(cluster: AwaitedCluster, params: NoParams) -> AnomalyLi
 
 
 class AlertQuery(Page):
-    """Which alerts are wanted."""
+    """Filters for alerts."""
 
     state: AlertState | None = None
     rule: Rule | None = None
     severity: Severity | None = None
-    node: str | None = Field(None, max_length=63, description="Only those of this node.")
-    sandbox: str | None = Field(None, max_length=63, description="Only those of this sandbox.")
+    node: str | None = Field(None, max_length=63, description="Only alerts about this node.")
+    sandbox: str | None = Field(None, max_length=63, description="Only alerts about this sandbox.")
 
 
 class AlertList(Result):
-    """Alerts, sorted by the time when their cause began."""
+    """Alerts, sorted by when their cause began."""
 
     alerts: list[Alert]
     total: Total
@@ -260,12 +262,12 @@ class AlertList(Result):
 
 @operation("GET", "/distributed/alerts", access="read", timeout=30.0)
 async def list_alerts(cluster: AwaitedCluster, params: AlertQuery) -> AlertList:
-    """List the present alerts, and the newest resolved ones.
+    """List the active alerts and the most recently resolved ones.
 
     Rules: ``node_failure``, ``resource_exhaustion``, ``sandbox_failure``, ``flapping``, ``unsaved_state``,
-    ``lost_state``. An alert is pending until its cause has lasted for the delay of its rule, then firing; it is
-    resolved when the cause has ended. The rules are evaluated when something happens, and every 30 s. For live alerts,
-    use ``events/stream?kind=alert_firing``.
+    ``lost_state``. An alert is pending until its cause has lasted for the rule's delay, then it fires; it is resolved
+    once the cause is gone. The rules are evaluated on cluster events, and every 30 s. For live alerts, use
+    ``events/stream?kind=alert_firing``.
     """
     known: list[Alert] = await cluster.alerts()
     only = params.model_dump(include={"state", "rule", "severity", "node", "sandbox"}, exclude_none=True)
@@ -280,7 +282,7 @@ class Acknowledgement(Params):
 
     id: str = Field(min_length=1, max_length=100, description="The id of the alert.")
     by: str = Field(min_length=1, max_length=100, description="Who acknowledges it.")
-    note: str | None = Field(None, max_length=500, description="What is being done.")
+    note: str | None = Field(None, max_length=500, description="A note on what is being done about it.")
 
 
 class AlertResult(Result):

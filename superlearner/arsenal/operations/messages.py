@@ -24,13 +24,13 @@ class Message(OneProcess):
         "call",
         description="call: for handle_call, returns the reply; cast: for handle_cast; send: for handle_info.",
     )
-    timeout: float = Field(5.0, ge=0.01, le=60, description="Seconds until a call counts as failed.")
+    timeout: float = Field(5.0, ge=0.01, le=60, description="Timeout of a call in seconds.")
     request_id: str | None = Field(
         None,
         min_length=1,
         max_length=200,
-        description="For a call: an id of your own. The request then takes effect once, however often it is sent, and "
-        "is sent again if its node is lost.",
+        description="For a call: a unique id that you choose. The request then takes effect once, however often it is "
+        "sent, and is retried if its node is lost.",
     )
     plain: bool = Field(
         False, description='Whether to send the message unconverted, so that {"tuple": [...]} is an object.'
@@ -43,7 +43,7 @@ class Sent(Result):
     form: str
     reply: Any = Field(description=f"The reply to a call. {TOLD} Null for other forms.")
     in_words: list[str] = Field(
-        description="Places in the reply that were converted to text, such as $.log[0]; $ is the whole reply."
+        description="Paths in the reply that were converted to strings, such as $.log[0]; $ is the whole reply."
     )
 
 
@@ -80,7 +80,7 @@ class State(Result):
 
     value: Any = Field(description=TOLD)
     in_words: list[str] = Field(
-        description="Places that were converted to text, such as $.log[0]; if empty, the value can be sent back."
+        description="Paths that were converted to strings, such as $.log[0]; if empty, the value can be sent back."
     )
 
 
@@ -92,7 +92,7 @@ class State(Result):
     errors=[*PROCESS_ERRORS, *VALUE_ERRORS, Unsupported],
 )
 async def get_process_state(cluster: AwaitedCluster, params: OneProcess) -> State:
-    """Return a copy of a process's state; also while it is suspended."""
+    """Return a copy of a process's state, even while it is suspended."""
     return _state(await cluster.sandbox(params.id).get_state(params.process))
 
 

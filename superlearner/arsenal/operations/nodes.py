@@ -25,10 +25,10 @@ class NodeResult(Result):
 
 
 class NodeQuery(Page):
-    """Which nodes are wanted."""
+    """Filters for nodes."""
 
-    status: NodeStatus | None = Field(None, description="Only those of this status.")
-    health: Health | None = Field(None, description="Only those of this health.")
+    status: NodeStatus | None = Field(None, description="Only nodes with this status.")
+    health: Health | None = Field(None, description="Only nodes with this health.")
 
 
 class NodeList(Result):
@@ -74,9 +74,11 @@ async def known_node(cluster: AwaitedCluster, name: str | None) -> None:
 class NewNode(OneNode):
     """A node to start."""
 
-    name: str = Field(description="Its name in the cluster.", min_length=1, max_length=63, pattern=NAME)
+    name: str = Field(
+        description="The node's name in the cluster.", min_length=1, max_length=63, pattern=NAME
+    )
     labels: Labels = Field(
-        default_factory=dict, description="Its labels, for the node_selector of sandboxes."
+        default_factory=dict, description="Labels for the node_selector of sandboxes to match."
     )
 
 
@@ -96,10 +98,10 @@ class AddedNode(NodeResult):
     errors={InvalidSpec: 409, StartFailed: None, Unsupported: None},
 )
 async def add_node(cluster: AwaitedCluster, params: NewNode) -> AddedNode:
-    """Start another node of a local cluster; returns when it has joined.
+    """Add a node to a local cluster; returns once it has joined.
 
-    In clusters whose nodes are managed by others, such as Kubernetes or a job queue, this is refused: add the node
-    there.
+    This is refused if another system, such as Kubernetes or a job queue, manages the nodes: add the node there
+    instead.
     """
     info = await cluster.add_node(params.name, params.labels)
     return AddedNode(name=info.name, node=NodeRow.of(info))
@@ -121,7 +123,7 @@ class Drained(Result):
     errors=[UnknownNode, NoQuorum, DrainFailed],
 )
 async def drain_node(cluster: AwaitedCluster, params: OneNode) -> Drained:
-    """Migrate all sandboxes away from a node, then stop the node for good."""
+    """Migrate all sandboxes off a node, then stop the node permanently."""
     return Drained(name=params.name, moved=await cluster.drain(params.name))
 
 
@@ -134,9 +136,9 @@ async def drain_node(cluster: AwaitedCluster, params: OneNode) -> Drained:
     errors=[UnknownNode, Unsupported],
 )
 async def remove_node(cluster: AwaitedCluster, params: OneNode) -> None:
-    """Stop a node of a local cluster for good, without draining it.
+    """Stop a node of a local cluster permanently, without draining it.
 
-    Its sandboxes are saved and start again on other nodes, while their callers wait. A call that needs more than 2 s is
-    broken off; `drain_node` waits for it.
+    Its sandboxes are checkpointed and restart on other nodes while their callers wait. A call that takes more than 2 s
+    is aborted; `drain_node` waits for it instead.
     """
     await cluster.remove_node(params.name)

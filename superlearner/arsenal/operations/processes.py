@@ -38,13 +38,15 @@ from superlearner.otp._pid import Pid
 
 
 class ProcessQuery(Page):
-    """Which processes are wanted."""
+    """Filters for processes."""
 
-    node: str | None = Field(None, max_length=63, description="Only those on this node.")
-    sandbox: str | None = Field(None, max_length=63, description="Only those of this sandbox.")
-    type: Literal["worker", "supervisor", "task"] | None = Field(None, description="Only those of this type.")
+    node: str | None = Field(None, max_length=63, description="Only processes on this node.")
+    sandbox: str | None = Field(None, max_length=63, description="Only processes in this sandbox.")
+    type: Literal["worker", "supervisor", "task"] | None = Field(
+        None, description="Only processes of this type."
+    )
     sort: Literal["pid", "mailbox", "messages", "restarts"] = Field(
-        "pid", description="By sandbox and pid, or by this number, highest first."
+        "pid", description="Sort by sandbox and pid, or by this counter in descending order."
     )
     details: bool = Field(False, description="Whether to include paths, links, monitors and children.")
 
@@ -64,7 +66,7 @@ class ProcessList(Surveyed):
 async def list_processes(cluster: AwaitedCluster, params: ProcessQuery) -> ProcessList:
     """List the processes in all sandboxes of all nodes.
 
-    All nodes and sandboxes are queried at the same time. Those that do not respond within 3 s are listed as failures.
+    All nodes and sandboxes are queried concurrently. Those that do not respond within 3 s are listed as failures.
     """
     survey = await survey_sandboxes(
         cluster, lambda sandbox: sandbox.processes(), node=params.node, sandbox=params.sandbox
@@ -121,7 +123,9 @@ class ProcessKeys(OneProcess):
 class ProcessFacts(Result):
     """The details of one process."""
 
-    process: dict[str, Any] = Field(description="By key, as in the list of processes and its details.")
+    process: dict[str, Any] = Field(
+        description="The requested keys, named as in the process list and its details."
+    )
 
 
 @operation(
@@ -147,7 +151,7 @@ class Termination(Params):
 
     node: str = Field(max_length=63, description="The node of its sandbox.")
     pid: str = Field(
-        max_length=300, description="Its pid, such as <alpha.shop.3>; the brackets may be left out."
+        max_length=300, description="The pid, such as <alpha.shop.3>; the angle brackets are optional."
     )
     reason: str = Field(
         "kill",
@@ -155,7 +159,7 @@ class Termination(Params):
         max_length=200,
         description='The exit reason. "kill" cannot be trapped, and others see it as "killed".',
     )
-    timeout: float = Field(5.0, ge=0.01, le=30, description="Seconds to wait for its end.")
+    timeout: float = Field(5.0, ge=0.01, le=30, description="Seconds to wait for the process to exit.")
 
 
 class Terminated(Result):
@@ -165,7 +169,7 @@ class Terminated(Result):
     pid: str
     node: str
     reason: str = Field(description="Its actual exit reason.")
-    timestamp: float = Field(description="When its end was detected: Unix time in seconds.")
+    timestamp: float = Field(description="When the exit was detected, as Unix time in seconds.")
 
 
 @operation(
@@ -177,7 +181,7 @@ class Terminated(Result):
     errors=[UnknownNode, NodeNotAvailable, ProcessNotFound, NotEnded, CallTimeout, NoConnection, StaleEpoch],
 )
 async def terminate_process(cluster: AwaitedCluster, params: Termination) -> Terminated:
-    """Terminate one process; returns when it has ended. Its supervisor decides about a restart."""
+    """Terminate one process; returns once it has exited. Its supervisor decides whether to restart it."""
     text = params.pid if params.pid.startswith("<") else f"<{params.pid}>"
     try:
         pid = Pid(text)

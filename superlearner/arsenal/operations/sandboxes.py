@@ -55,10 +55,10 @@ class SandboxResult(Result):
 
 
 class SandboxQuery(Page):
-    """Which sandboxes are wanted."""
+    """Filters for sandboxes."""
 
-    node: str | None = Field(None, max_length=63, description="Only those on this node.")
-    status: SandboxStatus | None = Field(None, description="Only those of this status.")
+    node: str | None = Field(None, max_length=63, description="Only sandboxes on this node.")
+    status: SandboxStatus | None = Field(None, description="Only sandboxes with this status.")
     group: str | None = Field(None, max_length=63, description="Only the members of this group.")
 
 
@@ -86,8 +86,8 @@ class SandboxList(Result):
 async def list_sandboxes(cluster: AwaitedCluster, params: SandboxQuery) -> SandboxList:
     """List the sandboxes of all nodes.
 
-    Every node is asked for its sandboxes. Nodes that do not respond in time are listed under `failures`; their
-    sandboxes are listed according to the registry.
+    Every node is queried for its sandboxes. Nodes that do not respond in time are listed under `failures`; their
+    sandboxes are taken from the registry.
     """
     survey, infos = await asyncio.gather(
         cluster.survey(NODE_TIMEOUT), cluster.sandboxes(params.node, params.status)
@@ -118,15 +118,15 @@ async def get_sandbox(cluster: AwaitedCluster, params: OneSandbox) -> SandboxRes
 
 
 class Logs(Result):
-    """The newest output of a sandbox."""
+    """The recent output of a sandbox."""
 
     id: str
     text: str
-    bytes: int = Field(description="Size of the kept output; at most the newest 64 KiB.")
+    bytes: int = Field(description="Size of the retained output; at most the last 64 KiB.")
 
 
 class LogQuery(OneSandbox):
-    """How much is wanted."""
+    """How much output to return."""
 
     lines: int = Field(1000, ge=1, le=10_000, description="Maximum number of lines; the newest are returned.")
 
@@ -139,7 +139,7 @@ class LogQuery(OneSandbox):
     errors=[NoSandbox, SandboxFailed, NoConnection],
 )
 async def get_sandbox_logs(cluster: AwaitedCluster, params: LogQuery) -> Logs:
-    """Return the newest output of a sandbox, from standard output and standard error."""
+    """Return the recent standard output and standard error of a sandbox."""
     text = await cluster.sandbox(params.id).logs()
     return Logs(
         id=params.id, text="".join(text.splitlines(keepends=True)[-params.lines :]), bytes=len(text.encode())
@@ -152,10 +152,12 @@ class Sample(Result):
     at: float = Field(description="Unix time in seconds.")
     node: str
     memory: int | None = Field(description="Bytes.")
-    cpu: float | None = Field(description="Share of one core; null in a sandbox's first sample.")
+    cpu: float | None = Field(description="Fraction of one CPU core; null in a sandbox's first sample.")
     responsive: bool | None
-    calls: float | None = Field(description="Answered calls per second.")
-    latency: float | None = Field(description="Seconds that the slowest of them took; null: there was none.")
+    calls: float | None = Field(description="Calls completed per second.")
+    latency: float | None = Field(
+        description="Duration of the slowest call in seconds; null if there was no call."
+    )
 
 
 class SandboxMetrics(Result):
@@ -166,14 +168,14 @@ class SandboxMetrics(Result):
 
 
 class MetricsQuery(OneSandbox):
-    """Which samples are wanted."""
+    """Filters for samples."""
 
     since: float = Field(0.0, ge=0, description="Only samples after this Unix time, for polling clients.")
 
 
 @operation("GET", "/distributed/sandboxes/{id}/metrics", access="read", timeout=30.0, errors=[NoSandbox])
 async def get_sandbox_metrics(cluster: AwaitedCluster, params: MetricsQuery) -> SandboxMetrics:
-    """Return the samples of a sandbox: one every 2 s, the newest 100 of each node."""
+    """Return the samples of a sandbox: one every 2 s, from the newest 100 of each node."""
     await cluster.sandbox(params.id).info()
     found = [
         Sample(
@@ -203,8 +205,8 @@ Bytes = Size | SizeText
 class ResourceParams(Params):
     """The resources of one sandbox; all limits are enforced."""
 
-    memory: Bytes | None = Field(None, description='Bytes, or text such as "64 MiB".')
-    cpu: float = Field(0.1, ge=0, le=10_000, description="Share of one core that placement reserves for it.")
+    memory: Bytes | None = Field(None, description='Bytes, or a string such as "64 MiB".')
+    cpu: float = Field(0.1, ge=0, le=10_000, description="Fraction of one CPU core that placement reserves.")
     cpu_time: float | None = Field(None, ge=0.1, description="Maximum CPU time in seconds.")
     wall_clock: float | None = Field(None, ge=0.1, description="Maximum lifetime in seconds.")
     open_files: int = Field(256, ge=32, le=1_000_000)
@@ -212,13 +214,13 @@ class ResourceParams(Params):
         512,
         ge=0,
         le=1_000_000,
-        description="Maximum number of OS processes and threads, without the main thread.",
+        description="Maximum number of OS processes and threads, excluding the main thread.",
     )
     disk: Bytes | None = Field(None, description="Maximum size of its temporary directory and of each file.")
 
 
 class CheckpointParams(Params):
-    """When checkpoints are taken, and where copies are stored."""
+    """When checkpoints are taken, and how they are replicated."""
 
     model_config = ConfigDict(
         json_schema_extra={
@@ -227,15 +229,17 @@ class CheckpointParams(Params):
         }
     )
 
-    every: float | None = Field(1.0, ge=0.05, le=86_400, description="Interval in seconds; null: none.")
+    every: float | None = Field(
+        1.0, ge=0.05, le=86_400, description="Interval in seconds; null: no periodic checkpoints."
+    )
     messages: int | None = Field(
         None, ge=1, le=10**9, description="Number of messages between checkpoints; null: no limit."
     )
-    copies: int = Field(2, ge=0, le=100, description="Number of other nodes with a copy.")
+    copies: int = Field(2, ge=0, le=100, description="Number of replicas on other nodes.")
     keep: int = Field(3, ge=1, le=100, description="Number of checkpoints kept on each node.")
     durability: Literal["interval", "reply"] = "interval"
     fsync: bool = Field(
-        default=False, description='Sync to disk before each reply; needs durability "reply".'
+        default=False, description='Sync to disk before each reply; requires durability "reply".'
     )
 
     @model_validator(mode="after")
@@ -249,12 +253,12 @@ _WORD = "[A-Za-z_][A-Za-z0-9_]*"
 
 
 class Application(Params):
-    """The application of a sandbox, given by its import path: requests contain no code."""
+    """The application of a sandbox, identified by import path, because requests never contain code."""
 
     application: str = Field(
         max_length=500,
         pattern=rf"^{_WORD}(\.{_WORD})*:{_WORD}(\.{_WORD})*$",
-        description='Its import path on the node, such as "package.module:name": a supervisor spec, or a '
+        description='The import path on the node, such as "package.module:name": a supervisor spec, or a '
         "GenServer or Supervisor class.",
     )
     arguments: list[Any] = Field(
@@ -269,34 +273,36 @@ Labels = Annotated[dict[Word, Word], Field(max_length=50)]
 class NewSandbox(Application):
     """A sandbox to create."""
 
-    id: str = Field(description="Its name in the cluster.", min_length=1, max_length=63, pattern=NAME)
+    id: str = Field(
+        description="The sandbox's unique name in the cluster.", min_length=1, max_length=63, pattern=NAME
+    )
     node: str = Field("auto", max_length=63, pattern=NAME, description='"auto", or the name of a node.')
     placement: PlacementStrategy = Field("least_loaded", description='The strategy for "auto".')
-    resources: ResourceParams = Field(default_factory=ResourceParams, description="Its resource limits.")
+    resources: ResourceParams = Field(default_factory=ResourceParams, description="Resource limits.")
     checkpoint: CheckpointParams = Field(
         default_factory=CheckpointParams, description="When checkpoints are taken."
     )
-    restart: Restart = Field("permanent", description="When it is restarted after its end.")
+    restart: Restart = Field("permanent", description="Which exits cause a restart.")
     max_restarts: int = Field(
         3, ge=0, le=1000, description="Maximum restarts on one node within `max_seconds`."
     )
     max_seconds: float = Field(
         5.0, ge=0.1, le=86_400, description="The period for `max_restarts` in seconds."
     )
-    start_timeout: float = Field(30.0, ge=0.1, le=50.0, description="Timeout of the start in seconds.")
-    shutdown: float = Field(5.0, ge=0.01, le=30.0, description="Seconds to stop in an orderly way.")
+    start_timeout: float = Field(30.0, ge=0.1, le=50.0, description="Start timeout in seconds.")
+    shutdown: float = Field(5.0, ge=0.01, le=30.0, description="Seconds allowed for a graceful shutdown.")
     labels: Labels = Field(
-        default_factory=dict, description="Its labels, for the anti_affinity of other sandboxes."
+        default_factory=dict, description="Labels for the anti_affinity of other sandboxes to match."
     )
     node_selector: Labels = Field(default_factory=dict, description="Labels that its node must have.")
     anti_affinity: Labels = Field(
-        default_factory=dict, description="It is not placed on nodes with sandboxes that have these labels."
+        default_factory=dict, description="Avoid nodes that run sandboxes with these labels."
     )
     group: str | None = Field(
         None, max_length=63, pattern=NAME, description="An existing group that supervises it."
     )
     on_unresponsive: Literal["report", "restart"] = Field(
-        "report", description="The action when it does not respond."
+        "report", description="What to do when the sandbox stops responding."
     )
     unresponsive_after: float = Field(
         5.0, ge=0.5, le=3600, description="Seconds without a response before this action."
@@ -324,7 +330,7 @@ async def create(cluster: AwaitedCluster, wanted: NewSandbox) -> SandboxRow:
 
 
 class Created(Result):
-    """A new sandbox that runs."""
+    """A newly started sandbox."""
 
     id: str
     sandbox: SandboxRow
@@ -339,7 +345,7 @@ class Created(Result):
     creates="/distributed/sandboxes/{id}",
 )
 async def create_sandbox(cluster: AwaitedCluster, params: NewSandbox) -> Created:
-    """Start an application in a new sandbox; returns when it runs."""
+    """Start an application in a new sandbox; returns once it is running."""
     return Created(id=params.id, sandbox=await create(cluster, params))
 
 
@@ -352,7 +358,7 @@ async def create_sandbox(cluster: AwaitedCluster, params: NewSandbox) -> Created
     errors=[NoSandbox, NoQuorum],
 )
 async def destroy_sandbox(cluster: AwaitedCluster, params: OneSandbox) -> None:
-    """Stop a sandbox for good and delete its checkpoints; returns when nothing of it is left."""
+    """Stop a sandbox permanently and delete its checkpoints; returns once cleanup is complete."""
     await cluster.destroy_sandbox(params.id)
 
 
@@ -367,7 +373,7 @@ async def destroy_sandbox(cluster: AwaitedCluster, params: OneSandbox) -> None:
     errors=[NoSandbox, SandboxFailed, StartFailed, NoPlacement, NoQuorum],
 )
 async def restart_sandbox(cluster: AwaitedCluster, params: OneSandbox) -> SandboxResult:
-    """Restart a sandbox's OS process from its newest checkpoint, also after the sandbox has failed."""
+    """Restart a sandbox's OS process from its newest checkpoint, even if the sandbox has failed."""
     return SandboxResult(sandbox=SandboxRow.of(await cluster.restart_sandbox(params.id)))
 
 
@@ -391,7 +397,7 @@ async def reset_sandbox(cluster: AwaitedCluster, params: OneSandbox) -> SandboxR
 
 
 class MoveParams(OneSandbox):
-    """Where a sandbox is to go."""
+    """The destination of a migration."""
 
     node: str = Field("auto", max_length=63, description='"auto", or the name of a node.')
 
@@ -410,7 +416,7 @@ class MoveResult(Result):
     errors=[NoSandbox, SandboxFailed, UnknownNode, MoveFailed, NoPlacement, NoQuorum],
 )
 async def migrate_sandbox(cluster: AwaitedCluster, params: MoveParams) -> MoveResult:
-    """Migrate a sandbox with its state to another node; after a failure it continues where it was."""
+    """Migrate a sandbox with its state to another node; on failure it keeps running on its current node."""
     return MoveResult(migration=await cluster.migrate_sandbox(params.id, node=params.node))
 
 
@@ -421,10 +427,10 @@ class CheckpointResult(Result):
     epoch: int
     seq: int
     size: int = Field(description="Bytes.")
-    nodes: list[str] = Field(description="Nodes with a copy.")
+    nodes: list[str] = Field(description="Nodes that hold a replica.")
     incomplete: str | None = Field(None, description="Which state could not be saved, and why.")
     trouble: str | None = Field(
-        None, description="Why it is missing in the state directory, or on all other nodes."
+        None, description="Why the checkpoint is missing from the state directory, or from all other nodes."
     )
 
 
@@ -439,7 +445,7 @@ _ALIVE = (NoSandbox, SandboxFailed, SandboxDown, NoConnection)
     errors=[*_ALIVE, CheckpointFailed],
 )
 async def checkpoint_sandbox(cluster: AwaitedCluster, params: OneSandbox) -> CheckpointResult:
-    """Take a checkpoint of a sandbox now; returns when it is stored."""
+    """Take a checkpoint of a sandbox now; returns once it is stored."""
     stored = await cluster.sandbox(params.id).checkpoint()
     return CheckpointResult(id=params.id, **stored)
 
@@ -483,9 +489,9 @@ class RestoreParams(OneSandbox):
     errors=[*_ALIVE, CheckpointFailed, StartFailed],
 )
 async def restore_sandbox(cluster: AwaitedCluster, params: RestoreParams) -> CheckpointResult:
-    """Restore a checkpoint: the sandbox's OS process restarts with the states in it.
+    """Restart a sandbox's OS process from an earlier checkpoint.
 
-    If the sandbox responds, its present state is saved as a checkpoint first. Returns the new checkpoint, which the
+    If the sandbox responds, its current state is saved as a checkpoint first. Returns the new checkpoint, which the
     next restart will use.
     """
     stored = await cluster.sandbox(params.id).restore(params.epoch, params.seq)
@@ -522,11 +528,11 @@ async def _versions(cluster: AwaitedCluster, id: str) -> VersionList:
     errors={**dict.fromkeys([*_ALIVE, ReloadFailed]), InvalidSpec: 409},
 )
 async def reload_sandbox(cluster: AwaitedCluster, params: ReloadParams) -> VersionList:
-    """Run a new version of the application with the present states; after a failure, the old version continues.
+    """Load a new version of the application, keeping process states; on failure the old version keeps running.
 
     A sandbox imports each module once, so a new version needs a module or a name of its own.
 
-    Processes that the new version lacks end; `roll_back_sandbox` starts them again with their states.
+    Processes missing from the new version are stopped; `roll_back_sandbox` restarts them with their states.
     """
     await cluster.sandbox(params.id).reload(ByPath(params.application, tuple(params.arguments)))
     return await _versions(cluster, params.id)
@@ -534,12 +540,12 @@ async def reload_sandbox(cluster: AwaitedCluster, params: ReloadParams) -> Versi
 
 @operation("GET", "/distributed/sandboxes/{id}/versions", access="read", timeout=30.0, errors=[NoSandbox])
 async def list_versions(cluster: AwaitedCluster, params: OneSandbox) -> VersionList:
-    """List the newest 10 versions of a sandbox's application since it, or the control plane, was started."""
+    """List the last 10 versions of a sandbox's application since the sandbox or the control plane started."""
     return await _versions(cluster, params.id)
 
 
 class RollBackParams(OneSandbox):
-    """Which version is wanted."""
+    """The version to roll back to."""
 
     version: int | None = Field(
         None, ge=1, le=2**53, description="The number of the version; null: the previous one."
@@ -555,9 +561,9 @@ class RollBackParams(OneSandbox):
     errors={**dict.fromkeys([*_ALIVE, ReloadFailed]), InvalidSpec: 409},
 )
 async def roll_back_sandbox(cluster: AwaitedCluster, params: RollBackParams) -> VersionList:
-    """Run an earlier version of the application with the present states.
+    """Roll back to an earlier version of the application, keeping process states.
 
-    It is refused if a `code_change` has converted a state and the earlier class has none to convert it back.
+    Refused if `code_change` has converted a state and the earlier class has no `code_change` to convert it back.
     """
     await cluster.sandbox(params.id).roll_back(params.version)
     return await _versions(cluster, params.id)

@@ -27,11 +27,11 @@ SUPERVISOR_ERRORS = (*PROCESS_ERRORS, Unsupported)
 
 
 class SupervisorQuery(Page):
-    """Which supervisors are wanted."""
+    """Filters for supervisors."""
 
-    node: str | None = Field(None, max_length=63, description="Only those on this node.")
-    sandbox: str | None = Field(None, max_length=63, description="Only those of this sandbox.")
-    paused: bool | None = Field(None, description="Only paused supervisors, or only others.")
+    node: str | None = Field(None, max_length=63, description="Only supervisors on this node.")
+    sandbox: str | None = Field(None, max_length=63, description="Only supervisors in this sandbox.")
+    paused: bool | None = Field(None, description="True: only paused supervisors; false: only unpaused ones.")
 
 
 class SupervisorList(Surveyed):
@@ -46,7 +46,7 @@ class SupervisorList(Surveyed):
 async def list_supervisors(cluster: AwaitedCluster, params: SupervisorQuery) -> SupervisorList:
     """List the supervisors in all sandboxes of all nodes, by sandbox and path in the tree.
 
-    All nodes and sandboxes are queried at the same time. Those that do not respond within 3 s are listed as failures.
+    All nodes and sandboxes are queried concurrently. Those that do not respond within 3 s are listed as failures.
     """
     survey = await survey_sandboxes(
         cluster, lambda sandbox: sandbox.processes(), node=params.node, sandbox=params.sandbox
@@ -70,7 +70,7 @@ class Tree(Result):
     """A supervision tree."""
 
     id: str
-    total: int = Field(description="Number of processes, including those that do not run.")
+    total: int = Field(description="Number of processes, including those that are not running.")
     root: TreeNode
 
 
@@ -121,7 +121,7 @@ class ChildRow(Result):
     """One child."""
 
     id: str
-    pid: str | None = Field(description="Null while it does not run.")
+    pid: str | None = Field(description="Null while the child is not running.")
     type: Literal["worker", "supervisor"]
     status: str
 
@@ -132,9 +132,9 @@ class ChildRow(Result):
 
 
 class Counts(Result):
-    """The numbers of children."""
+    """Child counts."""
 
-    specs: int = Field(description="Number of children, including those that do not run.")
+    specs: int = Field(description="Number of children, including those that are not running.")
     active: int = Field(description="Number of running children.")
     supervisors: int
     workers: int
@@ -183,8 +183,8 @@ class Changed(Result):
 async def change_supervisor(cluster: AwaitedCluster, params: Options) -> Changed:
     """Change the strategy or the restart intensity of a running supervisor, from its next decision on.
 
-    Checkpoints contain the change, so it survives a restart of the sandbox, a migration and a fail-over. If the
-    supervisor is restarted by its own supervisor, it has the options of its spec again; after a reload, those of the
+    Checkpoints include the change, so it survives a sandbox restart, a migration and a failover. If the supervisor is
+    restarted by its own supervisor, it reverts to the options in its spec; after a reload, it uses the options of the
     new version. Earlier restarts still count.
     """
     before = await _row(cluster, params)
@@ -202,10 +202,10 @@ async def change_supervisor(cluster: AwaitedCluster, params: Options) -> Changed
     errors=SUPERVISOR_ERRORS,
 )
 async def pause_supervision(cluster: AwaitedCluster, params: OneSupervisor) -> SupervisorResult:
-    """Pause a supervisor: children that end are not restarted until it is resumed.
+    """Pause a supervisor: children that exit are not restarted until it is resumed.
 
-    It still serves requests and can be stopped. Only the running supervisor knows of the pause: whenever it is started
-    again, by a restart, a migration or a fail-over, all its children start, and the pause is over.
+    It still serves requests and can be stopped. The pause is not checkpointed: after a restart, a migration or a
+    failover, the supervisor is no longer paused and starts all its children.
     """
     await cluster.sandbox(params.id).pause_supervision(params.supervisor)
     return await _row(cluster, params)
@@ -214,7 +214,7 @@ async def pause_supervision(cluster: AwaitedCluster, params: OneSupervisor) -> S
 class Resumed(Result):
     """A supervisor that was resumed."""
 
-    decides_on: list[str] = Field(description="Children that ended during the pause, in start order.")
+    decides_on: list[str] = Field(description="Children that exited during the pause, in start order.")
     children: list[ChildRow] | None = Field(
         description="Its children afterwards; null if it has given up, or has not finished yet."
     )
@@ -228,9 +228,9 @@ class Resumed(Result):
     errors=SUPERVISOR_ERRORS,
 )
 async def resume_supervision(cluster: AwaitedCluster, params: OneSupervisor) -> Resumed:
-    """Resume a paused supervisor; it first handles the children that have ended meanwhile.
+    """Resume a paused supervisor; it first handles the children that exited during the pause.
 
-    Each is restarted according to its restart type and the strategy, and counts for the restart intensity now.
+    Each is restarted according to its restart type and the strategy, and counts toward the restart intensity now.
     """
     pid = (await info_of(cluster, params)).pid
     ended = await cluster.sandbox(params.id).resume_supervision(params.supervisor)

@@ -28,7 +28,7 @@ class Begun(Result):
     """A running trace."""
 
     id: str
-    trace: str = Field(description="Its id in the sandbox.")
+    trace: str = Field(description="The trace id, unique within the sandbox.")
 
 
 @operation(
@@ -42,8 +42,8 @@ class Begun(Result):
 async def start_trace(cluster: AwaitedCluster, params: NewTrace) -> Begun:
     """Start recording the messages between the processes of a sandbox.
 
-    The trace ends after its duration, at its limit of events, or with the OS process of the sandbox. A sandbox keeps 8
-    traces; a new one replaces the oldest that has ended.
+    The trace stops after its duration, at its event limit, or when the sandbox's OS process exits. A sandbox keeps 8
+    traces; a new one replaces the oldest finished trace.
     """
     only = params.only or None
     id = await cluster.sandbox(params.id).start_trace(params.duration, params.limit, only)
@@ -53,7 +53,7 @@ async def start_trace(cluster: AwaitedCluster, params: NewTrace) -> Begun:
 class OneTrace(OneSandbox):
     """One trace."""
 
-    trace: str = Field(description="Its id.", min_length=1, max_length=40)
+    trace: str = Field(description="The trace id.", min_length=1, max_length=40)
 
 
 class TraceQuery(OneTrace):
@@ -72,10 +72,10 @@ class TraceTold(Result):
     trace: str
     running: bool = Field(description="Whether it is still recording.")
     began: float = Field(description="Unix time in seconds.")
-    ends: float = Field(description="When it ends or has ended: Unix time in seconds.")
+    ends: float = Field(description="When the trace stops or stopped, as Unix time in seconds.")
     limit: int
     total: int = Field(description="Total number of events.")
-    next: int = Field(description="`since` of the next read.")
+    next: int = Field(description="Pass it as `since` to get the next events.")
     events: list[TraceEvent]
     text: str = Field(description="The events as text, one per line.")
 

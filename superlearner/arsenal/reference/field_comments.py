@@ -14,7 +14,7 @@ def field_comments(kind: type) -> dict[str, str]:
 
     >>> from superlearner.core.info import CheckpointInfo
     >>> field_comments(CheckpointInfo)["nodes"]
-    'The nodes that hold a copy; none: the control plane keeps it until one does.'
+    'The nodes that hold a replica...'
     """
     found: dict[str, str] = {}
     for base in filter(dataclasses.is_dataclass, reversed(kind.__mro__)):

@@ -18,7 +18,7 @@ API_ROOT = "/api/v1"
 JSON = "application/json"
 _REF = "#/components/schemas/{model}"
 WHEN = {
-    304: "Not modified: the ETag is that of the request.",
+    304: "Not modified: the ETag matches If-None-Match.",
     400: "The request cannot be parsed.",
     401: "The caller is not authenticated.",
     403: "The caller lacks the required access, or the request comes from another site.",

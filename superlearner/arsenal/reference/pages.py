@@ -66,10 +66,10 @@ def reference(
         '<!doctype html><html lang="en"><head><meta charset="utf-8"><title>superlearner: the operations</title>'
         '<meta name="viewport" content="width=device-width, initial-scale=1">'
         f"<style>{_STYLE}</style></head><body>"
-        '<a class="skip" href="#operations">To the operations</a><div class="page">'
+        '<a class="skip" href="#operations">Skip to the operations</a><div class="page">'
         '<header class="side"><search class="find" hidden><label for="filter">Filter</label>'
         '<input id="filter" type="search" autocomplete="off" spellcheck="false" aria-describedby="keys count">'
-        '<p id="keys"><kbd>/</kbd> comes here, <kbd>Enter</kbd> opens the first</p>'
+        '<p id="keys"><kbd>/</kbd> to search, <kbd>Enter</kbd> to open the first match</p>'
         '<p id="count" role="status"></p></search>'
         f'<nav class="toc" aria-label="Operations"><ul><li><a href="#start">Before you begin</a></li>{index}</ul>'
         f"</nav></header><main>{_start(base, origin, count, jupyter=jupyter)}"
@@ -91,14 +91,14 @@ def _start(base: str, origin: str, count: int, *, jupyter: bool) -> str:
     if jupyter:
         token = "$JUPYTER_TOKEN"  # noqa: S105 - its name
         vouch = (
-            "A terminal of this JupyterLab knows <code>JUPYTER_TOKEN</code>; elsewhere "
-            "<code>jupyter server list</code> shows the token. It lets one do everything."
+            "Terminals in this JupyterLab have <code>JUPYTER_TOKEN</code> set; elsewhere "
+            "<code>jupyter server list</code> shows the token. It grants full access."
         )
         header = f'AUTH="Authorization: token {token}"'
     else:
         vouch = (
-            "<code>superlearner token list</code> names the tokens of this server; "
-            "<code>superlearner token add NAME --access read</code> makes another."
+            "<code>superlearner token list</code> lists the tokens of this server; "
+            "<code>superlearner token add NAME --access read</code> creates another."
         )
         header = f'AUTH="Authorization: Bearer $({_show("operate")})"'
     levels = "".join(
@@ -113,21 +113,21 @@ def _start(base: str, origin: str, count: int, *, jupyter: bool) -> str:
     )
     return (
         '<section id="start" aria-labelledby="title"><h1 id="title">The operations</h1>'
-        f"<p>{count} operations, each declared once. What follows is made from the declarations, as is "
+        f"<p>{count} operations, each declared once. This page is generated from the declarations, as is "
         f'<a href="{escape(base)}{API_ROOT}/openapi.json">openapi.json</a> (OpenAPI 3.1). Every operation is a route, '
-        "a command and a method in Python; the examples are about a sandbox <code>shop</code> on the nodes "
-        "<code>alpha</code>, <code>beta</code> and <code>gamma</code>, and do the same each way.</p>"
+        "a command and a Python method. The examples use a sandbox <code>shop</code> on the nodes "
+        "<code>alpha</code>, <code>beta</code> and <code>gamma</code>; all forms are equivalent.</p>"
         + _figure("For curl", f'{url}\n{escape(header)}\nJSON="Content-Type: application/json"', made=True)
         + _figure("For Python", "import superlearner as sl\n\ncluster = sl.connect()")
         + f"<p>{vouch} The command <code>superlearner op</code> works on the local cluster, without a token; with "
-        "<code>--url</code> it asks a server.</p>"
-        f'<h2>Access</h2><p>Each operation asks for one of three levels.</p><dl class="facts">{levels}</dl>'
-        '<h2 id="fails">When it fails</h2>'
-        "<p>Every response without success has the same body, <code>{&quot;error&quot;: {…}}</code>, "
-        f'with these fields.</p><dl class="fields">{failure}</dl><h3>Statuses of any operation</h3>'
+        "<code>--url</code> it calls a server.</p>"
+        f'<h2>Access</h2><p>Each operation requires one of three levels.</p><dl class="facts">{levels}</dl>'
+        '<h2 id="fails">Errors</h2>'
+        "<p>Every error response has the same body, <code>{&quot;error&quot;: {…}}</code>, "
+        f'with these fields.</p><dl class="fields">{failure}</dl><h3>Statuses common to all operations</h3>'
         f"<table><tbody>{statuses}</tbody></table>"
-        "<h2>What changes</h2><p>Responses to GET have an ETag: sent as <code>If-None-Match</code>, the response is "
-        "304 while nothing has changed. Events are sent as they happen, from <code>since</code> on, and continue "
+        "<h2>Watching for changes</h2><p>GET responses have an ETag: send it as <code>If-None-Match</code> to get "
+        "304 while nothing has changed. Events are streamed as they happen, after <code>since</code>, and resume "
         "where a client left off.</p>"
         + _figure("curl", 'curl -sSN -H "$AUTH" "$URL/events/stream?kind=sandbox_created"')
         + "</section>"
@@ -187,7 +187,7 @@ def _facts(operation: Operation) -> str:
         "Idempotent": "yes: repeating it has no further effect"
         if operation.idempotent
         else "no: repeating it may repeat the effect",
-        "Dangerous": "yes: asks for <code>confirm</code>" if operation.dangerous else "no",
+        "Dangerous": "yes: requires <code>confirm</code>" if operation.dangerous else "no",
         "Time limit": f"{operation.timeout:g} s",
     }
     return (
@@ -274,7 +274,7 @@ def _failures(operation: Operation) -> str:
     if operation.dangerous:
         failures.append((409, "not_confirmed", "It was not confirmed; nothing was done."))
     if not failures:
-        return '<h4>Failures</h4><p class="none">Only <a href="#fails">those of any operation</a>.</p>'
+        return '<h4>Failures</h4><p class="none">Only <a href="#fails">the common errors</a>.</p>'
     head = "".join(f'<th scope="col">{word}</th>' for word in ("Status", "Code", "What it means"))
     lines = "".join(
         f'<tr><th scope="row">{status}</th><td><code>{code}</code></td><td>{_text(meaning)}</td></tr>'
@@ -282,7 +282,7 @@ def _failures(operation: Operation) -> str:
     )
     return (
         f"<h4>Failures</h4><table><thead><tr>{head}</tr></thead><tbody>{lines}</tbody></table>"
-        '<p class="none">Beside <a href="#fails">those of any operation</a>.</p>'
+        '<p class="none">In addition to <a href="#fails">the common errors</a>.</p>'
     )
 
 

@@ -21,7 +21,7 @@ _WITHOUT = frozenset({"failed", "stopped", "lost"})
 
 
 class SandboxFailure(Result):
-    """One sandbox that did not answer: what is in it is missing from the list."""
+    """A sandbox that did not respond; its processes are missing from the list."""
 
     sandbox: str
     node: str | None
@@ -30,7 +30,7 @@ class SandboxFailure(Result):
 
 
 class Surveyed(Result):
-    """Who was asked, and who did not answer."""
+    """Which nodes and sandboxes were queried, and which did not respond."""
 
     nodes_queried: list[str]
     nodes_successful: list[str]

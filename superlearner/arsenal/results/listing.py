@@ -19,14 +19,14 @@ Next = Annotated[str | None, Field(description="The cursor of the next page; nul
 
 
 class Page(Params):
-    """Which part of a list is wanted."""
+    """Pagination parameters."""
 
     limit: int = Field(100, ge=1, le=MAX_ITEMS, description="Maximum number of items.")
     cursor: str | None = Field(None, max_length=200, description="`next` of the previous response.")
 
 
 class NodeFailure(Result):
-    """One node that did not answer, or could not do it."""
+    """A node that did not respond, or that returned an error."""
 
     node: str
     code: str = Field(description="A stable name for programs.")

@@ -23,7 +23,7 @@ PROCESS_ERRORS = (NoProcess, NoSandbox, SandboxFailed, NoConnection, StaleEpoch,
 
 Process = Field(description="A registered name, or a pid.", min_length=1, max_length=300)
 Supervisor = Field(
-    description='The name of a supervisor ("root" for a root without one), or its pid.',
+    description='The name of a supervisor ("root" for an unnamed root), or its pid.',
     min_length=1,
     max_length=300,
 )
@@ -57,17 +57,17 @@ class _ProcessFields(Result):
     """The common fields of lists and trees."""
 
     id: str = Field(description="Its child id.")
-    pid: str | None = Field(description="Null for a child that does not run.")
+    pid: str | None = Field(description="Null for a child that is not running.")
     name: str | None = Field(description="The name it is registered under.")
     type: str = Field(description='"worker", "supervisor" or "task".')
     status: str
     behaviour: str = Field(description="The class or function that it runs.")
-    restarts: int = Field(description="Number of its restarts.")
+    restarts: int = Field(description="Number of restarts.")
     mailbox: int = Field(description="Number of waiting messages.")
     messages: int = Field(description="Number of handled messages.")
-    strategy: str | None = Field(description="Of a supervisor.")
-    max_restarts: int | None = Field(description="Of a supervisor.")
-    max_seconds: float | None = Field(description="Of a supervisor.")
+    strategy: str | None = Field(description="The restart strategy; supervisors only.")
+    max_restarts: int | None = Field(description="Restarts allowed within max_seconds; supervisors only.")
+    max_seconds: float | None = Field(description="The period for max_restarts; supervisors only.")
     paused: bool | None = Field(description="Whether a supervisor is paused: it restarts nothing.")
 
 
@@ -82,8 +82,8 @@ class ProcessRow(_ProcessFields):
 
     node: str | None
     sandbox: str
-    epoch: int = Field(description="Of the sandbox.")
-    details: ProcessDetails | None = Field(description="If requested.")
+    epoch: int = Field(description="The sandbox's epoch.")
+    details: ProcessDetails | None = Field(description="Present only if requested.")
 
     @classmethod
     def of(cls, sandbox: SandboxInfo, info: ProcessInfo, *, details: bool = False) -> ProcessRow:

@@ -17,14 +17,14 @@ RestartOutcome = Literal["pending", "restarted", "start_failed", "gave_up"]
 
 
 class RestartRow(Result):
-    """One decision to start a child again, or to give up."""
+    """One decision to restart a child, or to give up."""
 
     seq: int = Field(description="The number of its event; pass it as `since` to get later ones.")
     at: float = Field(description="Unix time in seconds.")
     node: str | None
     epoch: int | None
-    child: str = Field(description="The id of the child that ended.")
-    pid: str | None = Field(description="Its pid until then.")
+    child: str = Field(description="The id of the child that exited.")
+    pid: str | None = Field(description="The child's pid before it exited.")
     reason: str = Field(description="Its exit reason; start_failed: an earlier restart failed.")
     cause: str | None = Field(description="The number of the causing event in the sandbox's own log.")
     restart: int | None = Field(description="The number of this restart of the child.")
@@ -33,9 +33,9 @@ class RestartRow(Result):
     stopped: list[str] = Field(description="Other children that were stopped with it.")
     started: list[str] = Field(description="The children that were started.")
     outcome: RestartOutcome
-    failure: str | None = Field(description="The reason of a failed start.")
+    failure: str | None = Field(description="Why the start failed, if it did.")
     new_pid: str | None
-    seconds: float | None = Field(description="Seconds from the decision until it ran again.")
+    seconds: float | None = Field(description="Seconds from the decision until the child was running again.")
 
 
 def place_of(event: Event) -> tuple[str, ...] | None:

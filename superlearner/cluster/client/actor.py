@@ -63,7 +63,7 @@ class FromSandbox:
 
 
 class Actor:
-    """An object in a sandbox: its methods return futures, its attributes values.
+    """A proxy for an object in a sandbox. Method calls return futures; attribute reads return values.
 
     >>> counter = cluster.actor(Counter, 41, name="counter")       # doctest: +SKIP
     >>> counter.increment().result()                               # doctest: +SKIP
@@ -71,7 +71,7 @@ class Actor:
     >>> counter.n                                                  # doctest: +SKIP
     42
 
-    Its own only public name is `result`, which returns the proxy itself, so that programs written for
+    The proxy's only public name of its own is `result`, which returns the proxy, so that programs written for
     ``client.submit(Counter, actor=True).result()`` work unchanged.
     """
 

@@ -28,11 +28,11 @@ class ActorFuture(Generic[T]):
     Parameters
     ----------
     outcome
-        The future `MethodResult`.
+        The future of the `MethodResult`.
     loop
-        The event loop that works on it.
+        The event loop that runs the call.
     keeps
-        The actor's proxy, kept alive until the future is gone: an unnamed actor ends with it.
+        The actor's proxy, kept alive as long as this future, because an unnamed actor stops with its proxy.
     """
 
     __slots__ = ("__weakref__", "_keeps", "_loop", "_outcome")
@@ -49,18 +49,18 @@ class ActorFuture(Generic[T]):
         return self._wait().__await__()
 
     def done(self) -> bool:
-        """Whether the method has ended."""
+        """Return whether the method has finished."""
         return self._outcome.done()
 
     def result(self, timeout: str | timedelta | float | None = None) -> T:
         """Wait for the method and return its result, or raise its exception.
 
-        `timeout` limits the waiting, not the method: seconds, or Dask's text such as ``"5s"``. After it
-        ``TimeoutError`` is raised, and the result can still be asked for. What is no duration raises `InvalidSpec`.
+        `timeout` limits the wait, not the method: seconds, or a Dask duration such as ``"5s"``. When it expires,
+        ``TimeoutError`` is raised and you can call `result` again. An invalid duration raises `InvalidSpec`.
         """
         if not self._outcome.done() and asyncio._get_running_loop() is self._loop:  # noqa: SLF001 - None elsewhere
             raise SuperlearnerError(
-                "result() would block the event loop that has to do the work; the call goes on. Await the future."
+                "result() would block the event loop that runs the call; the call continues. Await the future instead."
             )
         limit = _seconds(timeout)
         within = timeout if isinstance(timeout, str) or limit is None else f"{limit:g} s"
@@ -70,14 +70,14 @@ class ActorFuture(Generic[T]):
         try:
             outcome = self._outcome.result(limit)
         except CancelledError:
-            raise ClusterClosed("The connection to the actor was closed while it worked.") from None
+            raise ClusterClosed("The connection to the actor was closed during the call.") from None
         except TimeoutError as error:
             if self._outcome.done() and self._outcome.exception() is error:
                 raise
             why = self._why_waiting()
             raise TimeoutError(
-                f"The method has not ended within {within}{why and f': {why}'}; it goes on. "
-                "Ask for its result() again, or await it."
+                f"The method did not finish within {within}{why and f': {why}'}; it was not cancelled. "
+                "Call result() again, or await the future."
             ) from None
         return self._value(outcome)  # raises what the method has raised, which may be one of those above
 
@@ -106,7 +106,7 @@ def _seconds(timeout: str | timedelta | float | None) -> float | None:
     """Return how long to wait; None: without a limit, also for more than a lock can wait."""
     if timeout is None:
         return None
-    limit = in_seconds(timeout, "timeout", "the call goes on")
+    limit = in_seconds(timeout, "timeout", "the call continues")
     return None if limit > threading.TIMEOUT_MAX else limit
 
 

@@ -34,11 +34,12 @@ class Adaptation:
     def __init__(self, minimum: int, maximum: int | None, interval: float, wait_count: int) -> None:
         if not _is_count(minimum) or not (maximum is None or (_is_count(maximum) and maximum >= minimum)):
             raise InvalidSpec(
-                f"minimum={minimum!r} must be 1 or more, and maximum={maximum!r} not below it; nothing was changed."
+                f"minimum={minimum!r} must be at least 1, and maximum={maximum!r} at least minimum; "
+                "nothing was changed."
             )
         if not _is_count(wait_count) or not 0 < interval < float("inf"):
             raise InvalidSpec(
-                f"wait_count={wait_count!r} must be 1 or more, and interval={interval:g} s above 0; "
+                f"wait_count={wait_count!r} must be at least 1, and interval={interval:g} s above 0; "
                 "nothing was changed."
             )
         self._minimum, self._maximum = minimum, maximum

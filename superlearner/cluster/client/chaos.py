@@ -1,4 +1,4 @@
-"""Fault injection: kills, pauses and link faults. Every fault is real, and is recorded before it acts."""
+"""Fault injection: kills, pauses and link faults. Every fault is real, and is recorded before it takes effect."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class _AwaitedSession:
 
 
 class Fault(HasMode[Mode]):
-    """An active fault: `revert` ends it, and so does the end of a ``with`` block.
+    """An active fault. Revert it with `revert`, or use it in a ``with`` block.
 
     >>> with cluster.chaos.cut("alpha", "beta"):     # doctest: +SKIP
     ...     ...
@@ -49,7 +49,7 @@ class Fault(HasMode[Mode]):
         self.kind = record.kind
         #: Its parameters and targets.
         self.detail = record.detail
-        #: When it began, in seconds since 1970.
+        #: When it was injected, as Unix time in seconds.
         self.at = record.at
 
     def __repr__(self) -> str:
@@ -57,7 +57,7 @@ class Fault(HasMode[Mode]):
 
     @awaitable_if_async
     def revert(self) -> bool:
-        """End the fault, and return once it has no effect; False if it had ended already."""
+        """Revert the fault and wait until it has no effect; return False if it was no longer active."""
         return self._session.run(self._revert())
 
     async def _revert(self) -> bool:
@@ -95,7 +95,7 @@ def _injection_if_async(method: Callable[Concatenate[Any, P], Fault]) -> ModalMe
 
 
 class Chaos(HasMode[Mode]):
-    """Injects faults into a cluster, as ``cluster.chaos``.
+    """Injects faults into a cluster; available as ``cluster.chaos``.
 
     Lasting faults (all but the kills) return a `Fault`. They are listed by `faults`, and end with `Fault.revert`,
     with their ``with`` block, or with `heal`. The endpoints of a link are node names, ``"scheduler"``, ``"client"``
@@ -112,19 +112,18 @@ class Chaos(HasMode[Mode]):
 
     @awaitable_if_async
     def kill_process(self, target: str, reason: Any = "kill") -> None:
-        """Kill one process, named ``"sandbox/process"``; its supervisor restarts it by its rules."""
+        """Kill one process, named ``"sandbox/process"``; its supervisor restarts it according to its spec."""
         sandbox, process = split_target(target)
         return Sandbox(self._session, sandbox).kill(process, reason)
 
     @awaitable_if_async
     def kill_sandbox(self, id: str) -> int:
-        """Kill the OS process of a sandbox with SIGKILL and return its pid; its instance restarts it."""
+        """Kill the OS process of a sandbox with SIGKILL and return its pid; its node restarts it."""
         return self._ask("signal_sandbox", sandbox=id, number=int(signal.SIGKILL))
 
     @awaitable_if_async
     def kill_node(self, node: str) -> int:
-        """Kill a node's worker process with SIGKILL, wait until the control plane detects the loss, and return its
-        pid.
+        """Kill a node's worker process with SIGKILL; return its pid once the control plane detects the loss.
 
         Everything on the node dies with it, and the control plane restarts the sandboxes elsewhere. If a cut link
         hides the loss from the control plane, this returns without waiting for it.
@@ -133,12 +132,12 @@ class Chaos(HasMode[Mode]):
 
     @awaitable_if_async
     def kill_scheduler(self) -> None:
-        """Kill the scheduler's process with SIGKILL; returns when a new one answers.
+        """Kill the scheduler process with SIGKILL; return once a new scheduler responds.
 
-        All nodes die with it. The guardian of a local cluster starts a new scheduler, and every sandbox comes back
+        All nodes die with it. The guardian of a local cluster starts a new scheduler, and every sandbox recovers
         from its newest checkpoint on disk, with a higher epoch. Dask's own tasks do not: the new scheduler knows none
-        of them, so the futures of every Dask client are cancelled, also those with a result. Other clusters raise
-        `Unsupported`: nothing would restart it.
+        of them, so the futures of every Dask client are cancelled, including finished ones. Other clusters raise
+        `Unsupported`, because nothing would restart their scheduler.
         """
         return self._session.run(self._kill_scheduler())
 
@@ -146,16 +145,16 @@ class Chaos(HasMode[Mode]):
 
     @_injection_if_async
     def pause_node(self, node: str, seconds: float | None = None) -> Fault:
-        """Freeze a node's worker process with SIGSTOP, for `seconds` or until the fault ends.
+        """Freeze a node's worker process with SIGSTOP, for `seconds` or until the fault is reverted.
 
-        Its connections stay open; the node is only silent. The OS processes of its sandboxes keep running but
-        cannot be reached. They end once their worker has been silent for longer than their lease.
+        Its connections stay open; the node just stops responding. The OS processes of its sandboxes keep running but
+        cannot be reached. They exit once their lease expires.
         """
         return self._inject("pause_node", node=node, seconds=seconds)
 
     @_injection_if_async
     def pause_sandbox(self, id: str, seconds: float | None = None) -> Fault:
-        """Freeze the OS process of a sandbox, for `seconds` or until the fault ends."""
+        """Freeze the OS process of a sandbox, for `seconds` or until the fault is reverted."""
         return self._inject("pause_sandbox", sandbox=id, seconds=seconds)
 
     # -- Links ---------------------------------------------------------------------------------------
@@ -164,8 +163,8 @@ class Chaos(HasMode[Mode]):
     def partition(self, groups: Iterable[Iterable[str]]) -> Fault:
         """Cut all links between the groups, such as ``[["alpha"], ["beta", "gamma"]]``.
 
-        The scheduler is in the group that names ``"scheduler"``, else in the largest (if equal, the first); clients
-        are in the scheduler's group. Nodes that are in no group form one more.
+        The scheduler is in the group that names ``"scheduler"``, otherwise in the first largest one; clients
+        are in the scheduler's group. Unlisted nodes form one more group.
         """
         try:
             sides = [[side] if isinstance(side, str) else list(side) for side in groups]
@@ -178,13 +177,13 @@ class Chaos(HasMode[Mode]):
         ):
             raise InvalidSpec(
                 f"groups={groups!r} must be groups of names, such as "
-                '[["alpha"], ["beta", "gamma"]]; nothing was broken.'
+                '[["alpha"], ["beta", "gamma"]]; no fault was injected.'
             )
         return self._inject("partition", groups=sides)
 
     @_injection_if_async
     def cut(self, a: str, b: str, *, one_way: bool = False) -> Fault:
-        """Cut the link between two endpoints: connections stay open, but no data passes until the fault ends.
+        """Cut the link between two endpoints: connections stay open, but no data passes until the fault is reverted.
 
         `one_way`: cut only the direction from `a` to `b`.
         """
@@ -194,7 +193,7 @@ class Chaos(HasMode[Mode]):
     def delay(
         self, a: str, b: str, seconds: float, *, jitter: float = 0.0, one_way: bool = False, seed: int = 0
     ) -> Fault:
-        """Delay each message between two endpoints by `seconds`, plus a random part of `jitter`."""
+        """Delay each message between two endpoints by `seconds`, plus a random delay of up to `jitter`."""
         return self._inject("delay", a=a, b=b, seconds=seconds, jitter=jitter, one_way=one_way, seed=seed)
 
     @_injection_if_async
@@ -204,10 +203,10 @@ class Chaos(HasMode[Mode]):
 
     @_injection_if_async
     def drop(self, a: str, b: str, probability: float, *, one_way: bool = False, seed: int = 0) -> Fault:
-        """Drop each message between two endpoints with a probability.
+        """Drop each message between two endpoints with the given probability.
 
         A dropped message breaks its connection, and both ends see it closed, since these are streams. A node that
-        loses its connection to the scheduler counts as lost, and its process is restarted: at once, or after half a
+        loses its connection to the scheduler counts as lost, and its process is restarted: immediately, or after half a
         minute if the response to its registration was dropped.
         """
         return self._inject("drop", a=a, b=b, probability=probability, one_way=one_way, seed=seed)
@@ -216,14 +215,14 @@ class Chaos(HasMode[Mode]):
     def flap(
         self, a: str, b: str, *, cut_for: float = 1.0, open_for: float = 1.0, one_way: bool = False
     ) -> Fault:
-        """Cut the link between two endpoints for `cut_for` seconds, open it for `open_for`, and repeat."""
+        """Cut the link between two endpoints for `cut_for` seconds, restore it for `open_for`, and repeat."""
         return self._inject("flap", a=a, b=b, cut_for=cut_for, open_for=open_for, one_way=one_way)
 
     # -- Ending --------------------------------------------------------------------------------------
 
     @awaitable_if_async
     def heal(self) -> list[str]:
-        """End every fault, also those of other clients; return their ids once none has an effect."""
+        """Revert all faults, including other clients'; return their ids once none is in effect."""
         return self._ask("heal")
 
     @awaitable_if_async
@@ -233,14 +232,14 @@ class Chaos(HasMode[Mode]):
 
     @awaitable_if_async
     def run(self, schedule: Sequence[tuple[float, str, Any]], seed: int = 0) -> list[tuple[float, str, Any]]:
-        """Inject faults on a schedule, then heal; returns when that is done.
+        """Inject faults on a schedule, then heal them; return when the run is complete.
 
         Parameters
         ----------
         schedule
             Items ``(seconds from the start, fault, arguments)``: a method's name, and its arguments as a list or a
             dict, such as ``(2.0, "cut", ["alpha", "beta"])``. ``"any"`` stands for a random node or sandbox that
-            runs at that time.
+            is running at that time.
         seed
             Seeds these choices, and the faults that have no seed of their own.
 
@@ -250,7 +249,7 @@ class Chaos(HasMode[Mode]):
             The injected faults: the seconds from the start, the fault, and its arguments by name.
         """
         if isinstance(schedule, str | bytes) or not isinstance(schedule, Iterable):
-            raise InvalidSpec(f"schedule={schedule!r} must be a list of steps; nothing was broken.")
+            raise InvalidSpec(f"schedule={schedule!r} must be a list of steps; no fault was injected.")
         check_seed(seed)
         return self._session.run(self._run([_checked(step) for step in schedule], seed))
 
@@ -326,11 +325,13 @@ def _checked(step: Any) -> tuple[float, str, dict[str, Any]]:
         seconds = float(seconds)
     except (TypeError, ValueError):
         raise InvalidSpec(
-            f"{step!r} is no step of a schedule; nothing was broken. Write (seconds, fault, arguments), such as "
+            f"{step!r} is not a valid step; no fault was injected. Use (seconds, fault, arguments), such as "
             '(2.0, "cut", ["alpha", "beta"]).'
         ) from None
     if fault not in FAULTS:
-        raise InvalidSpec(f"There is no fault {fault!r}; nothing was broken. There are: {', '.join(FAULTS)}.")
+        raise InvalidSpec(
+            f"There is no fault {fault!r}; no fault was injected. Valid faults: {', '.join(FAULTS)}."
+        )
     try:
         signature = inspect.signature(getattr(Chaos, fault))
         if isinstance(arguments, Mapping):
@@ -338,7 +339,7 @@ def _checked(step: Any) -> tuple[float, str, dict[str, Any]]:
         else:
             bound = signature.bind(None, *([arguments] if isinstance(arguments, str) else arguments))
     except TypeError as error:
-        raise InvalidSpec(f"{fault} in the schedule: {error}; nothing was broken.") from None
+        raise InvalidSpec(f"{fault} in the schedule: {error}; no fault was injected.") from None
     return seconds, fault, {name: value for name, value in bound.arguments.items() if name != "self"}
 
 

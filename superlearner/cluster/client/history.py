@@ -20,7 +20,7 @@ from superlearner.errors import InvalidSpec, SuperlearnerError
 
 
 class History:
-    """The journal of a cluster, while it runs or after it has ended.
+    """The journal of a cluster, while it is running or after it has stopped.
 
     >>> history = open_history("journal.sqlite")                               # doctest: +SKIP
     >>> lost = history.events(kind="node_lost")[0]                             # doctest: +SKIP
@@ -36,7 +36,7 @@ class History:
         return f"<History {self.path}>"
 
     def _repr_mimebundle_(self, include: Any = None, exclude: Any = None) -> dict[str, Any]:
-        """Show the run where this is the last line of a cell."""
+        """Display the recorded run in a notebook."""
         from superlearner.views.display import displayed
 
         return displayed(self)
@@ -44,22 +44,22 @@ class History:
     def events(
         self, since: int = 0, kind: str | None = None, sandbox: str | None = None, *, node: str | None = None
     ) -> list[Event]:
-        """Return the events after number `since`, oldest first, optionally of one kind, sandbox or node."""
+        """Return events after sequence number `since`, oldest first, optionally filtered by kind, sandbox or node."""
         found = list(read_journal(self.path, sandbox=sandbox, since=since))
         validate_kind(kind, {event.kind for event in found})  # the journal may be of another version
         return [event for event in found if kind in {None, event.kind} and node in {None, event.node}]
 
     def at(self, time: float) -> ClusterSnapshot:
-        """Return the cluster as it was at a moment: Unix time in seconds, such as the ``at`` of an event.
+        """Return a snapshot of the cluster at a Unix time in seconds, such as an event's ``at``.
 
         Raises
         ------
         SuperlearnerError
-            The cluster had not begun then.
+            The cluster had not started yet at that time.
         """
         if not isinstance(time, int | float):
             raise InvalidSpec(
-                f"{time!r} is no moment: give Unix time in seconds, such as the `at` of an event."
+                f"{time!r} is not a valid time: pass Unix time in seconds, such as the `at` of an event."
             )
         picture = ClusterSnapshot()
         for event in read_changes(self.path, time):
@@ -82,7 +82,7 @@ class History:
         return found
 
     def pictures(self, since: float = 0.0) -> Iterator[tuple[Event, ClusterSnapshot]]:
-        """Yield each event after `since` with the picture after it, in order."""
+        """Yield each event after `since` with the snapshot that follows it, in order."""
         picture = ClusterSnapshot()
         with contextlib.suppress(SuperlearnerError):
             picture = self.at(since)
@@ -93,12 +93,12 @@ class History:
 
 
 def open_history(path: str | Path | None = None) -> History:
-    """Open the recorded run of a cluster: its journal, or the state directory that holds it.
+    """Open the recorded history of a cluster.
 
     Parameters
     ----------
     path
-        The file, or its directory; by default the journal of the local cluster of this machine.
+        The journal file, or the state directory that contains it; by default the local cluster's journal.
 
     Raises
     ------
@@ -110,7 +110,7 @@ def open_history(path: str | Path | None = None) -> History:
         found /= "journal.sqlite"
     if not found.exists():
         raise SuperlearnerError(
-            f"There is no journal at {found}. Give the journal.sqlite of a cluster, or the directory that holds it."
+            f"There is no journal at {found}. Pass a cluster's journal.sqlite, or the directory that contains it."
         )
     return History(found)
 

@@ -83,7 +83,7 @@ class LivePicture:
             self.samples = {node: deque(kept, maxlen=limit) for node, kept in (await ask("metrics")).items()}
             self.heard_at = time.monotonic()
         except SuperlearnerError as error:
-            logger.debug("superlearner: no picture of the cluster: %s", error)
+            logger.debug("superlearner: no snapshot of the cluster: %s", error)
         came, self._came, self._loading = self._came, [], None
         for event in came:
             self._fold(event)

@@ -102,7 +102,7 @@ class Manager(HasMode[Mode]):
         return f"<{type(self).__name__} {self._session}>"
 
     def _repr_mimebundle_(self, include: Any = None, exclude: Any = None) -> dict[str, Any]:
-        """Show the live dashboard where this is the last line of a cell."""
+        """Display the live dashboard in a notebook."""
         from superlearner.views.display import displayed
 
         return displayed(self)
@@ -110,7 +110,7 @@ class Manager(HasMode[Mode]):
     def __reduce__(self) -> NoReturn:
         name = type(self).__name__
         raise TypeError(
-            f"a {name} stays in the process that made it: in a sandbox write call('sandbox/process', ...)"
+            f"a {name} cannot be sent to another process: in a sandbox, use call('sandbox/process', ...)"
         )
 
     def __await__(self) -> Generator[Any, None, Self]:
@@ -131,7 +131,7 @@ class Manager(HasMode[Mode]):
 
     @awaitable_if_async
     def close(self) -> None:
-        """Close the connection; stop a local cluster that this object started, with all its sandboxes."""
+        """Close the connection. If this object started a local cluster, stop it and all its sandboxes."""
         return cast("None", self._session.close()) if self.asynchronous else self._session.close_blocking()
 
     # -- Monitoring ----------------------------------------------------------------------------------
@@ -143,25 +143,25 @@ class Manager(HasMode[Mode]):
 
     @awaitable_if_async
     def snapshot(self) -> ClusterSnapshot:
-        """Return one moment of everything: nodes, sandboxes, process trees, groups, faults and alerts.
+        """Return a snapshot of the whole cluster: nodes, sandboxes, process trees, groups, faults and alerts.
 
-        Its methods that look are those of a cluster. ``snapshot.after(event)`` is the next moment, for each event that
-        `subscribe` brings from now on:
+        It has the same read-only methods as `Cluster`. To keep it current, call ``snapshot.after(event)`` with each
+        event that `subscribe` delivers from now on.
 
-        >>> picture = cluster.snapshot()                               # doctest: +SKIP
-        >>> picture.tree("shop").children[0].status                    # doctest: +SKIP
+        >>> snapshot = cluster.snapshot()                              # doctest: +SKIP
+        >>> snapshot.tree("shop").children[0].status                   # doctest: +SKIP
         'waiting'
         """
         return self._session.ask("snapshot")
 
     @awaitable_if_async
     def nodes(self) -> list[NodeInfo]:
-        """Return all nodes by name, including those that are down."""
+        """Return all nodes sorted by name, including those that are down."""
         return self._session.ask("nodes")
 
     @awaitable_if_async
     def sandboxes(self, node: str | None = None, status: str | None = None) -> list[SandboxInfo]:
-        """Return the sandboxes by id, optionally of one node or one status; a node that has not joined has none.
+        """Return the sandboxes sorted by id, optionally filtered by node or status; an unknown node has none.
 
         Raises
         ------
@@ -175,20 +175,20 @@ class Manager(HasMode[Mode]):
     def sandbox(self, id: str) -> Sandbox[Mode]:
         """Return a handle to a sandbox; its methods raise `NoSandbox` if there is none with that id."""
         if not isinstance(id, str):
-            raise InvalidSpec(f"The sandbox id {id!r} is not valid: write a text such as 'shop-1'.")
+            raise InvalidSpec(f"The sandbox id {id!r} is not valid: pass a string such as 'shop-1'.")
         self._session.state_warnings.watch(id)
         return Sandbox(self._session, id)
 
     @awaitable_if_async
     def whereis(self, target: str) -> Location | None:
-        """Return the location of a sandbox or of a named process ``"sandbox/process"``; None if it does not run."""
+        """Return the location of a sandbox or of a named process ``"sandbox/process"``; None if it is not running."""
         if not isinstance(target, str):
-            raise InvalidSpec(f'{target!r} names nothing: write "sandbox", or "sandbox/process".')
+            raise InvalidSpec(f'{target!r} is not a valid name: use "sandbox" or "sandbox/process".')
         return self._session.run(self._whereis(target))
 
     @awaitable_if_async
     def explain_placement(self, /, what: Any = None, **options: Any) -> list[PlacementRow]:
-        """Return the scores by which a sandbox would be placed now, best node first.
+        """Return the placement score that each node would get for a sandbox now, best first.
 
         Parameters
         ----------
@@ -213,7 +213,7 @@ class Manager(HasMode[Mode]):
         node: str | None = None,
         limit: int | None = None,
     ) -> list[Event]:
-        """Return the events after sequence number `since`, optionally of one kind, sandbox or node; `limit` at most.
+        """Return up to `limit` events after sequence number `since`, optionally filtered by kind, sandbox or node.
 
         Raises
         ------
@@ -225,12 +225,12 @@ class Manager(HasMode[Mode]):
 
     @awaitable_if_async
     def story(self, sandbox: str) -> Story:
-        """Return the events of a sandbox and their causes elsewhere, by time; print the result to read it."""
+        """Return a sandbox's events and their causes in time order; print the result to read it."""
         return self._session.run(self._story(self.sandbox(sandbox).id))
 
     @awaitable_if_async
     def survey(self, timeout: float = 3.0) -> dict[str, NodeSurvey]:
-        """Return what runs on each node, asked in parallel; a node that does not answer in time is marked as such."""
+        """Query all nodes concurrently for what they run; nodes that do not respond in time are marked."""
         return self._session.ask("survey", timeout=seconds(timeout))
 
     @awaitable_if_async
@@ -250,7 +250,7 @@ class Manager(HasMode[Mode]):
 
     @awaitable_if_async
     def alerts(self, state: AlertState | None = None) -> list[Alert]:
-        """Return the alerts that are pending or firing, then the newest resolved ones.
+        """Return the alerts that are pending or firing, then the most recently resolved ones.
 
         Alerts cover unreachable nodes, exhausted resources, failed sandboxes, and repeated failures. To receive
         them as they fire, subscribe to the events: ``cluster.subscribe(handler, kind="alert_firing")``.
@@ -277,23 +277,23 @@ class Manager(HasMode[Mode]):
         methods of the cluster; put the event on a queue instead.
         """
         if not callable(handler):
-            raise InvalidSpec(f"{handler!r} is no function, so no event was subscribed to.")
+            raise InvalidSpec(f"{handler!r} is not callable; nothing was subscribed.")
         validate_kind(kind)
         return self._session.transport.subscribe(handler, kind)
 
     def wait(self, happened: threading.Event, timeout: float) -> bool:
         """Wait until a handler given to `subscribe` has set `happened`; return False after `timeout` seconds.
 
-        Unlike ``happened.wait(timeout)`` this also lets the time of a simulated cluster pass.
+        Unlike ``happened.wait(timeout)`` this also advances the virtual time of a simulated cluster.
         """
         return self._session.wait(happened, timeout)
 
     def time(self) -> float:
-        """Return the cluster's monotonic time in seconds, which is virtual if it is simulated; never an awaitable."""
+        """Return the cluster's monotonic time in seconds (virtual in a simulation); never an awaitable."""
         return self._session.time()
 
     def clock(self) -> float:
-        """Return the same as `time`."""
+        """An alias of `time`."""
         return self.time()
 
     @awaitable_if_async
@@ -315,7 +315,7 @@ class Manager(HasMode[Mode]):
         return cast("Manager[Async]", self.of(self._session.awaited()))
 
     def blocking(self) -> Manager[Blocking]:
-        """Return the same open manager with methods that wait, for other threads than that of its loop."""
+        """Return the same open manager with blocking methods, for threads other than its event loop's."""
         return cast("Manager[Blocking]", self.of(self._session.blocking()))
 
     @overload
@@ -325,7 +325,7 @@ class Manager(HasMode[Mode]):
     @overload
     def run(self, work: Coroutine[Any, Any, T]) -> Any: ...
     def run(self, work: Coroutine[Any, Any, Any]) -> Any:
-        """Return the result of `work`, run on this manager's loop (there `awaited` works), or `work`, to be awaited."""
+        """Run a coroutine, which may use `awaited`, on this manager's loop; an asynchronous manager returns it."""
         return self._session.run(work)
 
     @awaitable_if_async
@@ -338,7 +338,7 @@ class Manager(HasMode[Mode]):
     @awaitable_if_async
     @shows(options_of(SandboxSpec, without=("id", "application")))
     def create_sandbox(self, /, id: str, app: Any, **options: Any) -> Sandbox[Mode]:
-        """Start an application in a new sandbox; return once it runs.
+        """Start an application in a new sandbox; return once it is running.
 
         Parameters
         ----------
@@ -363,7 +363,7 @@ class Manager(HasMode[Mode]):
 
     @awaitable_if_async
     def destroy_sandbox(self, id: str) -> None:
-        """Stop a sandbox for good and delete its checkpoints; return once nothing of it is left."""
+        """Stop a sandbox permanently and delete its checkpoints; return once cleanup is complete."""
         return self._session.ask("destroy", sandbox=id)
 
     @awaitable_if_async
@@ -373,7 +373,7 @@ class Manager(HasMode[Mode]):
 
     @awaitable_if_async
     def migrate_sandbox(self, id: str, node: str = "auto") -> Migration:
-        """Move a sandbox with its state. If that fails, it keeps running where it was, and `MoveFailed` says why."""
+        """Migrate a sandbox with its state. On failure it keeps running on its node, and `MoveFailed` is raised."""
         return self._session.ask("move", sandbox=id, node=node)
 
     @awaitable_if_async
@@ -403,12 +403,12 @@ class Manager(HasMode[Mode]):
     @awaitable_if_async
     @shows(new_actor.OPTIONS, keeps=True)
     def actor(self, what: Any, /, *args: Any, **keywords: Any) -> Actor:
-        """Make an actor from an ordinary class, or find one by its name; return its `Actor` proxy.
+        """Create an actor from an ordinary class, or look one up by name; return its `Actor` proxy.
 
         An actor is a sandbox with one process that runs an object of the class. Its methods run one at a time: plain
         ones in a thread, so that they may block; async ones do not interleave. An exception reaches the caller, and
-        the actor lives on. If its OS process or its node ends, it goes on elsewhere from its last checkpoint, without
-        ``__init__``.
+        the actor keeps running. If its OS process or its node dies, it recovers from its last checkpoint without
+        running ``__init__`` again.
 
         >>> counter = cluster.actor(Counter, 41, name="counter")           # doctest: +SKIP
         >>> counter.increment().result()                                   # doctest: +SKIP
@@ -426,8 +426,8 @@ class Manager(HasMode[Mode]):
             Its name, which is also its sandbox's id. An unnamed actor lives while its creator holds the proxy, and
             until the calls sent to it are done; a named one stays until ``destroy_sandbox(name)``.
         durable
-            Whether a result is given only once its effect is stored on several nodes. A call whose connection breaks
-            is then repeated, and takes effect once; otherwise it raises, and may have taken effect.
+            Whether a result is returned only once its effect is stored on several nodes. A call whose connection breaks
+            is then retried, and takes effect once; otherwise it raises, and may have taken effect.
             Without a ``state_dir`` all replicas can be lost; calls then raise `StateLost`.
         **options
             The options of `create_sandbox`, such as ``resources=`` and ``node=``. ``__init__`` may take
@@ -436,9 +436,9 @@ class Manager(HasMode[Mode]):
         Raises
         ------
         InvalidSpec, SandboxExists, NoPlacement
-            Nothing was created. What ``__init__`` raises is raised here, and nothing is left.
+            Nothing was created. An exception from ``__init__`` is re-raised here, after cleanup.
         StartFailed
-            ``__init__`` took too long; nothing is left.
+            ``__init__`` timed out; nothing was created.
         NoSandbox, NoProcess
             There is no actor with that name.
         """
@@ -460,8 +460,8 @@ class Manager(HasMode[Mode]):
         """Create a group: sandboxes that are supervised together, as the children of a supervisor are.
 
         ``create_sandbox(..., group=id)`` adds members; they start in the order of their creation. When a member
-        ends or its node is lost, the strategy decides which other members stop, in reverse order, and which start
-        again, in order, from their newest checkpoints. The group decides about each exit of an OS process, so the
+        exits or its node is lost, the strategy decides which other members stop, in reverse order, and which restart,
+        in order, from their newest checkpoints. The group handles every exit of an OS process, so the
         members' own ``max_restarts`` do not apply.
 
         Parameters
@@ -484,7 +484,7 @@ class Manager(HasMode[Mode]):
 
     @awaitable_if_async
     def groups(self) -> list[GroupInfo]:
-        """Return all groups by id, each with its members in start order."""
+        """Return all groups sorted by id, each with its members in start order."""
         return self._session.ask("groups")
 
     @awaitable_if_async
@@ -496,13 +496,13 @@ class Manager(HasMode[Mode]):
     def restart_group(self, id: str) -> GroupInfo:
         """Stop all members and start them in order; this also starts a group that has failed.
 
-        Returns once all run. If one cannot start, the group has failed, and `GroupFailed` says why.
+        Returns once all are running. If one cannot start, the group fails and `GroupFailed` is raised.
         """
         return self._session.ask("restart_group", group=id)
 
     @awaitable_if_async
     def destroy_group(self, id: str) -> None:
-        """Destroy the members of a group in reverse order, then the group; return once nothing is left."""
+        """Destroy the members of a group in reverse order, then the group; return once cleanup is complete."""
         return self._session.ask("destroy_group", group=id)
 
     # -- Nodes -------------------------------------------------------------------------------------------
@@ -514,15 +514,15 @@ class Manager(HasMode[Mode]):
 
     @awaitable_if_async
     def remove_node(self, name: str) -> None:
-        """Stop a node of a local cluster for good; its sandboxes are saved, and start again elsewhere.
+        """Stop a node of a local cluster permanently; its sandboxes are checkpointed and restart elsewhere.
 
-        Callers wait meanwhile. A call that needs more than 2 s is broken off; `drain` waits for it.
+        Callers wait meanwhile. A call that takes more than 2 s is aborted; `drain` waits for it instead.
         """
         return self._session.ask("remove_node", node=name)
 
     @awaitable_if_async
     def drain(self, name: str) -> list[str]:
-        """Move all sandboxes off a node, then stop it for good; return the ids of the moved sandboxes.
+        """Migrate all sandboxes off a node, then stop it permanently; return the ids of the migrated sandboxes.
 
         Without this, Dask refuses to retire a worker that holds actors.
 
@@ -531,18 +531,18 @@ class Manager(HasMode[Mode]):
         UnknownNode, NoQuorum
             Nothing was changed.
         DrainFailed
-            A sandbox could not be moved. The node keeps running; sandboxes that were moved stay moved.
+            A sandbox could not be migrated. The node keeps running; completed migrations are not undone.
         """
         return self._session.ask("drain", node=name)
 
     @awaitable_if_async
     def rebalance(self, *, dry_run: bool = True) -> list[Suggestion]:
-        """Return which sandboxes to move so that all nodes carry equal shares; with ``dry_run=False``, move them.
+        """Return the migrations that would balance the load across nodes; with ``dry_run=False``, execute them.
 
         Raises
         ------
         MoveFailed, NoPlacement, NoQuorum
-            A move failed: the moves before it are done, those after it are not.
+            A migration failed: the earlier ones are complete, and the later ones were not attempted.
         """
         return self._session.ask("rebalance", dry_run=dry_run)
 
@@ -655,6 +655,6 @@ def _spec(id: str, application: bytes, options: dict[str, Any]) -> SandboxSpec:
     for option in options:
         if option not in _OPTIONS:
             near = difflib.get_close_matches(option, _OPTIONS, 1)
-            hint = f" Did you mean {near[0]!r}?" if near else f" There are: {', '.join(_OPTIONS)}."
+            hint = f" Did you mean {near[0]!r}?" if near else f" Valid options: {', '.join(_OPTIONS)}."
             raise InvalidSpec(f"A sandbox has no option {option!r}; nothing was created.{hint}")
     return SandboxSpec(id, application, **options)

@@ -62,8 +62,8 @@ class NewActor:
         _check_arguments(made_of, args, kwargs, options)
         if _holds_future((args, kwargs)):
             raise InvalidSpec(
-                f"An argument of {made_of.__name__} is a future of Dask, which no actor can read; nothing was created. "
-                f"Give its value: actor({made_of.__name__}, future.result())."
+                f"An argument of {made_of.__name__} is a Dask future, which an actor cannot read; nothing was created. "
+                f"Pass its result: actor({made_of.__name__}, future.result())."
             )
         name, durable = options.pop("name", None), options.pop("durable", False)
         if not isinstance(durable, bool):
@@ -73,8 +73,8 @@ class NewActor:
         if durable and isinstance(checkpoint, Checkpoint):
             if checkpoint.chosen_durability == "interval":
                 raise InvalidSpec(
-                    f"durable=True and checkpoint={checkpoint!r} do not go together; nothing was created. Leave out "
-                    'durable=True, or give a Checkpoint without durability="interval".'
+                    f"durable=True and checkpoint={checkpoint!r} conflict; nothing was created. Omit "
+                    'durable=True, or pass a Checkpoint without durability="interval".'
                 )
             options["checkpoint"] = replace(checkpoint, durability="reply")
         if name is None:
@@ -92,12 +92,12 @@ def _check_class(cls: Any) -> None:
         )
     if not inspect.isclass(cls):
         raise InvalidSpec(
-            f"{safe_repr(cls)} is no class; nothing was created. Write actor(Counter, 41) to make an actor, or "
-            'actor("counter") to find one by its name.'
+            f"{safe_repr(cls)} is not a class; nothing was created. Use actor(Counter, 41) to create an actor, or "
+            'actor("counter") to look one up by name.'
         )
     if hasattr(cls, "result"):
         raise InvalidSpec(
-            f"{name} has an attribute 'result', which the proxy of every actor has itself; nothing was created. "
+            f"{name} has an attribute 'result', which is reserved by the actor proxy; nothing was created. "
             "Rename it."
         )
 
@@ -115,8 +115,9 @@ def _check_arguments(
         for option in options:
             if option in takes.parameters and option not in given:
                 raise InvalidSpec(
-                    f"Both the sandbox and {cls.__name__} know {option!r}; nothing was created. Give the class its "
-                    f"own by position, and the sandbox's by name: actor({_example(cls, takes, option)}, {option}=...). "
+                    f"Both the sandbox and {cls.__name__} accept {option!r}; nothing was created. Pass the class's "
+                    f"argument by position and the sandbox option by keyword: "
+                    f"actor({_example(cls, takes, option)}, {option}=...). "
                     "Or rename it in the class."
                 )
         takes.bind(*args, **kwargs)
@@ -124,7 +125,7 @@ def _check_arguments(
         unknown = next((name for name in kwargs if name not in takes.parameters), None)
         hint = "" if unknown is None else nearest(unknown, [*takes.parameters, *OPTIONS])
         raise InvalidSpec(
-            f"{cls.__name__} cannot be made: {error}; nothing was created. {hint}".rstrip()
+            f"{cls.__name__} cannot be instantiated: {error}; nothing was created. {hint}".rstrip()
         ) from None
 
 

@@ -76,8 +76,8 @@ class Runner:
         if threading.current_thread() is self._thread:
             work.close()
             raise SuperlearnerError(
-                "A blocking method was called from the thread that would have to do its work, such as from a "
-                "handler given to subscribe(). Put the work on a queue and do it in another thread."
+                "A blocking method was called on the connection's own thread, for example from a subscribe() handler, "
+                "and would deadlock; nothing was done. Put the work on a queue and run it in another thread."
             )
         __tracebackhide__ = True  # IPython omits this frame from tracebacks
         future = asyncio.run_coroutine_threadsafe(work, self._loop)
@@ -94,7 +94,7 @@ class Runner:
         except CancelledError:
             if not future.cancelled():  # raised by the work itself, as by an actor's __init__
                 raise
-            raise ClusterClosed("This cluster object was closed while it worked.") from None
+            raise ClusterClosed("This cluster object was closed during the request.") from None
         except BaseException:
             future.cancel()
             raise

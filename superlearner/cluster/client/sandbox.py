@@ -65,7 +65,7 @@ class StoredCheckpoint(TypedDict):
 class Sandbox(HasMode[Mode]):
     """A handle to one sandbox, returned by a manager's `create_sandbox` and `sandbox`.
 
-    It stores only the id, so it stays valid when the sandbox is restarted or moved. Processes are addressed by
+    It stores only the id, so it stays valid when the sandbox is restarted or migrated. Processes are addressed by
     registered name or by pid.
 
     >>> sandbox = cluster.sandbox("shop")            # doctest: +SKIP
@@ -81,15 +81,15 @@ class Sandbox(HasMode[Mode]):
         return f"<Sandbox {self.id!r}>"
 
     def _repr_mimebundle_(self, include: Any = None, exclude: Any = None) -> dict[str, Any]:
-        """Show the live panel where this is the last line of a cell."""
+        """Display the live panel in a notebook."""
         from superlearner.views.display import displayed
 
         return displayed(self)
 
     def __reduce__(self) -> NoReturn:
         raise TypeError(
-            f"a Sandbox handle stays in the process that made it: send the id, {self.id!r}; in another sandbox "
-            f"write call('{self.id}/counter', request)"
+            f"a Sandbox handle cannot be sent to another process: send its id, {self.id!r}; in another sandbox, "
+            f"use call('{self.id}/counter', request)"
         )
 
     def __eq__(self, other: object) -> bool:
@@ -130,17 +130,17 @@ class Sandbox(HasMode[Mode]):
             The argument of its ``handle_call``.
         timeout
             Seconds until `CallTimeout`; by default the setting ``superlearner.call-timeout`` (5). While the sandbox
-            restarts or moves, the call waits.
+            restarts or migrates, the call waits.
         idempotent
             Whether the request may be sent again if the connection breaks before the reply.
         request_id
-            A text of your own, unique to each request, that makes the request take effect once, however often it is
-            sent: by this call after the loss of a connection, a node or an OS process, or by you, with the same id.
-            The sandbox stores the id and the reply in the same checkpoint as the states of its processes. After a
-            restart, a fail-over or a move it therefore knows the ids whose effects it has, and handles those whose
-            effects were lost. A repeated request gets the stored reply, or waits for the one in progress. A process
-            that crashes and loses its state, as in OTP, does not make its requests new. A call that is replied to
-            later, after ``NoReply``, survives if the process keeps the sender in its state. A sandbox remembers the
+            A string that you choose, unique to each request. The request then takes effect once, however often it is
+            retried: by this call after a connection, node or OS process is lost, or by you with the same id.
+            The sandbox stores the id and the reply in the same checkpoint as its process states. After a restart, a
+            failover or a migration it therefore skips requests whose effects survived, and executes those whose
+            effects were lost. A duplicate gets the stored reply, or waits for the request in progress. Ids are still
+            remembered after a process crashes and, as in OTP, loses its state. A call whose reply is deferred with
+            ``NoReply`` survives if the process keeps the sender in its state. A sandbox remembers the
             last 1,000 ids for 10 minutes (the settings ``superlearner.request-ids.limit`` and ``.age``); a request
             repeated after that is handled again.
 
@@ -208,13 +208,13 @@ class Sandbox(HasMode[Mode]):
 
     @awaitable_if_async
     def events(self, since: int = 0, kind: str | None = None) -> list[Event]:
-        """Return the sandbox's events after sequence number `since`, optionally of one kind."""
+        """Return the sandbox's events after sequence number `since`, optionally filtered by kind."""
         validate_filter(since, kind)
         return self._session.ask("events", since=since, kind=kind, sandbox=self.id)
 
     @awaitable_if_async
     def logs(self) -> str:
-        """Return the end of the sandbox's standard output and standard error."""
+        """Return the tail of the sandbox's standard output and standard error."""
         return self._session.run(self._on_instance("logs"))
 
     @awaitable_if_async
@@ -230,7 +230,7 @@ class Sandbox(HasMode[Mode]):
         """Start recording messages between the sandbox's processes; return the id of the trace.
 
         The recording stops after `duration` seconds (one hour at most) or `limit` events (10,000 at most). The
-        trace is kept until `stop_trace`, or until the sandbox's OS process ends. `only`: names or pids; record only
+        trace is kept until `stop_trace`, or until the sandbox's OS process exits. `only`: names or pids; record only
         the messages of these processes.
         """
         chosen = None if only is None else [process_address(target) for target in only]
@@ -260,24 +260,23 @@ class Sandbox(HasMode[Mode]):
 
     @awaitable_if_async
     def terminate(self, target: Any, reason: Any = "kill", timeout: float = 5.0) -> Any:
-        """Send an exit signal as `kill` does, wait until the process has ended, and return its exit reason.
+        """Send an exit signal as `kill` does, wait until the process has exited, and return its exit reason.
 
         Raises
         ------
         NoProcess
             The process does not exist; nothing was done.
         NotEnded
-            The process still runs after `timeout` seconds, for example because it traps exits.
+            The process is still running after `timeout` seconds, for example because it traps exits.
         """
         limit = seconds(timeout) + INSPECT_TIMEOUT
         return self._command("terminate", process_address(target), reason, timeout, timeout=limit)
 
     @awaitable_if_async
     def crash(self, target: Any, reason: Any = "crash", timeout: float = 5.0) -> Any:
-        """Make a process fail as if its own code had raised ``Exit(reason)``; return its exit reason once it has
-        ended.
+        """Crash a process as if its own code had raised ``Exit(reason)``; wait for it and return its exit reason.
 
-        Raises `NoProcess`, or `NotEnded` if it still runs after `timeout` seconds.
+        Raises `NoProcess`, or `NotEnded` if it is still running after `timeout` seconds.
         """
         limit = seconds(timeout) + INSPECT_TIMEOUT
         return self._command("crash", process_address(target), reason, timeout, timeout=limit)
@@ -294,14 +293,14 @@ class Sandbox(HasMode[Mode]):
 
     @awaitable_if_async
     def reload(self, new_app: Any) -> None:
-        """Replace the application by a new version and keep the states; roll back if that fails.
+        """Load a new version of the application, keeping process states; roll back if that fails.
 
-        A process whose class has another ``version`` gets its state through ``code_change``. Later restarts, also on
-        another node, use the new version.
+        A process whose class has a different ``version`` converts its state with ``code_change``. Later restarts, on
+        any node, use the new version.
 
-        An actor takes its new class, and its object keeps its attributes.
+        For an actor, pass the new class; the object keeps its attributes.
 
-        Processes that the new version lacks end; `roll_back` starts them again with their states.
+        Processes missing from the new version are stopped; `roll_back` restarts them with their states.
         """
         return self._session.run(self._reload(new_app))
 
@@ -346,7 +345,7 @@ class Sandbox(HasMode[Mode]):
         """Change the strategy or restart intensity of a running supervisor; None keeps an option as it is.
 
         The change applies from the supervisor's next decision on. It is part of checkpoints, so it survives a
-        restart of the OS process, a move and a fail-over, if the newest checkpoint includes it. It is lost when the
+        restart of the OS process, a migration and a failover, if the newest checkpoint includes it. It is lost when the
         supervisor itself is restarted by its own supervisor, or when the application is reloaded: then the spec's
         options apply.
 
@@ -361,9 +360,9 @@ class Sandbox(HasMode[Mode]):
 
     @awaitable_if_async
     def pause_supervision(self, supervisor: Any) -> None:
-        """Stop a supervisor from restarting children until `resume_supervision`; it still answers requests.
+        """Stop a supervisor from restarting children until `resume_supervision`; it still serves requests.
 
-        The pause is not part of checkpoints: a restart, a move or a fail-over ends it and starts all children.
+        The pause is not part of checkpoints: a restart, a migration or a failover ends it and starts all children.
         """
         return self._command("pause_supervision", process_address(supervisor))
 
@@ -376,11 +375,11 @@ class Sandbox(HasMode[Mode]):
 
     @awaitable_if_async
     def checkpoint(self) -> StoredCheckpoint:
-        """Take a checkpoint now; return its epoch, seq, size in bytes, and the nodes that have a copy.
+        """Take a checkpoint now; return its epoch, seq, size in bytes, and the nodes that hold a replica.
 
         If the state of a process cannot be saved, ``incomplete`` says which and why. After a restart that process
-        starts fresh, and a move is refused. If the checkpoint is missing in the state directory, as on a full disk, or
-        on all other nodes, ``trouble`` says why.
+        starts fresh, and migration is refused. If the checkpoint is missing from the state directory (a full disk,
+        for example) or from all other nodes, ``trouble`` says why.
 
         Raises
         ------
@@ -391,7 +390,7 @@ class Sandbox(HasMode[Mode]):
 
     @awaitable_if_async
     def checkpoints(self, timeout: float = 3.0) -> Checkpoints:
-        """Return the checkpoints stored on the nodes, newest first; nodes that did not answer are listed."""
+        """Return the checkpoints stored on the nodes, newest first; nodes that did not respond are listed."""
         return self._session.ask("checkpoints", sandbox=self.id, timeout=seconds(timeout))
 
     @awaitable_if_async
@@ -418,19 +417,19 @@ class Sandbox(HasMode[Mode]):
     def roll_back(self, version: int | None = None) -> None:
         """Reload an earlier version of the application, by default the previous one; see `reload`.
 
-        If a ``code_change`` has converted a state since then, the earlier class needs a ``code_change``, too, that
-        takes the state back.
+        If a ``code_change`` has converted a state since then, the earlier class needs its own ``code_change`` to
+        convert it back.
 
         Raises
         ------
         InvalidSpec
             There is no such version; nothing was changed.
         ReloadFailed
-            The application refused it, for example in ``code_change``, or a class cannot take its state back; it
-            continues unchanged.
+            The application refused it, for example in ``code_change``, or a class cannot convert its state back;
+            it continues unchanged.
         """
         if not isinstance(version, int | None):
-            raise InvalidSpec(f"version={version!r} must be the number of a version; nothing was changed.")
+            raise InvalidSpec(f"version={version!r} must be a version number; nothing was changed.")
         return self._session.run(self._roll_back(version))
 
     @awaitable_if_async
@@ -453,12 +452,12 @@ class Sandbox(HasMode[Mode]):
 
     @awaitable_if_async
     def migrate(self, node: str = "auto") -> Migration:
-        """Move the sandbox to another node with its state; if that fails, it keeps running where it was."""
+        """Migrate the sandbox with its state to another node; on failure it keeps running on its current node."""
         return self._session.ask("move", sandbox=self.id, node=node)
 
     @awaitable_if_async
     def stop(self) -> None:
-        """Stop the sandbox for good and delete its checkpoints, as `Cluster.destroy_sandbox` does."""
+        """Stop the sandbox permanently and delete its checkpoints, as `Cluster.destroy_sandbox` does."""
         return self._session.ask("destroy", sandbox=self.id)
 
     # -- Implementation ---------------------------------------------------------------------------------

@@ -210,7 +210,7 @@ class Session:
                 local = self._connection_info if isinstance(self._connection_info, ConnectionInfo) else None
                 if isinstance(error, ClusterNotFound) and local is not None and local.alive:
                     raise ClusterSilent(
-                        f"The local cluster (process {local.pid}) runs, but has not answered within "
+                        f"The local cluster (process {local.pid}) is running, but did not respond within "
                         f"{setting.get('connect-timeout'):g} s: it is frozen, or the machine is overloaded."
                     ) from None
                 raise

@@ -54,14 +54,14 @@ def check_names(arguments: Mapping[str, Any]) -> None:
     >>> check_names({"node": ["alpha"]})
     Traceback (most recent call last):
         ...
-    superlearner.errors.InvalidSpec: node=['alpha'] is no name; nothing was done. Write a text such as 'alpha'.
+    superlearner.errors.InvalidSpec: node=['alpha'] is not a valid name; nothing was done. Pass a string such as...
     """
     for option in _NAMES & arguments.keys():
         value = arguments[option]
         if not isinstance(value, str) and (value is not None or option not in _FILTERS):
             example = example_name(value, "node" if option in {"a", "b"} else option)
             raise InvalidSpec(
-                f"{option}={value!r} is no name; nothing was done. Write a text such as {example!r}."
+                f"{option}={value!r} is not a valid name; nothing was done. Pass a string such as {example!r}."
             )
 
 
@@ -74,7 +74,7 @@ def process_address(target: Any) -> Any:
     if (isinstance(target, str) and target) or (isinstance(target, tuple) and len(target) == 2):
         return target
     raise InvalidSpec(
-        f"{target!r} names no process; nothing was sent. Write a registered name such as 'counter', a pid, "
+        f"{target!r} is not a process address; nothing was sent. Pass a registered name such as 'counter', a pid, "
         "or ('shards', key) for a partition."
     )
 
@@ -88,6 +88,6 @@ def split_target(target: Any) -> tuple[str, str]:
     sandbox, slash, process = target.partition("/") if isinstance(target, str) else ("", "", "")
     if not slash or not sandbox or not process:
         raise InvalidSpec(
-            f'{target!r} names no process; nothing was sent. Write "sandbox/process", such as "shop/counter".'
+            f'{target!r} is not a process address; nothing was sent. Use "sandbox/process", such as "shop/counter".'
         )
     return sandbox, process

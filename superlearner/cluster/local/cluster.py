@@ -35,12 +35,13 @@ if TYPE_CHECKING:
 class Cluster(Manager[Mode]):
     """A cluster of nodes that run sandboxes.
 
-    ``Cluster(nodes=3)`` starts one on this machine: OS processes that talk over TLS. It ends with `close`, with the
-    ``with`` block, or with this process. `superlearner.connect` returns the same object for a running cluster;
-    `close` then closes only the connection.
+    ``Cluster(nodes=3)`` starts one on this machine: OS processes that communicate over TLS. It stops on `close`, at
+    the end of the ``with`` block, or when this process exits. `superlearner.connect` returns a `Cluster` for a
+    cluster that is already running; `close` then closes only the connection.
 
     With ``asynchronous=True`` every method returns an awaitable, and the object itself is awaited or used
-    in ``async with``. It can be given to Dask's client: ``Client(cluster)``.
+    in ``async with``. Type checkers see it as ``Cluster[Literal[True]]``. A cluster can be passed to Dask's client:
+    ``Client(cluster)``.
 
     Parameters
     ----------
@@ -52,7 +53,7 @@ class Cluster(Manager[Mode]):
     dashboard
         Whether to serve Dask's dashboard on loopback, or its port; by default the setting ``superlearner.dashboard``.
     n_workers
-        Dask's name for a number of `nodes`.
+        An alias of `nodes`, for compatibility with Dask.
 
     >>> with Cluster(nodes=3) as cluster:                              # doctest: +SKIP
     ...     shop = cluster.create_sandbox("shop", Counter)
@@ -72,7 +73,7 @@ class Cluster(Manager[Mode]):
         n_workers: int | None = None,
     ) -> None:
         if nodes is not None and n_workers is not None:
-            raise InvalidSpec("nodes= and n_workers= mean the same; nothing was started. Give one of them.")
+            raise InvalidSpec("nodes= and n_workers= are aliases; nothing was started. Pass only one.")
         names, labels = _names_and_labels(n_workers if nodes is None else nodes)
 
         async def start() -> ConnectionInfo:
@@ -99,7 +100,7 @@ class Cluster(Manager[Mode]):
 
     @property
     def dashboard_link(self) -> str | None:
-        """The URL of Dask's dashboard, if it is served; the setting ``distributed.dashboard.link`` has its form."""
+        """The URL of Dask's dashboard, if it is served; formatted by the setting ``distributed.dashboard.link``."""
         served = self._session.connection_info.dashboard
         if served is None or isinstance(self._session.connection_info, SchedulerAddress):
             return served
@@ -113,27 +114,27 @@ class Cluster(Manager[Mode]):
 
     @property
     def dashboard(self) -> str | None:
-        """The same as `dashboard_link`."""
+        """An alias of `dashboard_link`."""
         return self.dashboard_link
 
     def get_client(self) -> Client:
-        """Return a Dask client of this cluster, for tasks; with ``asynchronous=True``, await it."""
+        """Return a Dask client for running tasks on this cluster; with ``asynchronous=True``, await it."""
         from superlearner.cluster.client.dask_client import ClusterClient
 
         return ClusterClient(self, asynchronous=self.asynchronous)
 
     @awaitable_if_async
     def scale(self, n: int) -> None:
-        """Start or stop nodes until there are `n`, and end `adapt`; the sandboxes of those that stop move first.
+        """Scale to `n` nodes and turn off `adapt`; nodes are drained before they stop.
 
         Raises
         ------
         Unsupported
-            The cluster was started by something else, which scales it.
+            Another system started the cluster and controls its size.
         """
         if self._dask is not None:
             if not isinstance(n, Integral) or n < 0:
-                raise InvalidSpec(f"n={n!r} must be a whole number, 0 or more; nothing was changed.")
+                raise InvalidSpec(f"n={n!r} must be a non-negative integer; nothing was changed.")
             return self._dask.scale(n)
         number = len(node_names(n))
 
@@ -152,23 +153,23 @@ class Cluster(Manager[Mode]):
         wait_count: int = 3,
         **options: Any,
     ) -> Any:
-        """Let the number of nodes follow Dask's tasks, until `scale` or `close`; nodes with sandboxes stay.
+        """Scale automatically with Dask's task load, until `scale` or `close`; nodes with sandboxes are kept.
 
-        A Dask cluster that was given to `connect` adapts by itself, and takes the `options` of its own ``adapt``.
+        A Dask cluster that was passed to `connect` uses its own ``adapt``, which receives the `options`.
 
         Parameters
         ----------
         minimum, maximum
-            The least and the most nodes.
+            The bounds on the number of nodes.
         interval
-            The time between two looks.
+            The time between checks.
         wait_count
-            How many looks in a row must find too many nodes before one is stopped.
+            How many consecutive checks must find too many nodes before one is stopped.
 
         Raises
         ------
         Unsupported
-            The cluster was started by something else, which scales it; nothing was changed.
+            Another system started the cluster and controls its size; nothing was changed.
         """
         if self._dask is not None:
             known = {"minimum": minimum, "maximum": maximum, "interval": interval, "wait_count": wait_count}
@@ -176,7 +177,7 @@ class Cluster(Manager[Mode]):
             in_seconds(given.get("interval", 0), "interval", "nothing was changed")
             return self._dask.adapt(**given, **options)
         if options:
-            raise InvalidSpec(f"A local cluster does not know {', '.join(options)}; nothing was changed.")
+            raise InvalidSpec(f"A local cluster does not support {', '.join(options)}; nothing was changed.")
         pause = in_seconds(interval, "interval", "nothing was changed")
         adaptation = Adaptation(minimum, maximum, pause, wait_count)
 
@@ -213,10 +214,10 @@ def connect(
     Parameters
     ----------
     target
-        None: the local cluster of this machine; if none runs, a new one is started, which outlives this process
-        (``superlearner stop`` ends it), except from a sandbox. In a Dask task, None is the task's own cluster. A
-        scheduler's address, a Dask client or a Dask cluster such as ``LocalCluster``: that one; its scheduler and
-        workers must have superlearner installed.
+        None: the local cluster of this machine; if none is running, a new one is started, which outlives this process
+        (``superlearner stop`` stops it), except from a sandbox. In a Dask task, None is the task's own cluster. A
+        scheduler's address, a Dask client or a Dask cluster such as ``LocalCluster``: that cluster, whose scheduler
+        and workers must have superlearner installed.
     security
         Dask's security object, for a TLS address.
     nodes
@@ -224,18 +225,18 @@ def connect(
     asynchronous
         Whether the methods of the cluster object return awaitables.
     state_dir
-        For somebody else's Dask cluster: a directory that the scheduler and all workers share, and no other cluster.
-        It keeps sandboxes and checkpoints, so that all come back after the end of the scheduler, or of everything,
-        when somebody connects with the same directory. Without one, sandboxes end with the scheduler.
+        For an existing Dask cluster: a directory shared by the scheduler and all workers, and by no other cluster.
+        It stores sandboxes and checkpoints, so that they recover after the scheduler or the whole cluster stops, once
+        a client connects with the same directory. Without one, sandboxes are lost when the scheduler stops.
 
     Raises
     ------
     ClusterNotFound
-        No scheduler answers at the address.
+        No scheduler responds at the address.
     Unsupported
         The scheduler or a worker lacks superlearner, or has another version; nothing was changed there.
     InvalidSpec
-        The arguments do not go together, or the directory is in use; nothing was changed.
+        The arguments conflict, or the directory is in use; nothing was changed.
     """
     if target is None:
         return _connect_here(nodes, asynchronous=asynchronous, state_dir=state_dir)
@@ -251,7 +252,7 @@ def connect(
     elif isinstance(target, Client):
         if target.asynchronous and not asynchronous:
             raise InvalidSpec(
-                "This Dask client is asynchronous, and its event loop would be blocked; nothing was changed. Write "
+                "This Dask client is asynchronous, and its event loop would be blocked; nothing was changed. Use "
                 "await connect(client, asynchronous=True)."
             )
         address, keys = str(target.scheduler.address), target.security
@@ -275,7 +276,7 @@ def _connect_here(
     """Connect to the cluster of the running Dask task, or to the local cluster of this machine."""
     if state_dir is not None:
         raise InvalidSpec(
-            "state_dir= is for somebody else's Dask cluster; nothing was started. The local cluster has one of "
+            "state_dir= is only for an existing Dask cluster; nothing was started. The local cluster has "
             "its own: set SUPERLEARNER_STATE_DIR to move it."
         )
     if (worker := this_worker()) is not None:
@@ -290,16 +291,14 @@ def _connect_here(
             return Cluster.of(Session(join, asynchronous=True))
         if asyncio._get_running_loop() is not None:  # noqa: SLF001 - raises no error where there is none
             raise InvalidSpec(
-                "connect() would block the event loop of this Dask worker; nothing was done. Write "
+                "connect() would block the event loop of this Dask worker; nothing was done. Use "
                 "await connect(asynchronous=True)."
             )
         return Cluster.of(session_of(worker, join))
     if in_sandbox() and find_connection() is None:
-        error = ClusterNotFound(
-            "No local cluster runs on this machine, and connect() starts none from a sandbox."
-        )
+        error = ClusterNotFound("No local cluster is running, and connect() cannot start one from a sandbox.")
         error.advice = (
-            "Pass cluster.scheduler_address to it and connect to that; use other actors by their proxies."
+            "Pass cluster.scheduler_address to the sandbox and connect to it; call actors through proxies."
         )
         raise error
     names, labels = _names_and_labels(nodes)
