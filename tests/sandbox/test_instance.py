@@ -772,7 +772,7 @@ async def test_a_host_that_will_not_stop_is_killed(node):
     box = await node.start(shutdown=0.2)
     busy = box.ask("call", "counter", ("do", lambda: time.sleep(60)))
     ended = await box.instance.stop()
-    assert "had not stopped" in ended["reason"]
+    assert "did not stop" in ended["reason"]
     assert (await busy)[1] == 2
 
 
@@ -786,7 +786,7 @@ def test_a_group_that_will_not_die_is_not_waited_for_without_end(monkeypatch):
             os.kill((await box.instance.info())["pid"], signal.SIGKILL)
             told = await node.heard("instance_exited")
         assert told["gave_up"] is True
-        assert "are still there" in told["reason"]
+        assert "are still running" in told["reason"]
 
     check()
 
