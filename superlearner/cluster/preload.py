@@ -1,10 +1,10 @@
 """A Dask preload for clusters that superlearner did not start: ``--preload superlearner.cluster.preload``.
 
-It does two things, each where it is wanted:
+It enables two independent features:
 
-- With ``--protocol faulty+tls``, for ``dask scheduler`` and each ``dask worker``, links can be broken on purpose.
-- With the setting ``superlearner.state-dir``, for ``dask scheduler``, the control plane runs from the start, and brings
-  back the sandboxes that the directory has.
+- With ``--protocol faulty+tls``, for ``dask scheduler`` and each ``dask worker``, you can inject network faults.
+- With the setting ``superlearner.state-dir``, for ``dask scheduler``, the control plane starts with the scheduler and
+  restores the sandboxes stored in that directory.
 """
 
 from __future__ import annotations

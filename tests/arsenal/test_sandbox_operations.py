@@ -63,7 +63,9 @@ def test_a_restored_state_can_be_undone(cluster, world):
 
 def test_there_is_no_version_before_the_first(cluster, world):
     sandbox = world.sandbox()
-    with pytest.raises(sl.InvalidSpec, match=r"no version 0 of its .* nothing was changed\. There are: 1"):
+    with pytest.raises(
+        sl.InvalidSpec, match=r"no version 0 of its .* nothing was changed\. Available versions: 1"
+    ):
         cluster.ops.roll_back_sandbox(sandbox.id)
     with pytest.raises(sl.InvalidSpec, match="no version 5"):
         cluster.ops.roll_back_sandbox(sandbox.id, version=5)

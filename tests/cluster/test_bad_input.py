@@ -544,10 +544,10 @@ def test_a_closed_cluster_says_so_and_can_be_closed_again():
     ("target", "says"),
     [
         (5, "5 is not the address"),
-        ("nonsense", "write one such as"),
+        ("nonsense", "pass an address such as"),
         ("http://127.0.0.1:80", "unknown address scheme"),
-        ("tls://127.0.0.1:1", "give its keys"),
-        ("inproc://x", "give the Dask client"),
+        ("tls://127.0.0.1:1", "pass its keys"),
+        ("inproc://x", "pass that cluster's Dask client"),
     ],
 )
 def test_an_address_that_is_none_is_told_what_one_looks_like(target, says):

@@ -14,7 +14,7 @@ from superlearner.errors import Unsupported
 def test_where_the_transport_cannot_be_broken_a_sentence_says_which_one_can(tmp_path):
     with dask_by_hand(tmp_path, ["left", "right"]) as address, sl.connect(address) as cluster:
         wait_for_nodes(cluster, 2)
-        with pytest.raises(Unsupported, match=r"nothing was broken.*--protocol faulty"):
+        with pytest.raises(Unsupported, match=r"no fault was injected.*--protocol faulty"):
             cluster.chaos.cut("left", "right")
         with pytest.raises(Unsupported, match="nothing was paused"):
             cluster.chaos.pause_node("left")

@@ -118,7 +118,7 @@ def test_a_paused_node_is_silent_and_goes_on_where_it_was(cluster, counters):
         assert psutil.Process(pid).status() == psutil.STATUS_STOPPED
         with pytest.raises(sl.CallTimeout):
             increment(counters["beta"], timeout=0.2)
-        with pytest.raises(sl.InvalidSpec, match="paused already"):
+        with pytest.raises(sl.InvalidSpec, match="already paused"):
             cluster.chaos.pause_node("beta")
         assert value(counters["gamma"]) >= 0
     assert value(counters["beta"]) == before + 1

@@ -103,7 +103,7 @@ def test_both_words_for_a_number_of_nodes_are_refused():
 @pytest.mark.slow
 def test_the_first_sandbox_waits_for_the_first_worker(tmp_path):
     with dask_by_hand(tmp_path, []) as address, sl.connect(address) as cluster:
-        with pytest.raises(errors.Unsupported, match="add and remove them there"):
+        with pytest.raises(errors.Unsupported, match="Use the tool that started them"):
             cluster.adapt()
         worker = start_worker(tmp_path, address, "late")
         try:

@@ -52,10 +52,10 @@ class TestWithoutACluster:
             assert (sandbox.call("counter", "increment"), sandbox.info().node) == (1, "local")
             (why,) = manager.events(kind="sandbox_kept_local")
             assert (
-                f"no cluster answers: No Dask scheduler answers at tcp://127.0.0.1:{unused_port}"
+                f"no cluster is responding: No Dask scheduler is responding at tcp://127.0.0.1:{unused_port}"
                 in why.reason
             )
-            with pytest.raises(sl.MoveFailed, match="no cluster answers"):
+            with pytest.raises(sl.MoveFailed, match="no cluster is responding"):
                 manager.promote("shop")
             assert sandbox.call("counter", "increment") == 2
 
@@ -77,7 +77,7 @@ class TestWithoutACluster:
 
 
 def test_what_names_no_cluster_is_refused():
-    with pytest.raises(sl.InvalidSpec, match="names no cluster"):
+    with pytest.raises(sl.InvalidSpec, match="is not a valid cluster"):
         sl.DualSandboxManager(3)
 
 
@@ -112,7 +112,7 @@ class TestPromotion:
         assert ids(manager)[fresh] == "gamma"
         kinds = [event.kind for event in manager.story(fresh)]
         assert kinds.index("sandbox_moving") < kinds.index("sandbox_moved") < kinds.index("sandbox_destroyed")
-        with pytest.raises(sl.MoveFailed, match="in the cluster already"):
+        with pytest.raises(sl.MoveFailed, match="already running in the cluster"):
             manager.promote(fresh)
         sandbox.stop()
         assert manager.create_sandbox(fresh, shop(), node="local").call("counter", "value") == 0
@@ -184,7 +184,7 @@ class TestPromotion:
         mine = manager.create_sandbox(fresh, shop(), node="local")
         theirs = cluster.create_sandbox(fresh, shop())
         theirs.call("counter", "increment")
-        with pytest.raises(sl.MoveFailed, match="of that id already"):
+        with pytest.raises(sl.MoveFailed, match="already has a sandbox with that id"):
             manager.promote(fresh)
         assert mine.call("counter", "value") == 0
         assert theirs.call("counter", "value") == 1
@@ -228,7 +228,7 @@ class TestPromotion:
 
         sandbox = manager.create_sandbox(fresh, shop(), node="local")
         Asked(monkeypatch, create=create, destroy=gone)
-        with pytest.raises(sl.MoveFailed, match="destroyed as soon as that answers again") as caught:
+        with pytest.raises(sl.MoveFailed, match="destroyed as soon as the cluster responds again") as caught:
             manager.promote(fresh)
         assert not caught.value.definite
         monkeypatch.undo()
@@ -356,11 +356,11 @@ def test_a_lost_cluster_leaves_the_local_ones_at_work_and_its_own_are_asked_for_
         with pytest.raises(sl.SuperlearnerError) as caught:
             away.call("counter", "value")
         assert caught.value.code in {"cluster_not_found", "no_connection"}
-        with pytest.raises(sl.ClusterNotFound, match="does not answer"):
+        with pytest.raises(sl.ClusterNotFound, match="is not responding"):
             away.call("counter", "value")
         assert here.call("counter", "increment") == 1
         assert ids(manager) == {"here": "local"}
         assert manager.status().nodes == ("local",)
         assert manager.create_sandbox("next", shop()).info().node == "local"
-        with pytest.raises(sl.MoveFailed, match="no cluster answers"):
+        with pytest.raises(sl.MoveFailed, match="no cluster is responding"):
             manager.promote("here")

@@ -228,7 +228,7 @@ def test_a_slow_link_lets_so_many_bytes_pass_per_second(pair):
 def test_a_lost_message_breaks_its_connection(pair):
     async def work(here, there):
         pair.rules({FORTH: LinkRule(drop=1.0)})
-        with pytest.raises(CommClosedError, match="lost on purpose"):
+        with pytest.raises(CommClosedError, match="dropped by an injected fault"):
             await here.write("lost")
         assert here.closed()
         with pytest.raises(CommClosedError):

@@ -100,7 +100,9 @@ def test_stopping_a_cluster_that_has_ended_harms_none_that_came_after_it(own_fol
 def test_a_stop_that_cannot_delete_the_sandboxes_says_that_the_cluster_is_stopped(tmp_path):
     (tmp_path / STARTING).mkdir()  # what stands there cannot be written
     ended = ConnectionInfo("tls://x", 1, 0.0, ("alpha",), {}, state=str(tmp_path / "cluster"))
-    with pytest.raises(SuperlearnerError, match="the cluster is stopped, and its sandboxes are still there"):
+    with pytest.raises(
+        SuperlearnerError, match="the cluster has stopped, but its sandboxes were not deleted"
+    ):
         stop_daemon(ended)
 
 

@@ -43,13 +43,13 @@ class TestWhatOneNodeCannotDo:
     @pytest.mark.parametrize(
         ("ask", "why"),
         [
-            (lambda manager: manager.migrate_sandbox("shop"), "nowhere to move"),
+            (lambda manager: manager.migrate_sandbox("shop"), "nowhere to migrate"),
             (lambda manager: manager.sandbox("shop").migrate("beta"), r"promote\(\)"),
             (lambda manager: manager.drain("local"), "nowhere else to go"),
             (lambda manager: manager.add_node("beta"), "no node can be added"),
             (lambda manager: manager.remove_node("local"), "nothing was removed"),
             (lambda manager: manager.chaos.kill_node("local"), "your own program"),
-            (lambda manager: manager._session.ask("conquer"), "knows no 'conquer'"),
+            (lambda manager: manager._session.ask("conquer"), "does not support 'conquer'"),
         ],
     )
     def test_is_refused_in_a_sentence(self, shared_manager, ask, why):

@@ -88,7 +88,7 @@ def test_who_waits_for_a_client_that_goes_away_is_told(cluster, other):
         return b"never"
 
     add(other, SHOUT, leave)
-    with pytest.raises(NoConnection, match="has ended") as caught:
+    with pytest.raises(NoConnection, match="has exited") as caught:
         ask(cluster, SHOUT)
     assert not caught.value.definite
 

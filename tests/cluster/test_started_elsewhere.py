@@ -83,7 +83,7 @@ def test_commands_with_keys_in_files(tmp_path):
         tmp_path, ["a", None], scheduler=[*options, "--protocol", "tls"], worker=options
     ) as address:
         assert address.startswith("tls://")
-        with pytest.raises(sl.InvalidSpec, match="give its keys"):
+        with pytest.raises(sl.InvalidSpec, match="pass its keys"):
             sl.connect(address)
         with sl.connect(address, security=security) as cluster:
             counts(cluster)

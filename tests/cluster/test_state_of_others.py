@@ -33,7 +33,7 @@ def test_everything_durable_comes_back_after_the_death_of_the_scheduler(tmp_path
                 pytest.raises(sl.InvalidSpec, match="in use by another manager"),
             ):
                 sl.connect(another, state_dir=state)
-            with pytest.raises(sl.InvalidSpec, match="runs already with state_dir="):
+            with pytest.raises(sl.InvalidSpec, match="is already running with state_dir="):
                 sl.connect(address, state_dir=tmp_path / "other")
             with Client(address, set_as_default=False) as client:
                 pid = client.run_on_scheduler(os.getpid)

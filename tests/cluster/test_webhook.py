@@ -83,7 +83,7 @@ def test_more_than_can_wait_are_told_to_be_lost(unused_port):
         await hook.close()
 
     run(work())
-    assert lost == [("flapping-1", "100 others wait already")]
+    assert lost == [("flapping-1", "100 other alerts are already queued")]
 
 
 def test_an_unexpected_error_is_reported_and_later_alerts_are_still_posted(posted):

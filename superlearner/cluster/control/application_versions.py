@@ -74,7 +74,7 @@ class ApplicationVersions:
         if number not in known:
             raise InvalidSpec(
                 f"The sandbox {record.id!r} has no version {number} of its application; nothing was changed. "
-                f"There are: {', '.join(map(str, known))}."
+                f"Available versions: {', '.join(map(str, known))}."
             )
         return known[number]
 

@@ -375,8 +375,8 @@ class ControlDriver(Effects):
     def _require_directory(self, sandbox: str) -> None:
         if self.has_disks and self._directory is None:
             raise Unsupported(
-                f"Sandbox {sandbox!r} was not created: fsync=True needs a state directory, and there is none. Give the "
-                "cluster or manager a state_dir, or leave out fsync."
+                f"Sandbox {sandbox!r} was not created: fsync=True needs a state directory, and there is none. Pass "
+                "state_dir to the cluster or manager, or omit fsync."
             )
 
     def keep_unnamed(self, sandboxes: Iterable[str], client: object = None) -> None:

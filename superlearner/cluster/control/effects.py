@@ -205,7 +205,7 @@ class Effects:
         try:
             place = self._directory.set_aside(sandbox)
         except OSError as error:
-            return f"the files of an earlier sandbox with this id could not be moved away: {error}"
+            return f"the files of an earlier sandbox with this id could not be set aside: {error}"
         if place is not None:
             self.not_restored(sandbox, f"a new sandbox has its id, and the old files are in {place}")
         return None

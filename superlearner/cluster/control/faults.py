@@ -141,7 +141,7 @@ class FaultControl:
             async with asyncio.timeout(SIGNAL_TIMEOUT):
                 await self._nodes.ask(address, "signal", number, sandbox, epoch)
         except (OSError, InstanceGone) as error:
-            raise NoConnection(sandbox, "its node does not answer") from error
+            raise NoConnection(sandbox, "its node is not responding") from error
 
     def ended(self, node: str, address: str, notify: Callable[[], None]) -> None:
         """Handle the exit of a node's process; call `notify` once the scheduler may know of it."""
@@ -171,7 +171,7 @@ class FaultControl:
             await self.revert(active.record.id)
             raise Unsupported(
                 f"The nodes {', '.join(strangers)} do not know their names, so their links could not be identified; "
-                "the fault was taken back. Start scheduler and workers with --preload superlearner.cluster.preload."
+                "the fault was reverted. Start the scheduler and workers with --preload superlearner.cluster.preload."
             )
         if kind == "flap":
             active.task = self.rules.spawn(self._flap(active, detail["cut_for"], detail["open_for"]))
@@ -202,13 +202,13 @@ class FaultControl:
             raise self._plane.not_up(node)
         if self._plane.launcher is None:
             raise Unsupported(
-                "A frozen node can only be woken from outside, and superlearner did not start this cluster's nodes; "
-                "nothing was paused. Pause nodes of a cluster made by superlearner.Cluster()."
+                "A paused node can only be resumed from outside, and superlearner did not start this cluster's nodes; "
+                "nothing was paused. To pause nodes, use a cluster started by superlearner.Cluster()."
             )
         for active in self._active.values():
             if active.record.kind == "pause_node" and active.record.detail["node"] == node:
                 raise InvalidSpec(
-                    f"The node {node!r} is paused already, by {active.record.id}; nothing was done."
+                    f"The node {node!r} is already paused by {active.record.id}; nothing was done."
                 )
         active = self._begin("pause_node", {"node": node, "seconds": seconds, "pid": facts["pid"]}, node=node)
         launcher = self._plane.launcher
@@ -311,4 +311,4 @@ def _cancel(active: _Active) -> None:
 
 def _check_seconds(seconds: float | None) -> None:
     if seconds is not None:
-        number("seconds", seconds, "a time in seconds, or None for until it is healed", low=0.0)
+        number("seconds", seconds, "a duration in seconds, or None to pause until it is healed", low=0.0)

@@ -19,7 +19,7 @@ from superlearner.cluster.storage import probe
 from superlearner.cluster.storage.connection_file import SchedulerAddress
 from superlearner.errors import ClusterNotFound, InvalidSpec, Unsupported
 
-_EXAMPLE = 'write one such as "tls://host:8786", or give a Dask client'
+_EXAMPLE = 'pass an address such as "tls://host:8786", or a Dask client'
 
 
 def check_address(address: Any, security: Security) -> str:
@@ -28,7 +28,7 @@ def check_address(address: Any, security: Security) -> str:
         raise InvalidSpec(f"{address!r} is not the address of a Dask scheduler: {_EXAMPLE}.")
     if address.startswith("inproc:"):
         raise InvalidSpec(
-            f"{address} is known in its own process alone: give the Dask client of that cluster."
+            f"{address} is only reachable within its own process: pass that cluster's Dask client instead."
         )
     try:
         scheme, location = parse_address(address)
@@ -41,7 +41,7 @@ def check_address(address: Any, security: Security) -> str:
     if ("tls" in scheme or scheme == "wss") and security.get_connection_args("client").get(
         "ssl_context"
     ) is None:
-        raise InvalidSpec(f"{address} is encrypted: give its keys with security=distributed.Security(...).")
+        raise InvalidSpec(f"{address} is encrypted: pass its keys with security=distributed.Security(...).")
     return address
 
 
@@ -54,13 +54,13 @@ async def install(address: str, security: Security, state_dir: str | None = None
     Raises
     ------
     ClusterNotFound
-        No Dask scheduler answers within the setting ``superlearner.connect-timeout``.
+        No Dask scheduler responds within the setting ``superlearner.connect-timeout``.
     Unsupported
         The scheduler or a worker lacks superlearner, or has another version of it, or an incompatible Dask; or a worker
         does not see `state_dir`. Nothing was changed there.
     InvalidSpec
         A setting of this process, the scheduler or a worker is wrong. Or `state_dir` cannot be used, or another cluster
-        uses it, or the control plane runs already with another one.
+        uses it, or the control plane is already running with another one.
     """
     # Imported on use: a client of a local cluster does not need the control plane.
     from superlearner.cluster.control.plane import ControlPlane
@@ -86,16 +86,16 @@ async def install(address: str, security: Security, state_dir: str | None = None
                     await _check_directory(client, state_dir)
             elif state_dir is not None and used != state_dir:
                 raise InvalidSpec(
-                    f"The control plane at {address} runs already "
+                    f"The control plane at {address} is already running "
                     f"{'without a state directory' if used is None else f'with state_dir={used!r}'}; nothing was "
-                    "changed. Leave out state_dir, or restart the scheduler first."
+                    "changed. Omit state_dir, or restart the scheduler first."
                 )
             await client.register_plugin(ControlPlane(state=state_dir))
             await client.run_on_scheduler(_wait_for_agents, timeout=timeout)
             dashboard = _dashboard(client)
     except (OSError, TimeoutError) as error:
-        reason = str(error) or f"not within {timeout:g} s"
-        raise ClusterNotFound(f"No Dask scheduler answers at {address} ({reason}).") from None
+        reason = str(error) or f"timed out after {timeout:g} s"
+        raise ClusterNotFound(f"No Dask scheduler is responding at {address} ({reason}).") from None
     return SchedulerAddress(address, security, dashboard)
 
 
@@ -152,7 +152,7 @@ def _make_directory(state_dir: str) -> str | None:
     except OSError as error:
         raise InvalidSpec(
             f"state_dir={state_dir!r} cannot be created on the scheduler ({error.strerror}); no sandbox was started. "
-            "Name a directory that it may write."
+            "Choose a directory that it can write to."
         ) from None
     return probe.fingerprint(state_dir)
 
@@ -198,8 +198,8 @@ async def _check_workers(client: Client, timeout: float) -> None:
             found = await client.run(*_ASK, on_error="return")
     except TimeoutError:
         raise Unsupported(
-            f"A worker has not answered within {timeout:g} s, so it is not known whether it has superlearner; "
-            "nothing was changed there. Connect again when all workers answer."
+            f"A worker did not respond within {timeout:g} s, so it is not known whether it has superlearner; "
+            "nothing was changed there. Connect again when all workers respond."
         ) from None
     names = await worker_names(client)
     _refuse(
@@ -223,6 +223,6 @@ def _refuse(found: dict[str, Any]) -> None:
         listed = ", ".join(complaints[:10]) + (f" and {len(complaints) - 10} more" if complaints[10:] else "")
         listed = listed[0].upper() + listed[1:]
         raise Unsupported(
-            f"{listed}; nothing was changed there. Install superlearner {own}, as here, on the scheduler and all "
-            "workers, then connect again."
+            f"{listed}; nothing was changed there. Install superlearner {own} (this client's version) on the "
+            "scheduler and all workers, then connect again."
         )

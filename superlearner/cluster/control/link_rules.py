@@ -55,9 +55,9 @@ class LinkRulePublisher:
         for address in [self._plane.address, *up]:
             if not can_break(address):
                 raise Unsupported(
-                    f"Links can only be broken where scheduler and workers talk over the transport faulty+tls:// (or "
-                    f"faulty:// without TLS), and {address} does not; nothing was broken. A cluster made by "
-                    "superlearner.Cluster() does. Elsewhere start scheduler and workers with "
+                    f"Network faults require the scheduler and workers to use the faulty+tls:// transport (or "
+                    f"faulty:// without TLS), and {address} does not; no fault was injected. A cluster started by "
+                    "superlearner.Cluster() uses it. For other clusters, start the scheduler and workers with "
                     "--protocol faulty+tls --preload superlearner.cluster.preload."
                 )
 
@@ -133,7 +133,7 @@ class LinkRulePublisher:
     def _on_done(self, task: asyncio.Task[Any]) -> None:
         self._tasks.discard(task)
         if not task.cancelled() and (error := task.exception()) is not None:
-            logger.error("superlearner: a fault could not do its part", exc_info=error)
+            logger.error("superlearner: a fault injection task failed", exc_info=error)
 
     async def close(self) -> None:
         """Cancel all tasks and close the connections."""

@@ -99,7 +99,7 @@ class OfferRegistry:
         """Remove the offers of a closed channel and return them."""
         for asked, name, future in self._asked.values():
             if asked is channel and not future.done():
-                future.set_exception(NoConnection(name, "the process that registered it has ended"))
+                future.set_exception(NoConnection(name, "the process that registered it has exited"))
         gone = [held.offer for held in self._held.values() if held.channel is channel]
         for offer in gone:
             del self._held[offer.name]

@@ -145,7 +145,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         before = self._recorder.broken_off
         if before is None:
             return [began]
-        reason = "the cluster ended without a stop"
+        reason = "the cluster exited without a clean shutdown"
         last_heard = max(before.at, self._recorder.last_sample_at)
         return [Event("run_ended", at=began.at, reason=reason, detail={"last_heard": last_heard}), began]
 
@@ -296,7 +296,10 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         """Learn from Dask's own events what it is about to do with a worker."""
         for address, ttl in servers.timed_out_workers(msg).items():
             if (node := self._node_at(address)) is not None:
-                reason = f"Dask restarts its worker, silent for {ttl:g} s (distributed.scheduler.worker-ttl)"
+                reason = (
+                    f"Dask is restarting its worker after {ttl:g} s without a heartbeat "
+                    "(distributed.scheduler.worker-ttl)"
+                )
                 self.record(Event("node_timed_out", at=self.now(), node=node, reason=reason))
         if servers.begins_retirement(msg) and topic in self.scheduler.workers:
             self._let_retire(topic)

@@ -13,18 +13,18 @@ from superlearner.core.snapshot.cluster import ClusterSnapshot
 #: Name, key in a sample, factor to the base unit, and what it is. A running number has a name that ends in ``_total``.
 Figure = tuple[str, str, float, str]
 _NODES: tuple[Figure, ...] = (
-    ("node_cpu_ratio", "cpu", 0.01, "Share of the machine's processors that a node uses with its sandboxes"),
-    ("node_memory_bytes", "memory", 1, "Memory of a node with its sandboxes"),
-    ("node_network_bytes_per_second", "network", 1, "Traffic of a node's machine"),
+    ("node_cpu_ratio", "cpu", 0.01, "Share of the machine's CPUs used by a node and its sandboxes"),
+    ("node_memory_bytes", "memory", 1, "Memory used by a node and its sandboxes"),
+    ("node_network_bytes_per_second", "network", 1, "Network traffic of a node's machine"),
     ("node_loop_delay_seconds", "delay", 1, "Longest delay of a node's event loop since the last sample"),
 )
 _SANDBOXES: tuple[Figure, ...] = (
-    ("sandbox_cpu_cores", "cpu", 1, "Processor cores that a sandbox uses"),
-    ("sandbox_memory_bytes", "memory", 1, "Memory of a sandbox"),
-    ("sandbox_calls_total", "answered", 1, "Calls that a sandbox has answered since it started on its node"),
-    ("sandbox_errors_total", "errors", 1, "Calls of these that were answered with an error"),
-    ("sandbox_calls_per_second", "calls", 1, "Calls that a sandbox answers"),
-    ("sandbox_latency_seconds", "latency", 1, "Time of the slowest call since the last sample"),
+    ("sandbox_cpu_cores", "cpu", 1, "CPU cores used by a sandbox"),
+    ("sandbox_memory_bytes", "memory", 1, "Memory used by a sandbox"),
+    ("sandbox_calls_total", "answered", 1, "Calls handled by a sandbox since it started on its node"),
+    ("sandbox_errors_total", "errors", 1, "Handled calls that resulted in an error"),
+    ("sandbox_calls_per_second", "calls", 1, "Calls handled by a sandbox per second"),
+    ("sandbox_latency_seconds", "latency", 1, "Duration of the slowest call since the last sample"),
 )
 
 #: These have a series also while nothing fires: Prometheus cannot compare what is not there.
@@ -89,7 +89,7 @@ def _counts(
     from prometheus_client.core import GaugeMetricFamily
 
     family, counts = (
-        GaugeMetricFamily(f"superlearner_{name}", f"{what} by their state", labels=labels),
+        GaugeMetricFamily(f"superlearner_{name}", f"{what} by state", labels=labels),
         Counter(found),
     )
     for values in sorted({*counts, *always}):
@@ -100,7 +100,7 @@ def _counts(
 def _restarts(snapshot: ClusterSnapshot) -> Any:
     from prometheus_client.core import CounterMetricFamily
 
-    what = "How often a sandbox was started again, with its OS process"
+    what = "Restarts of a sandbox's OS process"
     family = CounterMetricFamily("superlearner_sandbox_restarts", what, labels=["sandbox"])
     for info in snapshot.sandboxes():
         family.add_metric([info.id], info.restarts)

@@ -185,7 +185,13 @@ class Requests:
                 channel.spawn(self._answer(channel, id, partial(method, **kwargs)))
             else:
                 channel.answer(
-                    id, 2, ["unsupported", True, f"This cluster's superlearner knows no {verb!r}."]
+                    id,
+                    2,
+                    [
+                        "unsupported",
+                        True,
+                        f"This cluster's version of superlearner does not support {verb!r}.",
+                    ],
                 )
 
         try:
@@ -505,7 +511,9 @@ class Requests:
         node_id(node)
         labels = validate_labels(labels or {}, "labels")
         if node in self._plane.known:
-            raise InvalidSpec(f"There is a node {node!r} already; nothing was added. Choose another name.")
+            raise InvalidSpec(
+                f"A node named {node!r} already exists; nothing was added. Choose another name."
+            )
         await self._launcher().add(node, labels)
         await self._plane.wait_for_nodes([node])
         return next(info for info in await self.nodes() if info.name == node)
@@ -578,7 +586,7 @@ class Requests:
         if self._plane.launcher is None:
             raise Unsupported(
                 "This cluster's scheduler was not started by superlearner, which therefore could not restart it; "
-                "nothing was done. Kill the scheduler of a cluster made by superlearner.Cluster()."
+                "nothing was done. To kill a scheduler, use a cluster started by superlearner.Cluster()."
             )
         pid = os.getpid()
         self._note_fault(number, node=None, pid=pid)
@@ -653,7 +661,7 @@ class Requests:
             except UnknownNode:  # known, but down
                 return NoConnection(node, "it is down")
             except TimeoutError:
-                return NoConnection(node, f"it has not answered within {timeout:g} s")
+                return NoConnection(node, f"it did not respond within {timeout:g} s")
             except OSError:
                 return NoConnection(node, "its connection broke")
 
@@ -687,8 +695,9 @@ class Requests:
     def _launcher(self) -> NodeLauncher:
         if self._plane.launcher is None:
             raise Unsupported(
-                "Superlearner did not start this cluster's nodes (but Dask's own commands, Kubernetes, a job queue): "
-                "add and remove them there; superlearner notices by itself."
+                "Superlearner did not start this cluster's nodes, so it cannot add or remove any. Use the tool "
+                "that started them (Dask's commands, Kubernetes, a job queue); superlearner detects the change "
+                "automatically."
             )
         return self._plane.launcher
 

@@ -51,7 +51,7 @@ class Webhook:
         try:
             self._waiting.put_nowait((kind, alert))
         except asyncio.QueueFull:
-            self._failed(alert, f"{WAITING} others wait already")
+            self._failed(alert, f"{WAITING} other alerts are already queued")
             return
         if self._task is None:
             self._task = asyncio.get_running_loop().create_task(self._run(), name="webhook of alerts")

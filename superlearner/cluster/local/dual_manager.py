@@ -61,7 +61,7 @@ class DualSession(Session):
         if self._target is None:
             running = find_connection()
             if running is None:
-                raise ClusterNotFound("No local cluster runs on this machine.")
+                raise ClusterNotFound("No local cluster is running on this machine.")
             return running
         await _probe(self._target.address)
         if self._is_ours:  # its control plane is installed already
@@ -72,14 +72,14 @@ class DualSession(Session):
 class DualSandboxManager(Manager):
     """Runs sandboxes in a cluster if one is available, otherwise on this machine, with one interface for both.
 
-    `create_sandbox` prefers the cluster. If none answers, or it has no quorum, the sandbox starts on this machine,
+    `create_sandbox` prefers the cluster. If none responds, or it has no quorum, the sandbox starts on this machine,
     as with `superlearner.LocalSandboxManager`, and the event ``sandbox_kept_local`` says why. ``node="local"``
-    always starts it here. `promote` moves it into the cluster later. Handles stay valid throughout.
+    always starts it here. `promote` migrates it into the cluster later. Handles stay valid throughout.
 
     Parameters
     ----------
     cluster
-        A `Cluster`, a scheduler's address or a Dask client. None: the local cluster of this machine, if one runs;
+        A `Cluster`, a scheduler's address or a Dask client. None: the local cluster of this machine, if running;
         none is started.
     security
         Dask's security object, for a TLS address.
@@ -105,7 +105,7 @@ class DualSandboxManager(Manager):
         self._begin(DualSession(cluster, security, directory, asynchronous=asynchronous))
 
     def promote(self, id: str, node: str = "auto") -> Migration:
-        """Move a local sandbox into the cluster with its state; calls wait until it is there.
+        """Migrate a local sandbox and its state into the cluster; calls wait until the migration is complete.
 
         Parameters
         ----------
@@ -119,7 +119,7 @@ class DualSandboxManager(Manager):
         NoSandbox
             There is no sandbox with that id.
         MoveFailed
-            The sandbox keeps running here; the error says why, for example that no cluster answers.
+            The sandbox keeps running here; the error says why, for example that no cluster responds.
         """
         return self._session.ask("promote", sandbox=id, node=node)
 
@@ -135,7 +135,7 @@ def _address(target: Target, security: Security | None) -> SchedulerAddress | No
         case str():
             return SchedulerAddress(target, security or Security())
     raise InvalidSpec(
-        f"cluster={target!r} names no cluster: give a Cluster, a scheduler's address or a Dask client, or None for "
+        f"cluster={target!r} is not a valid cluster: pass a Cluster, a scheduler address, a Dask client, or None for "
         "the local cluster of this machine."
     )
 
@@ -150,5 +150,5 @@ async def _probe(address: str) -> None:
         async with asyncio.timeout(setting.get("connect-timeout")):
             _, writer = await asyncio.open_connection(host, port)
     except (OSError, TimeoutError) as error:
-        raise ClusterNotFound(f"No Dask scheduler answers at {address} ({error}).") from error
+        raise ClusterNotFound(f"No Dask scheduler is responding at {address} ({error}).") from error
     writer.close()

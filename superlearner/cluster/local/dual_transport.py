@@ -65,7 +65,7 @@ class DualTransport:
     @property
     def why_silent(self) -> str:
         """Why the control plane does not answer, in words."""
-        return f"the cluster at {self.address} does not answer"
+        return f"the cluster at {self.address} is not responding"
 
     async def open(self) -> None:
         """Start the local manager, and connect to the cluster if it answers."""
@@ -103,8 +103,8 @@ class DualTransport:
             return self._local if self._is_local(sandbox) else remote
         if may_be_there:
             raise ClusterNotFound(
-                f"There is no sandbox {sandbox!r} on this machine, and the cluster that may have it does not "
-                f"answer: {self._transports.missing}"
+                f"There is no sandbox {sandbox!r} on this machine, and the cluster that may have it is not "
+                f"responding: {self._transports.missing}"
             )
         raise NoSandbox(sandbox)
 
@@ -286,14 +286,14 @@ class DualTransport:
                 self._transports.missing = error.what()
             else:
                 return remote if status.quorum else "the cluster has no quorum"
-        return f"no cluster answers: {self._transports.missing}"
+        return f"no cluster is responding: {self._transports.missing}"
 
     async def _promote(self, sandbox: str, node: str) -> Migration:
         """Move a local sandbox into the cluster."""
         await self._wait_promoted(sandbox)
         if not self._is_local(sandbox):
             if sandbox in self._promoted or await self._find_in_cluster(sandbox) is not None:
-                raise MoveFailed(sandbox, "it lives in the cluster already")
+                raise MoveFailed(sandbox, "it is already running in the cluster")
             raise NoSandbox(sandbox)
         finished = self._promotions[sandbox] = asyncio.Event()
         try:

@@ -232,8 +232,8 @@ def listen_for_pages(dashboard: bool | int, journal: str | None = None) -> socke
             sys.exit(f"{REFUSED}{refused(journal, held.holder)}")
         why = os.strerror(error.errno or 0)
         sys.exit(
-            f"{REFUSED}Dask's dashboard cannot be served at 127.0.0.1, port {port}: {why}. Nothing was started. Give "
-            "the setting superlearner.dashboard another port, or the value true for any that is free."
+            f"{REFUSED}Dask's dashboard cannot be served at 127.0.0.1, port {port}: {why}. Nothing was started. Set "
+            "superlearner.dashboard to another port, or to true for any free port."
         )
     pages.setblocking(False)
     return pages

@@ -66,8 +66,8 @@ class AlreadyRuns(DaemonFailed):
     """
 
     code = "already_runs"
-    advice = "connect() to it, or end it with `superlearner stop`."
-    plain_advice = "Use it, or end it with `superlearner stop`."
+    advice = "connect() to it, or stop it with `superlearner stop`."
+    plain_advice = "Use it, or stop it with `superlearner stop`."
 
     def __init__(self, pid: int = 0) -> None:
         super().__init__(pid)
@@ -75,7 +75,7 @@ class AlreadyRuns(DaemonFailed):
 
     def what(self) -> str:
         """Say what happened."""
-        return f"A local cluster runs already (process {self.pid}); no other was started."
+        return f"A local cluster is already running (process {self.pid}); no new one was started."
 
 
 def start_daemon(
@@ -209,7 +209,7 @@ def stop_daemon(connection: ConnectionInfo, timeout: float = 20.0, *, keep: bool
         return
     folder = Path(connection.state).parent
     folder.mkdir(parents=True, exist_ok=True)  # somebody may have removed it meanwhile
-    left = "the cluster is stopped, and its sandboxes are still there"
+    left = "the cluster has stopped, but its sandboxes were not deleted"
     with locked(folder / STARTING, wait=True, otherwise=left):
         connection.forget()
         if process is not None and not keep and find_connection() is None:
@@ -225,7 +225,7 @@ def _await_ready(
     watched = [descriptor] if abort is None else [descriptor, abort]
     while ready := select.select(watched, [], [], max(0.0, deadline - time.monotonic()))[0]:
         if abort in ready:
-            raise DaemonFailed("The start of the local cluster was called off.")
+            raise DaemonFailed("The start of the local cluster was cancelled.")
         chunk = os.read(descriptor, 65536)
         if chunk:
             received += chunk
@@ -239,7 +239,9 @@ def _await_ready(
                 refused = DaemonFailed(output.removeprefix(REFUSED))
                 refused.advice = ""  # the message says what to do
                 raise refused
-            raise DaemonFailed(f"The local cluster could not start. Its daemon said: {output or 'nothing'}.")
+            raise DaemonFailed(
+                f"The local cluster could not start. Output of its daemon: {output or 'none'}."
+            )
     raise DaemonFailed(f"The local cluster was not ready within {timeout:g} s.")
 
 

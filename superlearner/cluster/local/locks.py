@@ -110,7 +110,7 @@ def _take(descriptor: int, path: Path) -> bool:
     except OSError as error:
         raise SuperlearnerError(
             f"{path} cannot be locked ({error.strerror}), so another cluster could use its files at the same time; "
-            "nothing was started. Set SUPERLEARNER_STATE_DIR to a directory on a file system with locks."
+            "nothing was started. Set SUPERLEARNER_STATE_DIR to a directory on a file system that supports locking."
         ) from None
     return True
 

@@ -37,15 +37,15 @@ class LocalSession(Session):
 class LocalSandboxManager(Manager):
     """Runs sandboxes as OS processes of this machine, without Dask's scheduler or workers.
 
-    The interface is that of `superlearner.Cluster`, and the same rules decide about restarts and checkpoints. There
+    The interface is that of `superlearner.Cluster`, and the same rules govern restarts and checkpoints. There
     is one node, ``"local"``: methods that need more, such as `migrate_sandbox`, raise `Unsupported`. The sandboxes
-    end with `close`, with the ``with`` block, or with this process.
+    stop when you call `close`, leave the ``with`` block, or exit this process.
 
     Parameters
     ----------
     state_dir
-        A directory that keeps the sandboxes and their checkpoints after that. A new manager with the same directory
-        starts them again with their state. `close` takes a last checkpoint of each; if the process ends without it,
+        A directory that keeps the sandboxes and their checkpoints across runs. A new manager with the same directory
+        restores them with their state. `close` takes a final checkpoint of each; if the process exits without it,
         changes after the newest checkpoint are lost. None: checkpoints are kept in memory.
     asynchronous
         Whether the methods return awaitables.

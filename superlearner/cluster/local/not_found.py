@@ -25,7 +25,7 @@ def refused(journal: str, holder: int | None) -> str:
     """Say that no cluster was started, since another one uses the state directory with this journal."""
     return (
         f"{in_use(Path(journal).parent, holder)} Nothing was started. Set the variable to the same directory to use "
-        "that cluster, or SUPERLEARNER_STATE_DIR to another one for a second cluster."
+        "that cluster, or point SUPERLEARNER_STATE_DIR elsewhere to start a second cluster."
     )
 
 
@@ -34,5 +34,5 @@ def in_use(state: Path, holder: int | None) -> str:
     return (
         f"The state directory {state} is in use by the local cluster of {holder_name(holder)}, which has no "
         f"connection file in the runtime directory {runtime_dir()}. It was probably started with another "
-        "XDG_RUNTIME_DIR or SUPERLEARNER_RUNTIME_DIR, or else in another container or machine."
+        "XDG_RUNTIME_DIR or SUPERLEARNER_RUNTIME_DIR, or in another container or on another machine."
     )

@@ -28,16 +28,16 @@ from superlearner.errors import SandboxExists, Unsupported
 _NUMBERS = itertools.count(1)
 _ONE_NODE = "A local manager has one node, this machine: "
 _WITH_A_CLUSTER = (
-    " Cluster(nodes=3) has more; promote() of a DualSandboxManager moves a local sandbox into it."
+    " Use Cluster(nodes=3) for more nodes; DualSandboxManager.promote() migrates a sandbox to a cluster."
 )
 #: Requests that need more than one node, each with the message of the error.
 UNSUPPORTED = {
-    "move": f"{_ONE_NODE}there is nowhere to move a sandbox to; it runs on as before.{_WITH_A_CLUSTER}",
+    "move": f"{_ONE_NODE}there is nowhere to migrate a sandbox to; it keeps running here.{_WITH_A_CLUSTER}",
     "drain": f"{_ONE_NODE}its sandboxes have nowhere else to go; nothing was changed.{_WITH_A_CLUSTER}",
     "add_node": f"{_ONE_NODE}no node can be added.{_WITH_A_CLUSTER}",
-    "remove_node": f"{_ONE_NODE}it ends with close(); nothing was removed.",
+    "remove_node": f"{_ONE_NODE}it stops when you call close(); nothing was removed.",
     "signal_scheduler": f"{_ONE_NODE}there is no scheduler; nothing was done.",
-    "signal_node": f"{_ONE_NODE}killing or pausing it would do so to your own program; nothing was done.",
+    "signal_node": f"{_ONE_NODE}killing or pausing it would kill or pause your own program; nothing was done.",
 }
 
 
@@ -89,9 +89,7 @@ class LocalPlane(ControlDriver):
             self.node.load(kept.spec)
             if self.unfinished_moves.get(kept.spec.id) == "open":
                 self.undecided[kept.spec.id] = kept
-                reason = (
-                    "it was being moved into a cluster, and only the cluster knows whether it has arrived"
-                )
+                reason = "it was migrating into a cluster, and only the cluster knows whether the migration completed"
                 self.not_restored(kept.spec.id, reason)
             else:
                 certain.append(kept)
@@ -176,5 +174,5 @@ class LocalRequests(Requests):
         if verb in UNSUPPORTED:
             raise Unsupported(UNSUPPORTED[verb])
         if verb not in REQUESTS:
-            raise Unsupported(f"A local manager knows no {verb!r}: that takes a Cluster.")
+            raise Unsupported(f"A local manager does not support {verb!r}; use a Cluster.")
         return await getattr(self, verb)(**kwargs)

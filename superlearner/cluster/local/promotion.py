@@ -62,7 +62,7 @@ class Promotion:
         if record.status != "running":
             raise MoveFailed(self._sandbox, f"it is {record.status}")
         if await self._is_there():
-            raise MoveFailed(self._sandbox, "the cluster has a sandbox of that id already")
+            raise MoveFailed(self._sandbox, "the cluster already has a sandbox with that id")
         began = plane.now()
         self._note("sandbox_moving", record)
         try:
@@ -94,7 +94,10 @@ class Promotion:
             await self._local.ask("destroy", sandbox=self._sandbox)
             self._local.plane.mark_move(self._sandbox, None)
         except SuperlearnerError:
-            logger.exception("superlearner: what %s left behind could not be stopped", self._sandbox)
+            logger.exception(
+                "superlearner: the local instance of %s could not be stopped after its promotion",
+                self._sandbox,
+            )
 
     # -- Steps -----------------------------------------------------------------------------------------
 
@@ -116,7 +119,7 @@ class Promotion:
         now = plane.state.sandboxes.get(self._sandbox)
         if now is None or now.epoch != record.epoch:
             # The local sandbox ended while quiesced and was restarted; the new one may have served requests.
-            raise MoveFailed(self._sandbox, "it was started again here meanwhile")
+            raise MoveFailed(self._sandbox, "it was restarted locally during the migration")
         return made
 
     async def _store_there(self) -> None:
@@ -137,7 +140,7 @@ class Promotion:
         try:
             await self._instance(record, "resume")
         except InstanceGone:  # it has ended; its successor serves requests
-            logger.info("superlearner: %s had ended at rest", self._sandbox)
+            logger.info("superlearner: %s exited while it was quiesced", self._sandbox)
         self._local.plane.mark_move(self._sandbox, None if certain else "here")
         return certain
 
@@ -164,11 +167,13 @@ class Promotion:
             case SuperlearnerError():
                 reason = error.what().rstrip(".")
             case TimeoutError():
-                reason = "the cluster did not answer in time"
+                reason = "the cluster did not respond in time"
             case _:
                 reason = f"{type(error).__name__}: {error}"
         if not certain:
-            reason += "; should the cluster have made one, it is destroyed as soon as that answers again"
+            reason += (
+                "; if the cluster created a copy, it will be destroyed as soon as the cluster responds again"
+            )
         self._note("move_rolled_back", record, reason=reason, target=self._node)
         failed = MoveFailed(self._sandbox, reason)
         failed.definite = certain

@@ -156,7 +156,7 @@ class LocalTransport(ClusterTransport):
             return await task
         except asyncio.CancelledError:
             if self._closed and task.cancelled():
-                raise ClusterClosed("This manager was closed before it could answer.") from None
+                raise ClusterClosed("This manager was closed before it could respond.") from None
             raise
 
     async def ask_exempt(self, verb: str, **kwargs: Any) -> Any:

@@ -37,7 +37,7 @@ class TransportPair:
         self.address = local.address
         self.local = local
         #: The reason why no cluster is connected; None if one is.
-        self.missing: str | None = "none has been asked yet"
+        self.missing: str | None = "no connection has been attempted yet"
         #: By sandbox: an event that is set when its promotion ends.
         self.promotions: dict[str, asyncio.Event] = {}
         self.handlers = EventHandlers()

@@ -82,7 +82,7 @@ class Journal:
         """
         # SQLite would continue to write to a file that has been deleted.
         if _identity(self._path) != self._identity:
-            raise FileNotFoundError(f"another file is at {self._path} now")
+            raise FileNotFoundError(f"{self._path} has been replaced by another file")
         if len(events) == 1:
             self._database.execute(_INSERT, _row(events[0]))
             return
@@ -221,5 +221,5 @@ def _opened(path: str | Path) -> Iterator[sqlite3.Connection]:
     except (sqlite3.DatabaseError, ValueError, TypeError, LookupError) as error:
         raise SuperlearnerError(
             f"The journal {path} is damaged: {error}. Nothing was changed. "
-            "The next start sets it aside. SQLite's command .recover may save the rest."
+            "The next start sets it aside. SQLite's .recover command may salvage the remaining data."
         ) from None

@@ -103,7 +103,7 @@ class LocalReplicas(CheckpointStore):
             write_all(handle, bytes(_HEADER.size) + body)
             self._link_state(path, version)
         if os.pwrite(handle, commit, 0) != len(commit):
-            raise OSError(f"{path} was written only in part")
+            raise OSError(f"{path} was only partially written")
         self._slots[version.sandbox] = slot
 
     def _open(self, path: str) -> int:

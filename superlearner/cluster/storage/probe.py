@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from distributed import Worker
 
 ADVICE = (
-    "Mount the same file system at that path on the scheduler and all workers, or name another state_dir."
+    "Mount the same file system at that path on the scheduler and all workers, or choose another state_dir."
 )
 
 

@@ -92,14 +92,14 @@ class StateDirectory:
         except BlockingIOError:
             lock.close()
             raise InvalidSpec(
-                f"state_dir={str(self.path)!r} is in use by another manager: two of them would run each sandbox "
-                "twice. Close that one, or name another directory."
+                f"state_dir={str(self.path)!r} is in use by another manager: two managers would run each sandbox "
+                "twice. Close the other manager, or choose another directory."
             ) from None
         except OSError as error:
             lock.close()
             raise InvalidSpec(
                 f"state_dir={str(self.path)!r} cannot be locked ({error.strerror}), so another manager could use it at "
-                "the same time. Name a directory on a file system with locks."
+                "the same time. Choose a directory on a file system that supports locking."
             ) from None
         self._lock = lock
         for folder in (self.path, self._groups, *self.folders()):

@@ -210,7 +210,7 @@ class Channel:
                 comm = await _connect(address, timeout, **connection_args)
         except ValueError as error:
             # Tornado raises this when the peer closes between the TCP and the TLS handshake.
-            raise ConnectionError(f"{address} has closed: {error}") from error
+            raise ConnectionError(f"{address} has closed the connection: {error}") from error
         try:
             nearby = await connect_nearby(comm) if op == CHANNEL_OP else None
             if nearby is None:

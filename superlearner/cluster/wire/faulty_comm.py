@@ -79,7 +79,7 @@ class FaultyTCP(tcp.TCP):
             self._endpoint.queue(peer, me, shaped=True),
         ):
             if not queue.passes_at_once and not await queue.wait_passed():
-                raise CommClosedError(f"in {self}: lost on purpose while connecting")
+                raise CommClosedError(f"in {self}: dropped by an injected fault while connecting")
 
     @staticmethod
     def _peer_of(handshake: Any) -> str:
@@ -144,7 +144,7 @@ class FaultyTCP(tcp.TCP):
         assert self._outgoing is not None
         if not self._outgoing.push(size, partial(self._send, chunks)):
             self.abort()
-            raise CommClosedError(f"in {self}: lost on purpose")
+            raise CommClosedError(f"in {self}: dropped by an injected fault")
 
     def _send(self, chunks: list[memoryview]) -> None:
         stream = self.stream
@@ -243,7 +243,7 @@ class FaultyTCP(tcp.TCP):
     def _drop_held(self) -> None:
         """Drop the held messages: this side has closed."""
         if self._end_reason is None:
-            self._end_reason = f"in {self}: closed here"
+            self._end_reason = f"in {self}: closed locally"
         self._end_held = False
         for queue in (self._outgoing, self._incoming):
             if queue is not None:
@@ -257,7 +257,7 @@ class FaultyTCP(tcp.TCP):
         if self._incoming is None or self._incoming.passes_at_once or self._end_reason is not None:
             tcp.mark_closed(self)
         else:
-            self._hold_end(f"in {self}: the other side has closed")
+            self._hold_end(f"in {self}: closed by the peer")
 
 
 def _on_stream_closed(ref: weakref.ref[FaultyTCP]) -> None:

@@ -35,13 +35,13 @@ def node_names(nodes: NodesWanted) -> list[str]:
         nodes = list(nodes)
     if isinstance(nodes, int) and not isinstance(nodes, bool):
         if not 1 <= nodes <= len(GREEK):
-            raise InvalidSpec(f"nodes={nodes} must be 1 to {len(GREEK)}, or a list of names.")
+            raise InvalidSpec(f"nodes={nodes} must be between 1 and {len(GREEK)}, or a list of names.")
         return list(GREEK[:nodes])
     if isinstance(nodes, str) or not isinstance(nodes, Sequence) or not nodes:
         raise InvalidSpec(f'nodes={nodes!r} must be a number or a list of names, such as ["alpha", "beta"].')
     names = [node_id(name) for name in nodes]
     if len(set(names)) < len(names):
-        raise InvalidSpec(f"nodes={list(nodes)!r} names a node twice.")
+        raise InvalidSpec(f"nodes={list(nodes)!r} contains a duplicate name.")
     return names
 
 
@@ -49,6 +49,6 @@ def node_id(name: str) -> str:
     """Return `name` if it is valid for a node: ``scheduler`` and ``client`` are reserved for the other endpoints."""
     if validate_id(name, "node name") in RESERVED:
         raise InvalidSpec(
-            f"A node cannot be called {name!r}: that names another part of the cluster. Choose another."
+            f"{name!r} cannot be a node name: it is reserved for another part of the cluster. Choose another name."
         )
     return name

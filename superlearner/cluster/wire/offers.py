@@ -48,13 +48,13 @@ class NotOffered(SuperlearnerError):
         self.name = name
         near = did_you_mean(name, [other for other in known if other != name])
         self.advice = (
-            f"{near} " * bool(near) + "Look again at what there is; register it again if it is yours."
+            f"{near} " * bool(near) + "List the operations again; if this one is yours, register it again."
         )
 
     def what(self) -> str:
         """Say what happened."""
         return (
-            f"The process that registered {self.name!r} has ended, withdrawn it or registered it again; "
+            f"The process that registered {self.name!r} has exited, withdrawn it or registered it again; "
             "nothing was done."
         )
 
@@ -77,10 +77,10 @@ class OfferTaken(SuperlearnerError):
     def __init__(self, name: str = "it", other: str = "it", place: str | None = None) -> None:
         super().__init__(name, other, place)
         self.name, self.other, self.place = name, other, place
-        self.advice = "Choose another path." if place else "Choose another name, or give replace=True."
+        self.advice = "Choose another path." if place else "Choose another name, or pass replace=True."
 
     def what(self) -> str:
         """Say what happened."""
         if self.place:
-            return f"{self.place} belongs to {self.other!r} of another process; {self.name!r} was not registered."
+            return f"{self.place} is used by {self.other!r} of another process; {self.name!r} was not registered."
         return f"Another process has registered {self.name!r}; nothing was registered."

@@ -110,7 +110,7 @@ class NearbyComm:
     def _on_close(self, error: Exception | None) -> None:
         if error is not None and not isinstance(error, OSError):
             logger.error(
-                "superlearner: a message of %s could not be handled", self.peer_address, exc_info=error
+                "superlearner: a message from %s could not be handled", self.peer_address, exc_info=error
             )
         for queue in self._faults or ():
             queue.clear()
