@@ -78,6 +78,7 @@ from superlearner.errors import (
 )
 from superlearner.otp.application import Packed
 from superlearner.sandbox.pickling import payload
+from superlearner.sandbox.protocol.statuses import ERROR, OK, REFUSED
 
 if TYPE_CHECKING:
     from distributed.comm import Comm
@@ -168,7 +169,7 @@ class Requests:
             if verb == "subscribe":
                 kinds = body[0] if body else None
                 self._subscribers[channel] = None if kinds is None else frozenset(kinds)
-                channel.answer(id, 0, payload.dumps(None))
+                channel.answer(id, OK, payload.dumps(None))
             elif verb == "offer":
                 channel.spawn(
                     self._answer(channel, id, partial(self._offer, channel, **payload.loads(body[0])))
@@ -186,7 +187,7 @@ class Requests:
             else:
                 channel.answer(
                     id,
-                    2,
+                    REFUSED,
                     [
                         "unsupported",
                         True,
@@ -209,13 +210,13 @@ class Requests:
     ) -> None:
         try:
             value = await work()
-            answer = 0, value if isinstance(value, _Serialised) else payload.dumps(value, "the answer")
+            answer = OK, value if isinstance(value, _Serialised) else payload.dumps(value, "the answer")
         except SuperlearnerError as error:
             if isinstance(error, NoSandbox):
                 error = self._plane.actor_collector.not_found(error.target)
-            answer = 1, payload.dumps(error, "the error")  # expected errors are sent without a traceback
+            answer = ERROR, payload.dumps(error, "the error")  # expected errors are sent without a traceback
         except Exception as error:
-            answer = 1, payload.dumps_error(error)
+            answer = ERROR, payload.dumps_error(error)
         channel.answer(id, *answer)
 
     def push_event(self, event: Event) -> None:
@@ -374,7 +375,8 @@ class Requests:
         answer: list[Any] = await self._on_instance(
             address, sandbox, epoch, "reload", body, application, timeout
         )
-        if answer[0] == 0:
+        status, _ = answer
+        if status == OK:
             await self._wait_record(sandbox, epoch, lambda record: record.spec.application == application)
         return answer
 

@@ -13,6 +13,7 @@ from superlearner.cluster.local.plane import LocalPlane
 from superlearner.cluster.wire.channel import ChannelClosed, Response
 from superlearner.cluster.wire.offers import Offer
 from superlearner.errors import ClusterClosed, StaleEpoch
+from superlearner.sandbox.protocol.statuses import REFUSED, Refusal
 
 
 class LocalChannel:
@@ -32,8 +33,9 @@ class LocalChannel:
             raise ChannelClosed
         refusals: list[list[Any]] = []
         self._node.take((verb, 1, *fields), refusals.append, self._spawn)
-        if refusals and refusals[0][2][0] == StaleEpoch.code:
-            raise ChannelClosed
+        for _, status, body in refusals:
+            if status == REFUSED and Refusal.of(body).code == StaleEpoch.code:
+                raise ChannelClosed
 
     async def request(
         self, verb: str, *fields: Any, deadline: float | None = None, limit: float | None = None
@@ -46,7 +48,8 @@ class LocalChannel:
 
         def answer(reply: list[Any]) -> None:
             if not future.done():
-                future.set_result((reply[1], reply[2]))
+                _, status, body = reply
+                future.set_result((status, body))
 
         def expire() -> None:
             if not future.done():

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from superlearner.core.control.instructions import StartInstance
 from superlearner.sandbox.instance.lifecycle import Instance
+from superlearner.sandbox.protocol.statuses import REFUSED, call_timeout, was_executed
 
 if TYPE_CHECKING:
     from superlearner.cluster.node.node import Node
@@ -66,13 +67,14 @@ class SandboxActor(Instance):
         reloading = self._spawn(self._reloaded(answered, application))
         await asyncio.wait((reloading,), timeout=timeout)
         if not answered.done():
-            return [2, ["call_timeout", False, "the sandbox did not answer", "reload", timeout]]
+            return [REFUSED, call_timeout("the sandbox did not respond", "reload", timeout, definite=False)]
         await reloading
-        return answered.result()[1:]
+        _, status, result = answered.result()
+        return [status, result]
 
     async def _reloaded(self, answered: asyncio.Future[list[Any]], application: bytes) -> None:
         _, status, result = await answered
-        if status == 0 or (status == 2 and result[0] == "not_durable" and result[-1]):
+        if was_executed(status, result):
             self.spec = replace(self.spec, application=application)
             self._agent.report(
                 "application_replaced", sandbox=self.spec.id, epoch=self.epoch, application=application

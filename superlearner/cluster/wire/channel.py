@@ -1,10 +1,10 @@
 """One pipelined Dask comm for many requests in flight.
 
 A client keeps one channel to the control plane and one to each node that it calls. A request is a tuple ``(verb,
-id, *fields)``, its response ``(id, status, payload)``. Status 0 means success (payload: the serialised value), 1 an
-error (a serialised exception), 2 a refusal (``[code, definite, message]``). Pushed messages, such as events, have
+id, *fields)``, its response ``(id, status, payload)``. The status is ``OK`` (payload: the serialised value),
+``ERROR`` (a serialised exception) or ``REFUSED`` (``[code, definite, message]``). Pushed messages, such as events, have
 id 0. Small calls are batched into one message (`superlearner.cluster.wire.batching`), and so are responses of
-status 0: then id and payload are sequences.
+status ``OK``: then id and payload are sequences.
 
 A message is written at once while there is one in an iteration of the event loop; when there are more, those of an
 iteration are written as one batch. This gives the latency of a direct write and the throughput of batching, without a
@@ -27,6 +27,7 @@ from superlearner.cluster.wire.batching import batch_calls
 from superlearner.cluster.wire.unix_socket import NearbyComm, connect_nearby
 from superlearner.otp._deadlines import Deadline, Deadlines
 from superlearner.sandbox.protocol.batch_policy import Turn
+from superlearner.sandbox.protocol.statuses import OK
 
 if TYPE_CHECKING:
     from distributed.comm import Comm
@@ -292,7 +293,7 @@ class Channel:
                 for one, payload in zip(id, message[2], strict=True):
                     future = pending.pop(one, None)
                     if future is not None and not future.done():
-                        future.set_result((0, payload))
+                        future.set_result((OK, payload))
             elif id != 0:
                 future = pending.pop(id, None)
                 if future is not None and not future.done():
