@@ -87,9 +87,9 @@ def stored_states(path: str | Path) -> dict[str, float | None]:
 
 def look() -> ClusterSnapshot:
     """Return the picture of the running local cluster, if possible without the time that it takes to import Dask."""
-    from superlearner.cluster.local.snapshot_socket import read_picture
+    from superlearner.cluster.local.snapshot_socket import read_snapshot
 
-    picture = read_picture()
+    picture = read_snapshot()
     if picture is not None:
         return picture
     import superlearner as sl
@@ -180,10 +180,10 @@ def _named(sandboxes: list[str]) -> str:
 
 def _unsaved() -> list[str]:
     """Say which states cannot be stored, as far as the running cluster knows."""
-    from superlearner.cluster.local.snapshot_socket import read_picture
+    from superlearner.cluster.local.snapshot_socket import read_snapshot
     from superlearner.views.text.alerts import active
 
-    picture = read_picture()
+    picture = read_snapshot()
     known = [] if picture is None else active(picture.alerts)
     return [alert.summary for alert in known if alert.rule == "unsaved_state"]
 

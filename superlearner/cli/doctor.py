@@ -97,9 +97,8 @@ def chromium() -> Iterator[Check]:
 def machine() -> Iterator[Check]:
     """Look at cores, memory and disk: those of the container, where there is one."""
     import psutil
-    from dask.system import CPU_COUNT
-    from distributed.system import MEMORY_LIMIT
 
+    from superlearner.cluster.dask_compat.helpers import CPU_COUNT, MEMORY_LIMIT
     from superlearner.cluster.node.telemetry import container_memory
 
     yield Check("cores", CPU_COUNT >= 2, str(CPU_COUNT), "it works on one core, but slowly", needed=False)

@@ -42,13 +42,6 @@ PRIVATE = {
     if re.fullmatch(r"_[^_]\w*", name)
 } | {name for path in INTERNALS if (name := re.split(r"[:.#]", path)[-1]).startswith("_")}
 
-#: Uses that do not go through the package yet, by path prefix. Its checks at start cover them.
-EXCEPTIONS = {
-    "cli/doctor.py": {"dask.system:CPU_COUNT", "distributed.system:MEMORY_LIMIT"},
-    "cluster/client/": {"adaptive_target", "_reconnect", "_close"},
-    "cluster/local/cluster.py": {"distributed.utils:format_dashboard_link"},
-    "cluster/node/": {"handlers", "stream_handlers", "connection_args", "batched_send", "batched_stream"},
-}
 #: The virtual cluster's stand-in for a worker is not Dask's.
 IMITATION = "testing/virtual/"
 
@@ -104,7 +97,6 @@ def test_no_internal_of_dask_is_used_outside_the_compatibility_package():
         for name, source in sources()
         if not name.startswith((COMPAT, IMITATION))
         for used, line in internals_used(source)
-        if not any(name.startswith(prefix) and used in known for prefix, known in EXCEPTIONS.items())
     ]
     assert not found, f"Wrap these in {COMPAT}, and list them in its features.py: {found}"
 

@@ -70,11 +70,13 @@ class Adaptation:
         """Look and scale until cancelled."""
         from distributed import Client
 
+        from superlearner.cluster.dask_compat.clients import adaptive_target
+
         async with Client(address, security=security, asynchronous=True, set_as_default=False) as client:
             while True:
                 there = await nodes()
                 used = sum(bool(node.sandboxes) for node in there)
-                number = self.decide(await client.scheduler.adaptive_target(), len(there), used)
+                number = self.decide(await adaptive_target(client), len(there), used)
                 if number != len(there):
                     await scale(number)
                 await asyncio.sleep(self._interval)

@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-from distributed import Client
+from superlearner.cluster.dask_compat.clients import ClosingClient
 
 
-class ClusterClient(Client):
+class ClusterClient(ClosingClient):
     """Closes when its scheduler ends after the cluster object was closed, as the clients of Dask's clusters do.
 
     Any other client would try to reconnect, and log errors.
     """
 
-    async def _reconnect(self) -> None:
-        if self.cluster._session.closed:  # noqa: SLF001 - its own cluster
-            await self._close()
-        else:
-            await super()._reconnect()
+    def cluster_closed(self) -> bool:
+        """Return whether the cluster object that created this client was closed."""
+        return bool(self.cluster._session.closed)  # noqa: SLF001 - its own cluster

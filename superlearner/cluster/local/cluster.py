@@ -10,7 +10,6 @@ import os
 from functools import partial
 from numbers import Integral
 from typing import TYPE_CHECKING, Any
-from urllib.parse import urlsplit
 
 from superlearner import setting
 from superlearner._util.call_mode import Async, Blocking, Mode, awaitable_if_async
@@ -104,13 +103,9 @@ class Cluster(Manager[Mode]):
         served = self._session.connection_info.dashboard
         if served is None or isinstance(self._session.connection_info, SchedulerAddress):
             return served
-        from distributed.utils import format_dashboard_link
+        from superlearner.cluster.dask_compat.clients import dashboard_link
 
-        parts = urlsplit(served)
-        try:
-            return str(format_dashboard_link(parts.hostname, parts.port))
-        except KeyError:  # the setting names an environment variable that this process lacks
-            return served
+        return dashboard_link(served)
 
     @property
     def dashboard(self) -> str | None:

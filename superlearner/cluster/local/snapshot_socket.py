@@ -64,7 +64,7 @@ async def served(look: Callable[[], ClusterSnapshot]) -> AsyncIterator[None]:
         path.unlink(missing_ok=True)
 
 
-def read_picture() -> ClusterSnapshot | None:
+def read_snapshot() -> ClusterSnapshot | None:
     """Return the snapshot of the running local cluster; None if none answers."""
     parts = []
     with socket.socket(socket.AF_UNIX) as connection:

@@ -15,6 +15,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from superlearner import setting
+from superlearner.cluster.dask_compat import servers
 from superlearner.cluster.node.client_server import ClientServer
 from superlearner.cluster.node.commands import NODE_OP, ChannelNodeClient, Commands
 from superlearner.cluster.node.confirmed_reports import ConfirmedReports
@@ -27,7 +28,6 @@ from superlearner.cluster.node.peers import Peers
 from superlearner.cluster.node.replicator import Replicator
 from superlearner.cluster.node.sandbox_actor import SandboxActor
 from superlearner.cluster.wire.channel import CHANNEL_OP, PEER_OP
-from superlearner.cluster.wire.dask_streams import send_on
 from superlearner.cluster.wire.processes import machine_id
 from superlearner.cluster.wire.tls import keep_errors_apart_in
 from superlearner.cluster.wire.unix_socket import NearbyListener
@@ -114,7 +114,7 @@ class NodeAgent(Node):
         # In the worker's folder, which is deleted with the cluster's even if all processes are killed at once.
         self.fork_server = self.make_fork_server(worker.local_directory)
         self.states = self.make_state_folder(worker.local_directory)
-        self._peers = Peers(ChannelNodeClient(worker.connection_args), PEER_TIMEOUT, self._spawn)
+        self._peers = Peers(ChannelNodeClient(servers.connection_args(worker)), PEER_TIMEOUT, self._spawn)
         self._reports = ConfirmedReports(self.report)
         self._membership = Membership(
             self,
@@ -137,23 +137,27 @@ class NodeAgent(Node):
             # Dask logs the error and continues without the plugin, so it must be reported.
             self.report("node_failed", node=self.node, reason=f"{type(error).__name__}: {error}")
             raise
-        way = partial(ClusterLocator, worker.address, worker.scheduler.address, worker.connection_args)
-        self.message_router = MessageRouter(self.find, lambda: self.lease.holds, way)
-        worker.handlers.update(
-            {
-                CHANNEL_OP: self._clients.serve,
-                NODE_OP: Commands(self).serve,
-                PEER_OP: self.message_router.serve,
-            }
+        way = partial(
+            ClusterLocator, worker.address, worker.scheduler.address, servers.connection_args(worker)
         )
+        self.message_router = MessageRouter(self.find, lambda: self.lease.holds, way)
+        rpc = {
+            CHANNEL_OP: self._clients.serve,
+            NODE_OP: Commands(self).serve,
+            PEER_OP: self.message_router.serve,
+        }
+        servers.add_handlers(worker, rpc=rpc, stream={})
         self._nearby = NearbyListener(self._clients.serve, self.endpoint)
         if self.has_sockets:
             await self._nearby.start()
-        worker.stream_handlers[START_OP] = partial(start_instances, self)
-        worker.stream_handlers[LEASE_OP] = self.on_lease
-        worker.stream_handlers[NODE_LOST_OP] = self._peers.on_lost
-        worker.stream_handlers[NODE_REJOINED_OP] = self._peers.on_rejoined
-        worker.stream_handlers[SETTLED_OP] = self._reports.on_confirmed
+        stream = {
+            START_OP: partial(start_instances, self),
+            LEASE_OP: self.on_lease,
+            NODE_LOST_OP: self._peers.on_lost,
+            NODE_REJOINED_OP: self._peers.on_rejoined,
+            SETTLED_OP: self._reports.on_confirmed,
+        }
+        servers.add_handlers(worker, rpc={}, stream=stream)
         self._membership.join()
         self._telemetry = asyncio.create_task(
             self.sample((os.getpid(),), self.interval), name="superlearner-telemetry"
@@ -221,8 +225,10 @@ class NodeAgent(Node):
     def report(self, kind: str, **fields: Any) -> None:
         """Send a report to the control plane; reports of one node arrive in order."""
         # Serialised here: Dask would otherwise measure every object in the report.
-        self.worker.batched_send({"op": REPORT_OP, "kind": kind, "fields": pickle.dumps(fields)})
-        send_on(self.worker.batched_stream, now=kind == "instance_started")  # callers may wait for it
+        message = {"op": REPORT_OP, "kind": kind, "fields": pickle.dumps(fields)}
+        servers.send_to_scheduler(
+            self.worker, message, now=kind == "instance_started"
+        )  # callers may wait for it
 
     async def settled(self, patience: float) -> bool:
         """Wait until the control plane has handled all reports so far; return False after `patience` seconds."""

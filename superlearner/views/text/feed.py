@@ -70,7 +70,7 @@ def feed(
     events: Iterable[Event],
     *,
     real: bool,
-    title: str = "Events",
+    title: str = "What happened",
     limit: int = LIMIT,
     tz: tzinfo | None = None,
     note: str = "",
