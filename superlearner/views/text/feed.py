@@ -4,7 +4,7 @@
 >>> from superlearner.core.history import Event
 >>> died = Event("process_exited", seq=1, at=43_384.12, sandbox="shop", name="counter", reason="killed")
 >>> print(feed([died], real=True, tz=UTC).text())
-Events (real)
+What happened (real)
 12:03:04.120 ✕ shop/counter died (killed).
 """
 
