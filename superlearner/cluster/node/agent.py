@@ -10,7 +10,7 @@ import asyncio
 import os
 import pickle
 import re
-from collections.abc import Coroutine, Iterable, Mapping
+from collections.abc import Callable, Coroutine, Iterable, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -150,7 +150,7 @@ class NodeAgent(Node):
         self._nearby = NearbyListener(self._clients.serve, self.endpoint)
         if self.has_sockets:
             await self._nearby.start()
-        stream = {
+        stream: dict[str, Callable[..., Any]] = {
             START_OP: partial(start_instances, self),
             LEASE_OP: self.on_lease,
             NODE_LOST_OP: self._peers.on_lost,
