@@ -1,7 +1,8 @@
 """The test kit: a simulated cluster in virtual time, with schedules of faults that can be replayed and shrunk.
 
-`VirtualCluster` runs your code in a simulated cluster that has all methods of a real one. `simulate` plays schedules of
-faults. `superlearner.testing.nemesis.runner` makes real faults on a real local cluster.
+`VirtualCluster` runs your code on a simulated cluster with the same methods as a real one, and `explore` injects a
+fault at every step of that code. `simulate` tests a model of the control plane under random fault schedules.
+`superlearner.testing.nemesis.runner` injects real faults into a real local cluster.
 
 >>> from superlearner.testing import simulate
 >>> simulate(seed=1).ok
@@ -10,6 +11,7 @@ True
 
 from __future__ import annotations
 
+from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 from superlearner.testing.model.cluster import Parts, SimulatedCluster
@@ -19,9 +21,14 @@ from superlearner.testing.model.schedule import Schedule, Step
 from superlearner.testing.model.simulation import Report, shrink, simulate
 
 if TYPE_CHECKING:
+    from superlearner.testing.exploration.report import Counterexample, Coverage, Exploration
+    from superlearner.testing.exploration.search import explore
     from superlearner.testing.virtual.cluster import VirtualCluster
 
 __all__ = [
+    "Counterexample",
+    "Coverage",
+    "Exploration",
     "Parts",
     "Report",
     "Schedule",
@@ -30,15 +37,22 @@ __all__ = [
     "Step",
     "Violation",
     "VirtualCluster",
+    "explore",
     "shrink",
     "simulate",
 ]
+#: The names that load the code of a whole cluster, with their modules.
+_LAZY = {
+    "Counterexample": "exploration.report",
+    "Coverage": "exploration.report",
+    "Exploration": "exploration.report",
+    "VirtualCluster": "virtual.cluster",
+    "explore": "exploration.search",
+}
 
 
 def __getattr__(name: str) -> Any:
-    """Load what hosts the code of a whole cluster when it is first used."""
-    if name != "VirtualCluster":
+    """Import a lazy name on first use."""
+    if name not in _LAZY:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    from superlearner.testing.virtual.cluster import VirtualCluster
-
-    return VirtualCluster
+    return getattr(import_module(f"{__name__}.{_LAZY[name]}"), name)

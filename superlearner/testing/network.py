@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+import zlib
 from collections import Counter, deque
 from collections.abc import Callable
 from functools import partial
@@ -14,6 +15,8 @@ from superlearner.testing.virtual_time import Promise, SimulatedProcess, Timer, 
 CONNECT_TIMEOUT = 5.0
 #: Seconds until a live process notices that a connection is broken.
 _NOTICE = 0.01
+#: The range of a message's delay in seconds.
+_DELAY = (0.0005, 0.01)
 #: The probability that a message is slow, and its maximum delay in seconds.
 _SLOW = (0.03, 0.4)
 
@@ -27,10 +30,10 @@ class _Close:
 
 
 class ConnectionEnd:
-    """One end of a connection."""
+    """One end of a connection, whose `delays` are drawn from a generator, or constant."""
 
-    def __init__(self, network: Network, process: SimulatedProcess, rng: random.Random) -> None:
-        self.network, self.process, self._rng = network, process, rng
+    def __init__(self, network: Network, process: SimulatedProcess, delays: random.Random | float) -> None:
+        self.network, self.process, self._delays = network, process, delays
         self.other: ConnectionEnd
         self.closed = False
         self.on_message: Callable[[Any], object] = _ignore
@@ -51,20 +54,27 @@ class ConnectionEnd:
         if self.closed:
             return
         self._enqueue(message)
-        if twice and self._rng.random() < self.network.doubling:
+        if twice and not isinstance(self._delays, float) and self._delays.random() < self.network.doubling:
             self._enqueue(message)
+
+    def hold(self, seconds: float) -> None:
+        """Let no message that is sent from now on arrive within some seconds."""
+        self._last = max(self._last, self.network.virtual_time.now + seconds)
 
     def _enqueue(self, message: Any) -> None:
         self._in_transit.append(message)
         self._schedule()
 
     def _schedule(self) -> None:
-        network = self.network
-        delay = self._rng.uniform(0.0005, 0.01) + network.slowness(self.process.name, self.other.process.name)
-        if self._rng.random() < _SLOW[0] * (network.doubling > 0):
-            delay += self._rng.uniform(0.0, _SLOW[1])
+        network, delays = self.network, self._delays
+        if isinstance(delays, float):
+            delay = delays
+        else:
+            delay = delays.uniform(*_DELAY) + network.slowness(self.process.name, self.other.process.name)
+            if delays.random() < _SLOW[0] * (network.doubling > 0):
+                delay += delays.uniform(0.0, _SLOW[1])
         self._last = max(self._last, network.virtual_time.now + delay)
-        network.virtual_time.at(self._last, self._arrive)
+        network.virtual_time.post(self._last, self._arrive)
 
     def _arrive(self) -> None:
         if self.network.is_cut(self.process.name, self.other.process.name):
@@ -125,10 +135,12 @@ class Network:
     seed
         The seed of the delays. Each connection has its own random numbers, so that removing a fault changes little
         elsewhere.
+    steady
+        Whether each connection has one delay for all its messages.
     """
 
-    def __init__(self, virtual_time: VirtualTime, seed: int) -> None:
-        self.virtual_time, self._seed = virtual_time, seed
+    def __init__(self, virtual_time: VirtualTime, seed: int, *, steady: bool = False) -> None:
+        self.virtual_time, self._seed, self._steady = virtual_time, seed, steady
         #: The probability that a report is duplicated while there are faults.
         self.doubling = 0.02
         self._cuts: Counter[frozenset[str]] = Counter()
@@ -173,12 +185,18 @@ class Network:
             return
         key = f"{process.name} {name} {kind}"
         self._made[key] += 1
-        rng = random.Random(f"{self._seed} {key} {self._made[key]}")
-        here, there = ConnectionEnd(self, process, rng), ConnectionEnd(self, target, rng)
+        delays = self._delays(f"{self._seed} {key} {self._made[key]}")
+        here, there = ConnectionEnd(self, process, delays), ConnectionEnd(self, target, delays)
         here.other, there.other = there, here
         self._ends.setdefault(here.pair, {}).update({here: kind, there: kind})
         target.run(accept, kind, there)
         process.run(promise.resolve, here)
+
+    def _delays(self, seed: str) -> random.Random | float:
+        if not self._steady:
+            return random.Random(seed)
+        shortest, longest = _DELAY
+        return shortest + (longest - shortest) * zlib.crc32(seed.encode()) / 2**32
 
     def forget(self, end: ConnectionEnd) -> None:
         """Remove a closed end."""

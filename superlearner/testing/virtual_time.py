@@ -22,35 +22,43 @@ class VirtualTime:
     def __init__(self) -> None:
         #: Seconds since the start.
         self.now = 0.0
-        self._queue: list[tuple[float, int, Timer]] = []
+        self._queue: list[tuple[float, int, Callable[..., object], tuple[Any, ...], Timer | None]] = []
         self._count = 0
 
     def at(self, when: float, run: Callable[..., object], *args: Any) -> Timer:
         """Call a function at a true time."""
         self._count += 1
-        timer = Timer(run, args)
-        heapq.heappush(self._queue, (max(when, self.now), self._count, timer))
+        timer = Timer()
+        heapq.heappush(self._queue, (max(when, self.now), self._count, run, args, timer))
         return timer
+
+    def post(self, when: float, run: Callable[..., object], *args: Any) -> None:
+        """Do the same faster, for a call that is never cancelled."""
+        self._count += 1
+        heapq.heappush(self._queue, (when if when > self.now else self.now, self._count, run, args, None))  # noqa: FURB136
+
+    def post_first(self, run: Callable[[], object]) -> None:
+        """Call a function after the current event, before any other."""
+        self._count += 1
+        heapq.heappush(self._queue, (self.now, -self._count, run, (), None))
 
     def step(self, until: float) -> bool:
         """Run the next event, unless it is later than `until`; return whether there was one."""
         while self._queue and self._queue[0][0] <= until:
-            self.now, _, timer = heapq.heappop(self._queue)
-            if not timer.cancelled:
-                timer.run(*timer.args)
+            self.now, _, run, args, timer = heapq.heappop(self._queue)
+            if timer is None or not timer.cancelled:
+                run(*args)
                 return True
-        self.now = until
+        self.now = max(self.now, until)  # an event may itself have let time pass
         return False
 
 
 class Timer:
     """A scheduled call."""
 
-    __slots__ = ("args", "cancelled", "run")
+    __slots__ = ("cancelled",)
 
-    def __init__(self, run: Callable[..., object], args: tuple[Any, ...]) -> None:
-        self.run = run
-        self.args = args
+    def __init__(self) -> None:
         self.cancelled = False
 
     def cancel(self) -> None:
@@ -208,7 +216,7 @@ class SimulatedProcess:
         return self._timer(self.clock.when(when), run, args)
 
     def _timer(self, when: float, run: Callable[..., object], args: tuple[Any, ...]) -> Timer:
-        timer = Timer(run, args)
+        timer = Timer()
 
         def fire() -> None:
             if not timer.cancelled:

@@ -144,7 +144,7 @@ def test_packages_import_each_other_without_cycles():
 
 @pytest.mark.parametrize("path", sorted((PACKAGE / "testing").rglob("*.py")), ids=lambda p: p.stem)
 def test_the_test_kit_needs_neither_operations_nor_views(path: Path):
-    for name, line in imported(path):
+    for name, line in dependencies(path):
         assert not name.startswith(("superlearner.arsenal", "superlearner.views")), (
             f"testing/{path.name}:{line} imports {name}: it plays what is below them"
         )

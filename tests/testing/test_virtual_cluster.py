@@ -191,15 +191,16 @@ def test_an_actor_is_upgraded_with_its_attributes_or_stays_as_it_is(cluster):
             self.total += price + self.fee
             return self.total
 
-    class Slotted:
-        __slots__ = ("total",)
+    class ReadOnly:
+        def __setstate__(self, state):
+            object().total = state["total"]
 
     till, sandbox = cluster.actor(Till, 40, name="till"), cluster.sandbox("till")
     for other in (Counter, child(Counter, id="Till", name="actor")):
         with pytest.raises(sl.InvalidSpec, match="Till is an actor"):
             sandbox.reload(other)
-    with pytest.raises(ReloadFailed, match="'Slotted' object has no attribute"):
-        sandbox.reload(Slotted)
+    with pytest.raises(ReloadFailed, match="object has no attribute 'total'"):
+        sandbox.reload(ReadOnly)
     assert till.add(2).result() == 42
     sandbox.reload(TillWithFee)
     assert till.add(2).result() == 45
@@ -249,7 +250,7 @@ def test_the_scheduler_is_not_killed(cluster):
 
 def test_a_live_one_follows_the_time_on_the_wall(monkeypatch):
     wall = [1000.0]
-    monkeypatch.setattr(hosted.time, "monotonic", lambda: wall[0])
+    monkeypatch.setattr(hosted, "wall_clock", lambda: wall[0])
     with VirtualCluster(live=True) as cluster:
         shop = cluster.create_sandbox("shop", Counter)
         shop.call("Counter", "a visitor")

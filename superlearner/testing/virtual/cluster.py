@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import threading
-import time
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from contextlib import contextmanager
+from time import monotonic as wall_clock
 from typing import Any, TypeVar, cast
 
 from superlearner.cluster.client.manager import Manager
@@ -17,10 +17,13 @@ from superlearner.cluster.client.transport import ClusterTransport
 from superlearner.cluster.wire.names import NodesWanted, node_labels, node_names
 from superlearner.core.link_faults import CLIENT, SCHEDULER
 from superlearner.errors import ClusterClosed, SuperlearnerError
+from superlearner.testing.virtual.chaos import VirtualChaos
 from superlearner.testing.virtual.comm import HostedNetwork
+from superlearner.testing.virtual.environment import installed
+from superlearner.testing.virtual.event_loop import HostedLoop
 from superlearner.testing.virtual.interrupts import between_steps
 from superlearner.testing.virtual.plane import HostedPlane, Nodes
-from superlearner.testing.virtual.runaway_handlers import tell_of_stopped
+from superlearner.testing.virtual.runaway_handlers import NeverEnds, stopped_handlers
 from superlearner.testing.virtual.world import World
 
 T = TypeVar("T")
@@ -32,6 +35,12 @@ _SLICE = 0.01
 _TICK, _LONGEST_IDLE = 0.25, 60.0
 
 
+def labelled(nodes: NodesWanted) -> dict[str, dict[str, str]]:
+    """Return the name of each node, with its labels."""
+    labels = node_labels(nodes)
+    return {name: dict(labels.get(name, {})) for name in node_names(nodes)}
+
+
 class Simulation:
     """A hosted cluster, and the time that passes for it.
 
@@ -39,14 +48,14 @@ class Simulation:
     ----------
     nodes
         The names of the nodes, with their labels.
-    seed
-        The seed of the network's delays.
+    world
+        Where its processes live.
     live
         Whether time also passes while nothing is asked, as it does on the wall.
     """
 
-    def __init__(self, nodes: dict[str, dict[str, str]], seed: int, *, live: bool) -> None:
-        self.world = World(seed)
+    def __init__(self, nodes: dict[str, dict[str, str]], world: World, *, live: bool = False) -> None:
+        self.world = world
         self._nodes = nodes
         #: The event loop of the client, which is this program.
         self.loop = self.world.start_process(CLIENT)
@@ -55,14 +64,17 @@ class Simulation:
         #: The thread whose turn it is.
         self._player: int | None = None
         #: The time on the wall at which virtual time began; None if it does not follow that.
-        self._wall = time.monotonic() if live else None
+        self._wall = wall_clock() if live else None
         self._clockwork: asyncio.TimerHandle | None = None
+        #: Once it is open: the control plane, and its event loop.
+        self.plane: HostedPlane
+        self.scheduler: HostedLoop
 
     async def open(self) -> ClusterTransport:
         """Start the scheduler and the nodes; return a transport once all nodes have joined."""
-        loop = self.world.start_process(SCHEDULER)
+        loop = self.scheduler = self.world.start_process(SCHEDULER)
         launcher = Nodes(self.world)
-        plane = HostedPlane(launcher, self.world, loop)
+        plane = self.plane = HostedPlane(launcher, self.world, loop)
 
         async def start() -> None:
             await plane.start()
@@ -71,7 +83,7 @@ class Simulation:
             await plane.wait_for_nodes(self._nodes)
 
         await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(start(), loop))
-        return ClusterTransport(plane.address, {"network": HostedNetwork(self.world, self.loop)})
+        return _Transport(self)
 
     @contextmanager
     def turn(self) -> Iterator[None]:
@@ -99,11 +111,12 @@ class Simulation:
     def play(self, seconds: float, done: Callable[[], bool]) -> bool:
         """Let time pass until `done` returns True, at most some seconds; return whether it did. Call it in a `turn`."""
         until = self.world.time.now + seconds
-        observer = current_observer.get()
-        with between_steps() as let_interrupt_through:
+        observer, stopped = current_observer.get(), stopped_handlers()
+        with between_steps() as let_interrupt_through, installed():
             while not done() and self.world.time.step(until):
                 let_interrupt_through()
-                tell_of_stopped()
+                if stopped:
+                    raise NeverEnds(stopped.pop())
                 if observer is not None:
                     observer.waiting()
         return done()
@@ -124,7 +137,7 @@ class Simulation:
         """Let the time pass that has passed on the wall; virtual time may be ahead, as it skips waiting."""
         if self._wall is None:
             return
-        idle = time.monotonic() - self._wall - self.world.time.now
+        idle = wall_clock() - self._wall - self.world.time.now
         if idle > _LONGEST_IDLE:  # the machine was asleep
             self._wall += idle - _LONGEST_IDLE
         if idle > 0:
@@ -138,6 +151,18 @@ class Simulation:
         if not self.world.ended:
             with self.turn():
                 pass
+
+
+class _Transport(ClusterTransport):
+    """Runs the requests of ``cluster.chaos`` on the client's loop, whichever loop awaits them."""
+
+    def __init__(self, simulation: Simulation) -> None:
+        network = HostedNetwork(simulation.world, simulation.loop)
+        super().__init__(simulation.plane.address, {"network": network})
+        self._runner = VirtualRunner(simulation, asynchronous=True)
+
+    async def ask_exempt(self, verb: str, **kwargs: Any) -> Any:
+        return await self._runner.run(super().ask_exempt(verb, **kwargs))
 
 
 class VirtualRunner(Runner):
@@ -223,6 +248,16 @@ class VirtualSession(Session):
         )
         self._simulation = simulation
 
+    @property
+    def world(self) -> World:
+        """Where the cluster lives."""
+        return self._simulation.world
+
+    @property
+    def closed(self) -> bool:
+        """Whether it was closed, or its cluster has ended."""
+        return super().closed or self.world.ended
+
     async def connect(self) -> ClusterTransport:
         """Start the cluster, and return a transport to it."""
         return await self._simulation.open()
@@ -278,13 +313,17 @@ class VirtualCluster(Manager):
     """
 
     real = False
+    chaos: VirtualChaos
 
     def __init__(
         self, nodes: NodesWanted = 3, *, seed: int = 0, live: bool = False, asynchronous: bool = False
     ) -> None:
-        labels = node_labels(nodes)
-        wanted = {name: dict(labels.get(name, {})) for name in node_names(nodes)}
-        self._begin(VirtualSession(Simulation(wanted, seed, live=live), asynchronous=asynchronous))
+        simulation = Simulation(labelled(nodes), World(seed), live=live)
+        self._begin(VirtualSession(simulation, asynchronous=asynchronous))
+
+    def _begin(self, session: Session) -> None:
+        super()._begin(session)
+        self.chaos = VirtualChaos(session, cast("VirtualSession", session).world)
 
     @property
     def closed(self) -> bool:

@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any
 
-from superlearner.cluster.wire.link_faults import Endpoint, FaultQueue
+from superlearner.cluster.wire.link_faults import FaultQueue
 from superlearner.core.link_faults import CLIENT
 from superlearner.testing.network import ConnectionEnd
 from superlearner.testing.virtual.event_loop import HostedLoop
@@ -18,6 +18,7 @@ from superlearner.testing.virtual.world import World
 SCHEME = "simulated"
 #: Bytes that a message counts for on a slow link, beyond those in it.
 _HEAD = 64
+_SCALARS = frozenset({bool, bytes, float, int, str, type(None)})
 
 
 class HostedComm:
@@ -27,28 +28,35 @@ class HostedComm:
     ----------
     end
         Its end of the connection.
-    cable
-        The links with their faults; None: the comm is exempt from these.
+    world
+        Where it lives.
+    exempt
+        Whether link faults do not affect it.
+    opener
+        Whether this end has opened the connection.
     """
 
     allow_offload = False
 
-    def __init__(self, end: ConnectionEnd, cable: Endpoint | None) -> None:
-        self._end = end
+    def __init__(self, end: ConnectionEnd, world: World, *, exempt: bool, opener: bool) -> None:
+        self.end, self.exempt, self.opener = end, exempt, opener
+        #: The handler that serves the connection, as named by its first message.
+        self.op = ""
+        self._world = world
         self._messages: deque[Any] = deque()
         self._news = asyncio.Event()
         self._closed = False
         self._queue: FaultQueue | None = None
-        if cable is not None:
+        if not exempt:
             source, target = (_endpoint(one.process.name) for one in (end, end.other))
-            self._queue = cable.queue(source, target, shaped=True)
+            self._queue = world.cable.queue(source, target, shaped=True)
         end.on_message = self._on_message
         end.on_close = self._on_close
 
     @property
     def peer_address(self) -> str:
         """The name of the process at the other end."""
-        return f"{SCHEME}://{self._end.other.process.name}"
+        return f"{SCHEME}://{self.end.other.process.name}"
 
     def closed(self) -> bool:
         """Tell whether either end has closed it."""
@@ -63,9 +71,13 @@ class HostedComm:
         if self._closed:
             raise ConnectionError("the comm is closed")
         sent = _as_received(message)
-        if self._queue is None:
-            self._end.send(sent)
-        elif not self._queue.push(_HEAD + _size(sent), partial(self._end.send, sent)):
+        if not self.op:
+            self.op = sent["op"]
+        elif self._world.watcher is not None:
+            self._world.watcher.comm_wrote(self, sent)
+        if self._queue is None or self._queue.passes_at_once:
+            self.end.send(sent)
+        elif not self._queue.push(_HEAD + _size(sent), partial(self.end.send, sent)):
             self.abort()  # a lost message breaks its connection
 
     async def write(self, message: Any, **_: Any) -> None:
@@ -84,7 +96,7 @@ class HostedComm:
     def abort(self) -> None:
         """Close it at once."""
         if not self._closed:
-            self._end.abort()
+            self.end.abort()
 
     async def close(self) -> None:
         """Close it."""
@@ -105,7 +117,7 @@ class HostedNetwork:
     """Opens and accepts comms for one simulated process; see `superlearner.cluster.wire.channel.Network`."""
 
     def __init__(self, world: World, loop: HostedLoop) -> None:
-        self._network, self._cable, self._loop = world.network, world.cable, loop
+        self._world, self._network, self._loop = world, world.network, loop
         self._tasks: set[asyncio.Task[None]] = set()
 
     async def open(self, address: str, timeout: float, *, exempt: bool = False, **_: Any) -> HostedComm:
@@ -115,7 +127,7 @@ class HostedNetwork:
         promise = self._network.connect(self._loop.process, place, "exempt" if exempt else "comm")
         promise.then(partial(_set, opened, None))
         await opened
-        comm = HostedComm(promise.value(), None if exempt else self._cable)
+        comm = HostedComm(promise.value(), self._world, exempt=exempt, opener=True)
         if not await comm.passed():
             comm.abort()
             raise ConnectionError(f"the connection to {address} was lost")
@@ -129,7 +141,7 @@ class HostedNetwork:
             end.on_message = early.append
 
             async def take() -> None:
-                comm = HostedComm(end, None if kind == "exempt" else self._cable)
+                comm = HostedComm(end, self._world, exempt=kind == "exempt", opener=False)
                 for message in early:
                     comm._on_message(message)  # noqa: SLF001 - it came before this end was ready
                 await serve(comm)
@@ -153,10 +165,10 @@ def _endpoint(process: str) -> str:
 
 def _as_received(message: Any) -> Any:
     """Return a message as it arrives over a wire: a copy, in which lists are tuples."""
-    if isinstance(message, list | tuple):
-        return tuple(map(_as_received, message))
+    if isinstance(message, (list, tuple)):
+        return tuple([item if type(item) in _SCALARS else _as_received(item) for item in message])
     if isinstance(message, dict):
-        return {key: _as_received(value) for key, value in message.items()}
+        return {key: item if type(item) in _SCALARS else _as_received(item) for key, item in message.items()}
     return bytes(message) if isinstance(message, bytearray | memoryview) else message
 
 

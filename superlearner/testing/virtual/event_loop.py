@@ -4,104 +4,138 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import inspect
 import io
+import itertools
 import traceback
-from asyncio import events, tasks
-from collections.abc import Awaitable, Callable, Iterator
-from contextvars import Context
-from typing import Any, TextIO, TypeVar, TypeVarTuple
+import weakref
+from asyncio import _get_running_loop, _set_running_loop, tasks
+from collections import deque
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator
+from contextvars import Context, copy_context
+from heapq import heappop, heappush
+from typing import Any, TypeVar, TypeVarTuple
 
+from superlearner.testing.virtual.environment import Environment, entered
 from superlearner.testing.virtual.memory_stream import StreamEnd
-from superlearner.testing.virtual.redirect import redirected
-from superlearner.testing.virtual.runaway_handlers import handling
 from superlearner.testing.virtual_time import SimulatedProcess
 
 T = TypeVar("T")
 Ts = TypeVarTuple("Ts")
 #: How often a coroutine is closed that awaits something at its end.
 _CLOSINGS = 10
+#: From Python 3.14 on a thread has one current task, not one for each loop.
+_swap_current_task = getattr(tasks, "_swap_current_task", None)
+
+
+class _Call:
+    """A scheduled callback, with the methods of `asyncio.TimerHandle`; it costs a third of one."""
+
+    __slots__ = ("__weakref__", "args", "callback", "context", "due")
+
+    def __init__(self, callback: Any, args: tuple[Any, ...], context: Context, due: float = 0.0) -> None:
+        self.callback, self.args, self.context, self.due = callback, args, context, due
+
+    def cancel(self) -> None:
+        self.callback, self.args = None, ()
+
+    def cancelled(self) -> bool:
+        return self.callback is None
+
+    def when(self) -> float:
+        return self.due
+
+    def get_context(self) -> Context:
+        return self.context
 
 
 class HostedLoop(asyncio.BaseEventLoop):
-    """The event loop of one simulated process. Its process's virtual time calls it when there is something to do.
+    """The event loop of one simulated process. Virtual time gives it a turn whenever it has something to do.
 
     Parameters
     ----------
     process
-        The process; the loop stands still while it is frozen, and for ever once it is dead.
+        The process; the loop stands still while it is frozen, and forever once it is dead.
     began
         Unix time at the start of virtual time.
-    output
-        Where the code of this process prints to; None: where this interpreter does.
-    pid
-        What ``os.getpid()`` returns in this process; None: the pid of this interpreter.
     """
 
-    def __init__(
-        self, process: SimulatedProcess, began: float, output: TextIO | None = None, pid: int | None = None
-    ) -> None:
+    def __init__(self, process: SimulatedProcess, began: float) -> None:
         super().__init__()
         self.process = process
+        self._time = process.virtual_time
         self._began = began
-        self._output = output
-        self._pid = pid
         #: Lets time pass until something is done, at most some seconds; only the client of a simulation waits so.
         self.wait_until: Callable[[float, Callable[[], bool]], bool] | None = None
         #: The same for a program that awaits.
         self.pass_time: Callable[[Callable[[], bool]], Awaitable[None]] | None = None
+        self._calls: deque[_Call] = deque()
+        self._timers: list[tuple[float, int, _Call]] = []
+        self._numbers = itertools.count()
         #: The true time of the next turn; None if there is nothing to do.
         self._turn: float | None = None
-        # What `BaseEventLoop` asks for readable sockets; there are none.
-        self._selector = self
-        self.set_task_factory(_make_task)
+        #: The times for which virtual time already has a turn in its queue.
+        self._alarms: set[float] = set()
+        #: Its tasks, oldest first; `asyncio.all_tasks` would search those of all loops, and in no fixed order.
+        self._tasks: dict[weakref.ref[asyncio.Task[Any]], None] = {}
         process.on_death.append(self._drop_tasks)
 
     def __del__(self) -> None:
-        """Do nothing: there are no sockets that somebody could have forgotten to close."""
+        """Do nothing: there are no sockets to close."""
 
     # -- Time
 
     def time(self) -> float:
         """Return the time of the process's machine."""
-        return self.process.time()
+        return self._time.now
 
-    monotonic = time
+    def monotonic(self) -> float:
+        """Return the same time, for `superlearner._util.clocks`."""
+        return self.time()
 
     def unix_time(self) -> float:
         """Return Unix time."""
-        return self._began + self.process.virtual_time.now
+        return self._began + self.time()
 
-    # -- What `BaseEventLoop` needs of a loop
+    # -- What asyncio needs of a loop
 
-    def select(self, timeout: float | None) -> list[Any]:
-        """Return no readable sockets, without waiting."""
-        return []
-
-    def _process_events(self, event_list: list[Any]) -> None:
-        """Do nothing: there are no sockets."""
-
-    def _write_to_self(self) -> None:
-        """Do nothing: `call_soon` schedules a turn."""
-
-    def call_soon(
-        self, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None
-    ) -> asyncio.Handle:
+    def call_soon(self, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None) -> Any:
         """Call a function in the next turn."""
-        self._schedule(self.process.virtual_time.now)
-        return super().call_soon(callback, *args, context=context)
+        now = self._time.now
+        if self._turn is None or now < self._turn:
+            self._turn = now
+            self._time.post(now, self._take_turn, now)
+        call = _Call(callback, args, copy_context() if context is None else context)
+        self._calls.append(call)
+        return call
 
     def call_soon_threadsafe(
         self, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None
-    ) -> asyncio.Handle:
+    ) -> Any:
         """Do the same: there is one thread."""
         return self.call_soon(callback, *args, context=context)
 
     def call_at(
         self, when: float, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None
-    ) -> asyncio.TimerHandle:
+    ) -> Any:
         """Call a function at a time of this loop."""
-        self._schedule(self.process.clock.when(when))
-        return super().call_at(when, callback, *args, context=context)
+        self._wake_at(when)
+        call = _Call(callback, args, copy_context() if context is None else context, when)
+        heappush(self._timers, (when, next(self._numbers), call))
+        return call
+
+    def call_later(
+        self, delay: float, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None
+    ) -> Any:
+        """Call a function after some seconds."""
+        return self.call_at(self.time() + delay, callback, *args, context=context)
+
+    def create_task(self, coro: Coroutine[Any, Any, T], **options: Any) -> asyncio.Task[T]:  # type: ignore[override]
+        """Make a task that may be forgotten before it is done, as a killed process forgets its own."""
+        task = asyncio.Task(coro, loop=self, **options)
+        task._log_destroy_pending = False  # type: ignore[attr-defined] # noqa: SLF001
+        self._tasks[weakref.ref(task, self._tasks.pop)] = None
+        return task
 
     def run_in_executor(self, executor: Any, func: Callable[[*Ts], T], *args: *Ts) -> asyncio.Future[T]:
         """Call a function here and now: there are no other threads."""
@@ -120,64 +154,139 @@ class HostedLoop(asyncio.BaseEventLoop):
         end.attach(self, protocol)
         return end, protocol
 
-    # -- Turns
-
-    def _schedule(self, when: float) -> None:
-        if self._turn is None or when < self._turn:
-            self._turn = when
-            self.process.virtual_time.at(when, self.process.run, self._take_turn, when)
-
-    def _take_turn(self, when: float) -> None:
-        if when != self._turn or self.is_closed():
-            return  # an earlier turn has done it
-        self._turn = None
-        # Only a host has a pid of its own, and runs the learner's handlers.
-        with self._running(), contextlib.nullcontext() if self._pid is None else handling():
-            try:
-                self._run_once()  # type: ignore[attr-defined]
-            except (SystemExit, KeyboardInterrupt):
-                # asyncio stops a loop for these two; only the task that raised it has ended, or the process is dead.
-                if self.process.alive:
-                    traceback.print_exc()
-        if self._ready:  # type: ignore[attr-defined]
-            self._schedule(self.process.virtual_time.now)
-        elif self._scheduled:  # type: ignore[attr-defined]
-            self._schedule(self.process.clock.when(self._scheduled[0].when()))  # type: ignore[attr-defined]
-
-    @contextlib.contextmanager
-    def _running(self) -> Iterator[None]:
-        """Make this the running loop, inside of one that may run this interpreter."""
-        outer = events._get_running_loop()  # noqa: SLF001 - asyncio's own hook for event loops
-        # From Python 3.14 on a thread has one current task, not one for each loop.
-        swap = getattr(tasks, "_swap_current_task", None) if outer is not None else None
-        inside = None if swap is None else swap(outer, None)
-        events._set_running_loop(self)  # noqa: SLF001
-        try:
-            with contextlib.nullcontext() if self._output is None else redirected(self._output, self._pid):
-                yield
-        finally:
-            events._set_running_loop(outer)  # noqa: SLF001
-            if swap is not None:
-                swap(outer, inside)
-
     def call_exception_handler(self, context: dict[str, Any]) -> None:
-        """Report an error that nobody has handled; a dead process reports nothing."""
+        """Report an unhandled error; a dead process reports nothing."""
         if self.process.alive:
             super().call_exception_handler(context)
 
+    def emit(self, effect: Callable[[*Ts], object], *args: *Ts) -> None:
+        """Do something that other processes see."""
+        effect(*args)
+
+    # -- Turns
+
+    def call_first(self, callback: Callable[[*Ts], object], *args: *Ts) -> None:
+        """Call a function in the next turn, before all that is already scheduled."""
+        self.call_soon(callback, *args)
+        self._calls.rotate()
+
+    def take_turn_now(self) -> None:
+        """Take the next turn ahead of other processes; call it between two steps."""
+        if self._turn == self._time.now:
+            self._take_turn(self._turn)
+
+    def _wake_at(self, shown: float) -> None:
+        when = self.process.clock.when(shown)
+        if self._turn is None or when < self._turn:
+            self._turn = when
+            if when not in self._alarms:
+                self._alarms.add(when)
+                self._time.post(when, self._ring, when)
+
+    def _ring(self, when: float) -> None:
+        self._alarms.discard(when)
+        self._take_turn(when)
+
+    def _take_turn(self, when: float) -> None:
+        if when != self._turn:
+            return  # an earlier turn has done it
+        process = self.process
+        if process.frozen or not process.alive:
+            process.run(self._take_turn, when)
+            return
+        self._turn = None
+        self._run_calls()
+        timers = self._timers
+        while timers and timers[0][2].callback is None:
+            heappop(timers)
+        if not self._calls:
+            if timers:
+                self._wake_at(timers[0][0])
+        elif self._turn is None or self._time.now < self._turn:
+            self._turn = now = self._time.now
+            self._time.post(now, self._take_turn, now)
+
+    def _run_calls(self) -> None:
+        """Run one iteration as the running loop, inside of one that may run this interpreter."""
+        calls, timers, now = self._calls, self._timers, self._time.now
+        while timers and timers[0][0] <= now:
+            calls.append(heappop(timers)[2])
+        outer = _get_running_loop()
+        task = _swap_current_task(outer, None) if _swap_current_task and outer else None
+        _set_running_loop(self)
+        try:
+            for _ in range(len(calls)):
+                if not calls:  # see `suspended`
+                    break
+                call = calls.popleft()
+                if call.callback is not None:
+                    try:
+                        call.context.run(call.callback, *call.args)
+                    except (SystemExit, KeyboardInterrupt):
+                        # Only the task that raised it has ended, or the process is dead.
+                        if self.process.alive:
+                            traceback.print_exc()
+                        break
+                    except BaseException as error:
+                        message = f"Exception in callback {call.callback!r}"
+                        self.call_exception_handler({"message": message, "exception": error})
+        finally:
+            _set_running_loop(outer)
+            if _swap_current_task and outer:
+                _swap_current_task(outer, task)
+
+    @contextlib.contextmanager
+    def suspended(self) -> Iterator[None]:
+        """Let the loop take turns in the block, although one of its own tasks may be the caller."""
+        task = asyncio.current_task(self) if _get_running_loop() is self else None
+        if task is None:
+            yield
+            return
+        asyncio._leave_task(self, task)  # noqa: SLF001 - asyncio's hook for other implementations of tasks
+        self.call_soon(int)  # for the rest of the interrupted turn
+        try:
+            yield
+        finally:
+            asyncio._enter_task(self, task)  # noqa: SLF001
+
     def _drop_tasks(self) -> None:
         """Drop the tasks of a process that has died. What their code does at its end is not seen."""
-        with self._running(), redirected(io.StringIO(), self._pid):
-            for task in asyncio.all_tasks(self):
-                work = task.get_coro()
-                for _ in range(_CLOSINGS):
-                    with contextlib.suppress(BaseException):
-                        work.close()
-                        break
+        outer = _get_running_loop()
+        inside = _swap_current_task(outer, None) if _swap_current_task and outer else None
+        _set_running_loop(self)
+        try:
+            with entered(self._silenced()):
+                for reference in list(self._tasks):
+                    if (task := reference()) is not None and not task.done():
+                        _close(task.get_coro())
+                for call in list(self._calls):  # `run_coroutine_threadsafe` has not yet made its task
+                    if getattr(call.callback, "__module__", None) == tasks.__name__:
+                        _close_unstarted(inspect.getclosurevars(call.callback).nonlocals.values())
+        finally:
+            _set_running_loop(outer)
+            if _swap_current_task and outer:
+                _swap_current_task(outer, inside)
+
+    def _silenced(self) -> Environment:
+        return Environment(io.StringIO())
 
 
-def _make_task(loop: asyncio.AbstractEventLoop, work: Any, **options: Any) -> asyncio.Task[Any]:
-    """Make a task that may be forgotten before it is done, as a killed process forgets its own."""
-    task = asyncio.Task(work, loop=loop, **options)
-    task._log_destroy_pending = False  # type: ignore[attr-defined] # noqa: SLF001
-    return task
+def _is_unstarted(work: Any) -> bool:
+    return inspect.iscoroutine(work) and inspect.getcoroutinestate(work) == inspect.CORO_CREATED
+
+
+def _close_unstarted(values: Iterable[Any]) -> None:
+    """Close coroutines that nothing will await any more; Python would warn of each."""
+    for work in filter(_is_unstarted, list(values)):
+        _close(work)
+
+
+def _close(work: Any) -> None:
+    if _is_unstarted(work):
+        _close_unstarted(work.cr_frame.f_locals.values())
+    for _ in range(_CLOSINGS):
+        try:
+            work.close()
+        except BaseException:  # noqa: S112 - it has awaited something in a `finally`
+            continue
+        return

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import io
-import itertools
 import os
 import signal
 from collections.abc import Callable, Mapping
@@ -18,6 +17,7 @@ from superlearner.sandbox.spawn.limits import SHOW_BLOCKING, ExitStatus
 from superlearner.sandbox.spawn.usage import Usage
 from superlearner.testing.virtual.event_loop import HostedLoop
 from superlearner.testing.virtual.memory_stream import StreamEnd
+from superlearner.testing.virtual.message_faults import FrameFilter
 from superlearner.testing.virtual.world import World
 from superlearner.testing.virtual_time import SimulatedProcess
 
@@ -25,8 +25,6 @@ from superlearner.testing.virtual_time import SimulatedProcess
 HOST_MEMORY = 8 * 2**20
 #: Seconds from the request for a host until it runs.
 _START_TIME = 0.005
-#: Simulated pids: higher than any of Linux, so that none is ever that of an OS process.
-pids = itertools.count(5_000_001)
 
 
 class CapturedOutput(Output):
@@ -129,11 +127,11 @@ class HostedForkServer(ForkServer):
         """Start a host that belongs to no sandbox yet."""
         await asyncio.sleep(_START_TIME)
         ours, theirs = StreamEnd.pair()
-        pid = next(pids)
         exited: asyncio.Future[ExitStatus] = self._node.create_future()
         captured = CapturedOutput()
-        loop = self._world.start_process(f"{self._node.process.name}-{pid}", captured.text, pid)
-        process = loop.process
+        loop = self._world.start_host(self._node.process.name, captured.text)
+        process, pid, frames = loop.process, loop.pid, FrameFilter(self._world, loop)
+        ours.filter, theirs.filter = frames.to_host, frames.from_host
 
         def end(code: int) -> None:
             """End the process with an exit code, or by a signal."""
@@ -141,6 +139,7 @@ class HostedForkServer(ForkServer):
                 return
             process.die()
             self._running.pop(pid, None)
+            del self._world.hosts[loop]
             self._node.call_soon(exited.set_result, ExitStatus(code))
 
         def exit_now(code: int) -> NoReturn:
@@ -151,7 +150,7 @@ class HostedForkServer(ForkServer):
             host = Host(_configure, exit_now, captured.text.log)
             end(await host.run(theirs))  # type: ignore[arg-type] # the loop takes it as a socket
 
-        self._running[pid] = host = HostedProcess(
+        self._running[pid] = self._world.hosts[loop] = host = HostedProcess(
             pid,
             ours,  # type: ignore[arg-type] # the loop takes it as a socket
             -1,

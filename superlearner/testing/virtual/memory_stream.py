@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
@@ -19,6 +20,8 @@ class StreamEnd(asyncio.Transport):
         self._protocol: Any = None
         #: What has arrived and is not read yet.
         self._arrived = bytearray()
+        #: Returns what the peer gets of the bytes that are written.
+        self.filter: Callable[[bytes], bytes] = bytes
         self._paused = False
         self._ended = False
         self._closed = False
@@ -46,8 +49,18 @@ class StreamEnd(asyncio.Transport):
 
     def write(self, data: Any) -> None:
         """Send data."""
-        if not self._closed and not self._peer.is_closing():
-            self._peer.arrive(data)
+        if not self._closed:
+            self._emit(self._pass_on, bytes(data))
+
+    def _pass_on(self, data: bytes) -> None:
+        if not self._peer.is_closing():
+            self._peer.arrive(self.filter(data))
+
+    def _emit(self, effect: Callable[..., None], *args: Any) -> None:
+        if self._loop is None:
+            effect(*args)
+        else:
+            self._loop.emit(effect, *args)
 
     def set_write_buffer_limits(self, high: int | None = None, low: int | None = None) -> None:
         """Do nothing: a simulated peer always takes what is sent."""
@@ -61,7 +74,7 @@ class StreamEnd(asyncio.Transport):
         """Close this end once the peer has got everything."""
         if not self._closed:
             self._closed = True
-            self._peer.end()
+            self._emit(self._peer.end)
             if self._loop is not None:
                 self._loop.call_soon(self._protocol.connection_lost, None)
 

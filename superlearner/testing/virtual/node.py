@@ -14,7 +14,7 @@ from superlearner.sandbox.spawn.forkserver import ForkServer
 from superlearner.sandbox.state_files import StateFolder
 from superlearner.testing.virtual.comm import SCHEME, HostedComm, HostedNetwork
 from superlearner.testing.virtual.event_loop import HostedLoop
-from superlearner.testing.virtual.hosts import HOST_MEMORY, HostedForkServer, pids
+from superlearner.testing.virtual.hosts import HOST_MEMORY, HostedForkServer
 from superlearner.testing.virtual.world import World
 
 #: Bytes and processors that a simulated node counts as having.
@@ -35,7 +35,7 @@ class HostedAgent(NodeAgent):
     def __init__(self, world: World, loop: HostedLoop, labels: Mapping[str, str]) -> None:
         fenced = setting.get("partition") == "quorum"
         super().__init__(setting.get("telemetry.interval"), setting.get("lease"), fenced=fenced)
-        self.pid = next(pids)
+        self.pid = next(world.pids)
         self.endpoint = Endpoint(loop.process.name)
         self._world, self._hosted, self._given_labels = world, loop, labels
 
@@ -113,6 +113,7 @@ def serving(
             first = await comm.read()
         except OSError:
             return
-        await handlers[first["op"]](comm)
+        comm.op = first["op"]
+        await handlers[comm.op](comm)
 
     return serve

@@ -11,7 +11,6 @@ from typing import Any
 
 from superlearner import setting
 from superlearner.cluster.control.driver import ControlDriver
-from superlearner.cluster.control.faults import FaultControl
 from superlearner.cluster.control.requests import Requests
 from superlearner.cluster.node.agent import REPORT_OP, START_OP
 from superlearner.cluster.node.commands import ChannelNodeClient
@@ -21,6 +20,7 @@ from superlearner.core.control.instructions import StartInstance
 from superlearner.core.control.records import ControlPolicy
 from superlearner.core.history import Event
 from superlearner.errors import Unsupported
+from superlearner.testing.virtual.chaos import HostedFaults
 from superlearner.testing.virtual.comm import SCHEME, HostedComm, HostedNetwork
 from superlearner.testing.virtual.event_loop import HostedLoop
 from superlearner.testing.virtual.node import SCHEDULER_PLACE, STREAM_OP, HostedAgent, run_node, serving
@@ -51,6 +51,7 @@ class HostedPlane(ControlDriver):
     def __init__(self, nodes: Nodes, world: World, loop: HostedLoop) -> None:
         super().__init__()
         self.launcher, self.endpoint, self._network = nodes, world.cable, HostedNetwork(world, loop)
+        self._world = world
         self._streams: dict[str, HostedComm] = {}
 
     async def start(self) -> None:
@@ -59,7 +60,7 @@ class HostedPlane(ControlDriver):
         self.requests = HostedRequests(self)
         args = {"network": self._network}
         self.nodes = ChannelNodeClient(args)
-        self.faults = FaultControl(self, ChannelNodeClient({**args, **EXEMPT}))
+        self.faults = HostedFaults(self, ChannelNodeClient({**args, **EXEMPT}), self._world)
         self.record(Event("cluster_started", at=self.now(), detail={"address": self.address}))
         handlers: dict[str, Callable[[Any], Awaitable[None]]] = {
             CONTROL_OP: self.requests.serve,

@@ -9,10 +9,10 @@ from __future__ import annotations
 import signal
 import sys
 import threading
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from time import monotonic as wall_clock
 from types import CodeType, FrameType
 from typing import Any
 
@@ -56,19 +56,14 @@ def stop_endless_handlers() -> None:
     _monitoring.set_events(_TOOL, jump)
 
 
-@contextmanager
-def handling() -> Iterator[None]:
-    """Say that the block runs handlers."""
-    _thread.began.append(time.monotonic())
-    try:
-        yield
-    finally:
-        _thread.began.pop()
+def running_turns() -> list[float]:
+    """Return this thread's stack of the real times at which the running turns of hosts began."""
+    return _thread.began
 
 
 def busy_for() -> float:
     """Return for how many seconds the handlers of a simulated process have been running in one go."""
-    return time.monotonic() - _thread.began[-1] if _thread.began else 0.0
+    return wall_clock() - _thread.began[-1] if _thread.began else 0.0
 
 
 @contextmanager
@@ -98,10 +93,9 @@ def ending_endless_handlers(seconds: float) -> Iterator[None]:
         _thread.stopped.clear()
 
 
-def tell_of_stopped() -> None:
-    """Raise `NeverEnds` if a handler was stopped since the last call."""
-    if _thread.stopped:
-        raise NeverEnds(_thread.stopped.pop())
+def stopped_handlers() -> list[str]:
+    """Return this thread's list of stopped handlers; the code that plays a simulation raises `NeverEnds` for each."""
+    return _thread.stopped
 
 
 def _jumped(code: CodeType, _from: int, _to: int) -> Any:

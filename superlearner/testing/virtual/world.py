@@ -3,14 +3,41 @@
 from __future__ import annotations
 
 import atexit
+import itertools
 import time
-from typing import TextIO
+from typing import TYPE_CHECKING, Any, Protocol, TextIO, TypeVar
 
 from superlearner.cluster.wire.link_faults import Endpoint
 from superlearner.core.link_faults import SCHEDULER
 from superlearner.testing.network import Network
+from superlearner.testing.virtual.environment import installed
 from superlearner.testing.virtual.event_loop import HostedLoop
+from superlearner.testing.virtual.host_loop import HostLoop
 from superlearner.testing.virtual_time import Clock, SimulatedProcess, VirtualTime
+
+if TYPE_CHECKING:
+    from superlearner.testing.virtual.comm import HostedComm
+    from superlearner.testing.virtual.hosts import HostedProcess
+    from superlearner.testing.virtual.message_faults import MessageRule
+
+Loop = TypeVar("Loop", bound=HostedLoop)
+#: Simulated pids are higher than any of Linux, so that none is ever that of an OS process.
+_FIRST_PID = 5_000_001
+#: Unix time at the start of a repeatable world: midnight UTC, 1 January 2026.
+_FIXED_START = 1_767_225_600.0
+
+
+class Watcher(Protocol):
+    """Sees the traffic of a world."""
+
+    def comm_wrote(self, comm: HostedComm, message: Any) -> None:
+        """Take note of a message that is about to enter the network."""
+
+    def host_wrote(self, host: HostLoop, frame: list[Any]) -> int:
+        """Take note of a frame to a node; return how often it is to arrive, if it is a message to another sandbox."""
+
+    def host_ran(self, host: HostLoop) -> None:
+        """Take note that a host has finished a turn."""
 
 
 class World:
@@ -19,37 +46,56 @@ class World:
     Parameters
     ----------
     seed
-        The seed of the network's delays.
+        The seed of the network's delays, and of the random numbers in sandboxes.
+    repeatable
+        Whether Unix time starts at a fixed date, and each connection has a constant delay. Then additional traffic,
+        such as that of a recording, delays no other message.
     """
 
-    def __init__(self, seed: int) -> None:
+    def __init__(self, seed: int, *, repeatable: bool = False) -> None:
+        self.seed = seed
         self.time = VirtualTime()
-        self.network = Network(self.time, seed)
+        self.network = Network(self.time, seed, steady=repeatable)
         self.network.doubling = 0.0  # only the faults that are asked for
         #: The links between the processes. The control plane sets their faults.
         self.cable = Endpoint(SCHEDULER)
+        self.message_rules: list[MessageRule] = []
         #: Unix time at the start.
-        self.began = time.time()
+        self.began = _FIXED_START if repeatable else time.time()
+        self.pids = itertools.count(_FIRST_PID)
+        #: The running hosts, by their loops.
+        self.hosts: dict[HostLoop, HostedProcess] = {}
+        self.watcher: Watcher | None = None
+        #: What ``cluster.chaos.explored()`` returns during an exploration.
+        self.explored_block: object = None
         #: The loops of all processes that live.
         self._loops: dict[HostedLoop, None] = {}
         #: Whether `end` was called.
         self.ended = False
         _worlds[self] = None
 
-    def start_process(self, name: str, output: TextIO | None = None, pid: int | None = None) -> HostedLoop:
-        """Start a process; return its event loop. `output` and `pid` are as for `HostedLoop`."""
-        process = SimulatedProcess(self.time, name, Clock())
-        loop = HostedLoop(process, self.began, output, pid)
+    def start_process(self, name: str) -> HostedLoop:
+        """Start a process; return its event loop."""
+        return self._keep(HostedLoop(SimulatedProcess(self.time, name, Clock()), self.began))
+
+    def start_host(self, node: str, output: TextIO) -> HostLoop:
+        """Start the process of a host on a node; return its event loop."""
+        pid = next(self.pids)
+        process = SimulatedProcess(self.time, f"{node}-{pid}", Clock())
+        return self._keep(HostLoop(self, process, node, output, pid))
+
+    def _keep(self, loop: Loop) -> Loop:
         self._loops[loop] = None
-        process.on_death.append(lambda: self._loops.pop(loop))
+        loop.process.on_death.append(lambda: self._loops.pop(loop))
         return loop
 
     def end(self) -> None:
         """Kill all processes; idempotent."""
-        self.ended = True
+        self.ended, self.watcher = True, None
         _worlds.pop(self, None)
-        while self._loops:
-            next(reversed(self._loops)).process.die()
+        with installed():
+            while self._loops:
+                next(reversed(self._loops)).process.die()
 
 
 #: The worlds that have not ended. A program may leave them to its end, as it may leave a cluster.

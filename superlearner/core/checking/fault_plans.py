@@ -1,0 +1,174 @@
+"""Plans for `superlearner.testing.explore`: which fault strikes at which boundary of a run, and in which order to try.
+
+A *boundary* is a moment at which a message or a checkpoint has just moved on. It is named by what happened and by how
+often that has happened, not by a time, so it keeps its name when an earlier fault is removed from a plan.
+"""
+
+from __future__ import annotations
+
+import re
+import zlib
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import zip_longest
+from typing import NamedTuple, TypeVar
+from urllib.parse import quote, unquote
+
+from superlearner.core.checking.shrinking import shrink
+from superlearner.errors import InvalidSpec
+
+T = TypeVar("T")
+#: Returns a seeded random number from 0 up to 1.
+Chance = Callable[[], float]
+
+#: Each kind of fault with its description, the simplest first.
+FAULTS = {
+    "kill_process": "process {} crashes",
+    "kill_sandbox": "the OS process of sandbox {} is killed",
+    "lose_reply": "the reply from {} is lost with its connection",
+    "migrate": "sandbox {} starts migrating to another node",
+    "slow_replication": "replication from node {} slows down",
+    "kill_node": "node {} is killed",
+    "pause_node": "node {} freezes with its sandboxes",
+    "partition": "a partition isolates node {}",
+    "lose_message": "the message to {} is lost",
+    "duplicate_message": "the message to {} is delivered twice",
+}
+#: The faults that a real cluster can have: it never duplicates a message, and loses none over a working connection.
+DEFAULT_FAULTS = tuple(kind for kind in FAULTS if not kind.endswith("_message"))
+_STRIKE = re.compile(r"(\w+):([^@]+)@([0-9a-f]{8})\.([1-9][0-9]{0,8})")
+
+
+class Fault(NamedTuple):
+    """A kind of fault, and the process, sandbox or node that it affects."""
+
+    kind: str
+    target: str
+
+    def __str__(self) -> str:
+        return FAULTS[self.kind].format(self.target)
+
+
+class Moment(NamedTuple):
+    """Names a boundary: the checksum of its description, and its number among those with the same description."""
+
+    checksum: int
+    occurrence: int
+
+    @classmethod
+    def of(cls, description: str, occurrence: int) -> Moment:
+        """Name a boundary."""
+        return cls(zlib.crc32(description.encode(errors="replace")), occurrence)
+
+
+class Boundary(NamedTuple):
+    """A boundary that a run has passed, with the faults that could have struck there."""
+
+    moment: Moment
+    faults: tuple[Fault, ...]
+
+
+class Strike(NamedTuple):
+    """A fault at a boundary."""
+
+    fault: Fault
+    moment: Moment
+
+
+#: The faults of one run.
+Plan = tuple[Strike, ...]
+
+
+def select_faults(wanted: Iterable[str]) -> Callable[[Fault], bool]:
+    """Return a test for the faults named as ``"kind"`` or ``"kind:target"``.
+
+    >>> selected = select_faults(["kill_node", "kill_sandbox:hall"])
+    >>> selected(Fault("kill_sandbox", "hall")), selected(Fault("kill_sandbox", "kiosk"))
+    (True, False)
+    """
+    if isinstance(wanted, str) or not isinstance(wanted, Iterable):
+        raise InvalidSpec(f'faults={wanted!r} must be a list, such as ["kill_node"]; nothing was run.')
+    names = list(wanted)
+    for name in names:
+        if not isinstance(name, str) or name.partition(":")[0] not in FAULTS:
+            raise InvalidSpec(f"Unknown fault {name!r}; nothing was run. Choose from: {', '.join(FAULTS)}.")
+    return lambda fault: fault.kind in names or f"{fault.kind}:{fault.target}" in names
+
+
+def strikes_at(boundaries: Iterable[Boundary], chance: Chance) -> list[Strike]:
+    """Return each fault at each boundary, shuffled, with the kinds taking turns: any prefix is a fair sample."""
+    by_kind: dict[str, list[Strike]] = {kind: [] for kind in FAULTS}
+    for moment, faults in boundaries:
+        for fault in faults:
+            by_kind[fault.kind].append(Strike(fault, moment))
+    rounds = zip_longest(*(_shuffled(strikes, chance) for strikes in by_kind.values()))
+    return [strike for round_ in rounds for strike in round_ if strike is not None]
+
+
+def pairs(firsts: Sequence[tuple[Strike, Sequence[Boundary]]], chance: Chance) -> Iterator[Plan]:
+    """Yield each pair of faults once, in random order.
+
+    `firsts` has each single fault with the boundaries that followed it in its own run, including those of the recovery.
+    """
+    seconds: dict[Strike, list[Strike]] = {}
+    waiting = _shuffled(firsts, chance)
+    while waiting:
+        for first, later in waiting:
+            if first not in seconds:
+                seconds[first] = strikes_at(later, chance)
+            if left := seconds[first]:
+                yield first, left.pop(int(chance() * min(len(left), len(DEFAULT_FAULTS))))
+        waiting = [one for one in waiting if seconds[one[0]]]
+
+
+def simplify(plan: Plan, boundaries: Sequence[Boundary], fails: Callable[[Plan], bool]) -> Plan:
+    """Return a simpler plan that still `fails`: fewer faults, then a simpler kind of fault, then an earlier boundary.
+
+    `boundaries` are those of the run without faults.
+    """
+    plan = shrink(plan, fails)
+    (fault, moment), rest = plan[0], plan[1:]
+    position = next((n for n, boundary in enumerate(boundaries) if boundary.moment == moment), None)
+    if position is None:
+        return plan
+    kinds = list(FAULTS)
+    simpler = sorted(
+        (other for other in boundaries[position].faults if kinds.index(other.kind) < kinds.index(fault.kind)),
+        key=lambda other: kinds.index(other.kind),
+    )
+    fault = next((other for other in simpler if fails((Strike(other, moment), *rest))), fault)
+    earlier = (Strike(fault, one.moment) for one in boundaries[:position] if fault in one.faults)
+    return next((strike for strike in earlier if fails((strike, *rest))), Strike(fault, moment)), *rest
+
+
+def to_token(seed: int, plan: Plan) -> str:
+    """Return the replay token of a run.
+
+    >>> to_token(7, (Strike(Fault("kill_process", "shop/hall"), Moment(255, 2)),))
+    '7,kill_process:shop/hall@000000ff.2'
+    """
+    strikes = (
+        f"{fault.kind}:{quote(fault.target)}@{moment.checksum:08x}.{moment.occurrence}"
+        for fault, moment in plan
+    )
+    return ",".join([str(seed), *strikes])
+
+
+def from_token(token: object) -> tuple[int, Plan]:
+    """Return the seed and the plan in a replay token.
+
+    >>> from_token("7,kill_node:alpha@000000ff.2")
+    (7, (Strike(fault=Fault(kind='kill_node', target='alpha'), moment=Moment(checksum=255, occurrence=2)),))
+    """
+    seed, *parts = token.strip().split(",") if isinstance(token, str) else [""]
+    found = [match for part in parts if (match := _STRIKE.fullmatch(part)) and match[1] in FAULTS]
+    if not re.fullmatch(r"-?[0-9]+", seed) or len(found) != len(parts):
+        raise InvalidSpec(
+            f"replay={token!r} is not a replay token; nothing was run. Copy the whole token from a failed "
+            "exploration, or pass report.counterexample.token."
+        )
+    strikes = (Strike(Fault(m[1], unquote(m[2])), Moment(int(m[3], 16), int(m[4]))) for m in found)
+    return int(seed), tuple(strikes)
+
+
+def _shuffled(items: Iterable[T], chance: Chance) -> list[T]:
+    return sorted(items, key=lambda _: chance())

@@ -1,0 +1,194 @@
+"""Finds the message and checkpoint boundaries of a run in its traffic, and strikes at the planned ones."""
+
+from __future__ import annotations
+
+import zlib
+from collections import Counter
+from collections.abc import Callable, Iterator
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from superlearner.cluster.node.commands import NODE_OP
+from superlearner.cluster.wire.channel import CHANNEL_OP, PEER_OP
+from superlearner.core.checking.fault_plans import Boundary, Fault, Moment, Plan
+from superlearner.otp._kernel import label
+from superlearner.testing.virtual.message_faults import MESSAGE_VERBS
+
+if TYPE_CHECKING:
+    from superlearner.otp._process import Process
+    from superlearner.testing.exploration.injector import Injector
+    from superlearner.testing.virtual.comm import HostedComm
+    from superlearner.testing.virtual.host_loop import HostLoop
+    from superlearner.testing.virtual.world import World
+
+_REQUEST_VERBS = MESSAGE_VERBS | {"call", "calls", "command"}
+#: How often a message arrives that a fault has struck.
+_COPIES = {"lose_message": 0, "duplicate_message": 2}
+
+
+class Injected(NamedTuple):
+    """A fault that has struck."""
+
+    #: Its name, as for ``explore(faults=...)``.
+    kind: str
+    #: The process, sandbox or node.
+    target: str
+    #: What had just happened, and how often that had happened in the explored block.
+    boundary: str
+    occurrence: int
+
+    def __str__(self) -> str:
+        again = f" (occurrence {self.occurrence})" if self.occurrence > 1 else ""
+        return f"when {self.boundary}{again}, {Fault(self.kind, self.target)}"
+
+
+class Observation(NamedTuple):
+    """A boundary in detail; two runs of a deterministic scenario have the same ones."""
+
+    at: float
+    description: str
+    #: A checksum of the message.
+    content: int
+
+
+class BoundaryWatcher:
+    """The world's watcher during the explored block.
+
+    It only reads what is on the wire, and the mailboxes. A fault strikes between two steps of the simulation, after the
+    one in which its boundary was seen.
+
+    Parameters
+    ----------
+    plan
+        The faults to inject.
+    selected
+        Tells which faults to list with each boundary; None: boundaries are not listed.
+    """
+
+    def __init__(
+        self, world: World, injector: Injector, plan: Plan, selected: Callable[[Fault], bool] | None
+    ) -> None:
+        self._time, self._injector, self._selected = world.time, injector, selected
+        self._pending = list(plan)
+        self._faultless = not plan
+        self._counts: Counter[str] = Counter()
+        #: The boundaries seen in the current step, each with its description and the faults that need its message.
+        self._step: dict[Moment, tuple[str, tuple[Fault, ...]]] = {}
+        self._replies: dict[Moment, HostedComm] = {}
+        #: The connections that carry replicas, and by worker its counts of received and handled messages.
+        self._replicating: set[object] = set()
+        self._progress: dict[Process, tuple[int, int]] = {}
+        #: The boundaries since the last planned fault.
+        self.boundaries: list[Boundary] = []
+        self.injected: list[Injected] = []
+        #: Kept for a run without faults.
+        self.observations: list[Observation] = []
+
+    def start(self, hosts: list[HostLoop]) -> None:
+        """Begin a block; messages that were handled earlier are no boundaries."""
+        for host in hosts:
+            self._progress.update({worker: (worker.handled, worker.handled) for worker in workers(host)})
+        self.mark("the explored block begins")
+
+    def mark(self, description: str, content: Any = None, own: tuple[Fault, ...] = ()) -> Moment:
+        """Count a boundary; `own` are the faults that apply to its message."""
+        self._counts[description] += 1
+        moment = Moment.of(description, self._counts[description])
+        if not self._step:
+            self._time.post_first(self.finish_step)
+        self._step[moment] = description, own
+        if self._faultless:
+            self.observations.append(Observation(self._time.now, description, _checksum(content)))
+        return moment
+
+    def finish_step(self) -> None:
+        """Inject the faults that are due, or list the boundaries of the step."""
+        step, self._step = self._step, {}
+        replies, self._replies = self._replies, {}
+        if not self._pending and self._selected is not None and step:
+            shared = self._injector.applicable()  # the same for all boundaries of a step, so listed once
+            for moment, (_, own) in step.items():
+                if faults := tuple(filter(self._selected, (*shared, *own))):
+                    self.boundaries.append(Boundary(moment, faults))
+                shared = []
+        for strike in [strike for strike in self._pending if strike.moment in step]:
+            description, own = step[strike.moment]
+            if strike.fault in own or strike.fault in self._injector.applicable():
+                self._pending.remove(strike)
+                self.injected.append(Injected(*strike.fault, description, strike.moment.occurrence))
+                self._injector.inject(strike.fault, replies.get(strike.moment))
+
+    # -- The world's watcher
+
+    def comm_wrote(self, comm: HostedComm, message: Any) -> None:
+        """Mark the requests, replies and replicas that enter the network."""
+        if comm.exempt or comm.op not in (CHANNEL_OP, PEER_OP, NODE_OP):
+            return
+        here, there = comm.end.process.name, comm.end.other.process.name
+        for one in message:
+            if comm.op == NODE_OP:
+                self._command(comm, one[0], here, there)
+            elif comm.opener:
+                if one[0] in _REQUEST_VERBS:
+                    source, target = ("the client", one[2]) if comm.op == CHANNEL_OP else one[5:7]
+                    self.mark(f"a message from {source} to {target} is in flight", one[-2])
+            elif one[0] != 0 or one[1][0] == "answer":
+                status, body = one[1:] if one[0] != 0 else one[1][3:]
+                receiver = "the client" if comm.op == CHANNEL_OP else f"node {there}"
+                description = f"a reply from node {here} to {receiver} is in flight"
+                own = (Fault("lose_reply", here),)
+                self._replies[self.mark(description, None if status else body, own)] = comm
+
+    def _command(self, comm: HostedComm, command: Any, here: str, there: str) -> None:
+        if command == "store":
+            self._replicating.add(comm.end.other)
+            self._injector.replicating(comm)
+            self.mark(f"a checkpoint replica from node {here} to node {there} is in flight")
+        elif comm.end in self._replicating:
+            self.mark(f"node {here} has stored a checkpoint replica from node {there}")
+        elif command == "instance":  # such as a phase of a migration
+            self.mark(f"a command from the scheduler to a sandbox on node {there} is in flight")
+
+    def host_wrote(self, host: HostLoop, frame: list[Any]) -> int:
+        """Mark starts, checkpoints and messages to other sandboxes; return how often such a message is to arrive."""
+        if host.kernel is None:
+            return 1
+        sandbox = host.kernel.sandbox
+        if frame[0] == "saved":
+            self.mark(f"{sandbox} has taken a checkpoint")
+        elif frame[0] == "ready":
+            self.mark(f"{sandbox} has started")
+        elif frame[0] == "out" and frame[1] in MESSAGE_VERBS:
+            own = tuple(Fault(kind, frame[3]) for kind in _COPIES)
+            moment = self.mark(f"{sandbox} has sent a message to {frame[3]}", frame[5], own)
+            for strike in self._pending:
+                if strike.moment == moment and strike.fault in own:
+                    return _COPIES[strike.fault.kind]
+        return 1
+
+    def host_ran(self, host: HostLoop) -> None:
+        """Mark the messages that have entered or left a mailbox."""
+        for worker in workers(host):
+            before = self._progress.get(worker, (0, 0))
+            now = worker.handled + len(worker.mailbox), worker.handled
+            if now != before:
+                self._progress[worker] = now
+                what = "has received a message" if now[1] > before[1] else "has a message in its mailbox"
+                self.mark(f"{address(worker)} {what}")
+
+
+def workers(host: HostLoop) -> Iterator[Process]:
+    """Yield the live processes of a host that are not supervisors."""
+    if host.kernel is not None and host.process.alive:
+        yield from (one for one in host.kernel.processes.values() if one.type != "supervisor")
+
+
+def address(process: Process) -> str:
+    """Return ``sandbox/name``."""
+    return f"{process.kernel.sandbox}/{label(process)}"
+
+
+def _checksum(content: Any) -> int:
+    """Return a checksum of payloads. Code that is pickled by value is left out: its pickles differ between runs."""
+    if isinstance(content, tuple):
+        return sum(map(_checksum, content))
+    return zlib.crc32(content) if isinstance(content, bytes) and b"cloudpickle" not in content else 0

@@ -1,0 +1,77 @@
+"""Describes why a run of a scenario has failed, without keeping its frames or its cluster alive."""
+
+from __future__ import annotations
+
+import re
+import traceback
+from dataclasses import dataclass
+from types import FrameType, TracebackType
+from typing import Any
+
+from superlearner.core.message_reports import message_text
+from superlearner.sandbox.pickling.payload import is_library_file
+from superlearner.testing.virtual.runaway_handlers import NeverEnds
+
+#: Values of these types are shown beside the failing line.
+_SHOWN = (bool, bytes, dict, float, frozenset, int, list, set, str, tuple, type(None))
+
+
+@dataclass(frozen=True)
+class Failure:
+    """An exception that has ended a scenario."""
+
+    #: The exception, without its traceback.
+    error: BaseException
+    #: Its type and message.
+    summary: str
+    #: The scenario's frames, the variables of the failing line, and the exception with its notes.
+    details: str
+    #: The exception's type and its line; failures with the same signature count as the same.
+    signature: tuple[str, str, int | None]
+
+    @classmethod
+    def of(cls, error: BaseException) -> Failure:
+        """Describe an exception."""
+        frames = list(traceback.walk_tb(error.__traceback__))
+        frames = [(frame, line) for frame, line in frames if not is_library_file(frame.f_code.co_filename)]
+        stack = traceback.StackSummary.extract(iter(frames))
+        last = stack[-1] if stack else traceback.FrameSummary("", None, "", line="")
+        name, text = type(error).__name__, _text(error)
+        if isinstance(error, NeverEnds):
+            name, text = "NeverFinishes", f"{text} was stopped: it keeps running, and never waits or returns."
+        headline = f"{name}: {text}".removesuffix(": ")
+        variables = _variables(frames[-1][0], last.line or "") if frames else []
+        lines = ["".join(stack.format()).rstrip(), *variables, headline, *getattr(error, "__notes__", ())]
+        error.__context__ = None
+        return cls(
+            error.with_traceback(None),
+            headline.partition("\n")[0] if text or not last.line else f"{name}: {last.line}",
+            "\n".join(filter(None, lines)),
+            (name, last.filename, last.lineno),
+        )
+
+    @staticmethod
+    def waiting_at(coroutine: Any) -> TracebackType | None:
+        """Return a traceback of where a coroutine is waiting."""
+        frame = getattr(coroutine, "cr_frame", None)
+        if frame is None:
+            return None
+        return TracebackType(Failure.waiting_at(coroutine.cr_await), frame, frame.f_lasti, frame.f_lineno)
+
+
+def _text(error: BaseException) -> str:
+    try:
+        return str(error)
+    except Exception:  # a broken __str__ must not hide the failure
+        return ""
+
+
+def _variables(frame: FrameType, line: str) -> list[str]:
+    """Return the values of the local variables in a line: a plain ``assert`` does not show them."""
+    values = frame.f_locals
+    names = [name for name in dict.fromkeys(re.findall(r"\w+", line)) if name in values and name != "_"]
+    return [
+        f"    where {name} = {message_text(values[name])}"
+        for name in names
+        if isinstance(values[name], _SHOWN)
+    ]

@@ -1,0 +1,160 @@
+"""Injects the faults of an exploration at an exact step of the simulation, and heals them."""
+
+from __future__ import annotations
+
+import asyncio
+import signal
+from collections.abc import Coroutine
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any
+
+from superlearner import setting
+from superlearner.core.checking.fault_plans import Fault
+from superlearner.core.history import Event
+from superlearner.errors import SuperlearnerError
+from superlearner.testing.exploration.boundaries import address, workers
+
+if TYPE_CHECKING:
+    from superlearner.testing.virtual.cluster import Simulation
+    from superlearner.testing.virtual.comm import HostedComm
+    from superlearner.testing.virtual.host_loop import HostLoop
+
+#: A freeze or a partition lasts this many leases, so that the node's sandboxes fail over meanwhile.
+_LEASES = 2
+#: Seconds by which slow replication delays each replica.
+_REPLICA_DELAY = 0.5
+#: Seconds between two checks for recovery, and the longest wait for it.
+_POLL, _RECOVERY_LIMIT = 0.1, 30.0
+_NODE_FAULTS = ("kill_node", "pause_node", "partition")
+_RECOVERING = frozenset({"starting", "migrating", "restarting", "lost"})
+
+
+class Injector:
+    """Acts on the simulated processes directly: a request of ``cluster.chaos`` would arrive some steps too late."""
+
+    def __init__(self, simulation: Simulation, nodes: list[str]) -> None:
+        self._world, self._plane, self._scheduler = simulation.world, simulation.plane, simulation.scheduler
+        self._nodes = nodes
+        #: The nodes whose replication is slow.
+        self._slow: set[str] = set()
+        #: Whether a node has not yet recovered from a fault.
+        self._node_impaired = False
+        self._healing = asyncio.Event()
+        self._tasks: list[asyncio.Task[None]] = []
+
+    def applicable(self) -> list[Fault]:
+        """Return the faults that can strike now. One node at a time is impaired, as that is what replicas survive."""
+        hosts = self._serving()
+        names = (address(worker) for host in hosts.values() for worker in workers(host))
+        faults = [Fault("kill_process", name) for name in dict.fromkeys(names)]
+        faults += [Fault("kill_sandbox", sandbox) for sandbox in hosts]
+        if len(self._nodes) > 1:
+            busy = dict.fromkeys(host.node for host in hosts.values())
+            faults += [Fault("migrate", sandbox) for sandbox in hosts]
+            faults += [Fault("slow_replication", node) for node in busy if node not in self._slow]
+        if not self._node_impaired:
+            faults += [Fault(kind, node) for kind in _NODE_FAULTS for node in self._nodes]
+        return faults
+
+    def inject(self, fault: Fault, reply: HostedComm | None) -> None:
+        """Inject an applicable fault; `reply` is the connection with the reply in flight, if there is one."""
+        kind, target = fault
+        match kind:
+            case "kill_process":
+                host = self._serving()[target.partition("/")[0]]
+                worker = next(one for one in workers(host) if address(one) == target)
+                host.call_first(worker.signal, worker.kernel.outside, "kill")
+            case "kill_sandbox":
+                host = self._serving()[target]
+                self._record({"signal": "SIGKILL", "pid": host.pid}, node=host.node, sandbox=target)
+                self._world.hosts[host].signal(signal.SIGKILL)
+            case "migrate":
+                self._start(self._plane.requests.move(target, "auto"))
+            case "slow_replication":
+                self._record({"fault": kind, "seconds": _REPLICA_DELAY}, node=target)
+                self._slow.add(target)
+            case "lose_reply":
+                assert reply is not None
+                self._record({"fault": kind}, node=target)
+                reply.abort()
+            case "lose_message" | "duplicate_message":  # the frame was filtered when it was written
+                self._record({"fault": kind}, sandbox=target)
+            case _:
+                self._node_impaired = True
+                self._start(self._impair(kind, target))
+
+    def replicating(self, comm: HostedComm) -> None:
+        """Delay the replica that is about to be sent, if its node's replication is slow."""
+        if comm.end.process.name in self._slow:
+            comm.end.hold(_REPLICA_DELAY)
+
+    def heal(self) -> asyncio.Task[None]:
+        """End all faults; the returned task is done once the cluster has recovered."""
+        self._slow.clear()
+        return self._scheduler.create_task(self._heal())
+
+    def _serving(self) -> dict[str, HostLoop]:
+        """Return the newest host of each sandbox."""
+        return {host.kernel.sandbox: host for host in self._world.hosts if host.kernel is not None}
+
+    def _start(self, work: Coroutine[Any, Any, Any]) -> None:
+        """Start work on the scheduler, and run its first step before any other process continues."""
+
+        async def attempt() -> None:
+            with suppress(SuperlearnerError):  # such as a migration that another fault rolls back
+                await work
+
+        self._tasks.append(self._scheduler.create_task(attempt()))
+        self._scheduler.take_turn_now()
+
+    def _record(self, detail: dict[str, Any], node: str | None = None, sandbox: str | None = None) -> None:
+        event = Event(
+            "fault_injected", at=self._scheduler.unix_time(), node=node, sandbox=sandbox, detail=detail
+        )
+        self._scheduler.call_soon(self._plane.record, event)
+        self._scheduler.take_turn_now()
+
+    async def _impair(self, kind: str, node: str) -> None:
+        try:
+            if kind == "kill_node":
+                await self._plane.requests.signal_node(node, signal.SIGKILL)
+            else:
+                await self._isolate(kind, node)
+            await self._recovered()
+        finally:
+            self._node_impaired = False
+
+    async def _isolate(self, kind: str, node: str) -> None:
+        """Freeze a node or cut it off, until its sandboxes have failed over or the block ends."""
+        frozen = [host.process for host in self._world.hosts if host.node == node and kind == "pause_node"]
+        others = ["scheduler", *(name for name in self._nodes if name != node)]
+        detail = {"node": node} if kind == "pause_node" else {"groups": [[node], others]}
+        ends = self._scheduler.time() + _LEASES * setting.get("lease")
+        for process in frozen:
+            process.freeze()
+        try:
+            record = await self._plane.requests.inject(kind, detail)
+            with suppress(TimeoutError):
+                async with asyncio.timeout_at(ends):
+                    await self._healing.wait()
+        finally:
+            for process in frozen:
+                self._world.time.post(0.0, process.thaw)
+        await self._plane.requests.revert(record.id)
+
+    async def _heal(self) -> None:
+        tasks, self._tasks = self._tasks, []
+        self._healing.set()
+        await asyncio.gather(*tasks)
+        self._healing.clear()
+        await self._recovered()
+
+    async def _recovered(self) -> None:
+        """Wait until all nodes are up and no sandbox is on its way."""
+        requests = self._plane.requests
+        for _ in range(int(_RECOVERY_LIMIT / _POLL)):
+            await asyncio.sleep(_POLL)
+            if all(node.status == "up" for node in await requests.nodes()) and not any(
+                sandbox.status in _RECOVERING for sandbox in await requests.sandboxes()
+            ):
+                return

@@ -1,0 +1,142 @@
+"""The result of an exploration: what was covered, and the counterexample if there is one."""
+
+from __future__ import annotations
+
+import textwrap
+from collections.abc import Callable, Mapping
+from contextlib import AbstractContextManager
+from dataclasses import dataclass, field
+from typing import Any, Literal, TypeVar
+
+from superlearner.core.checking.fault_plans import to_token
+from superlearner.testing.exploration.boundaries import Injected
+from superlearner.testing.exploration.progress import in_notebook
+from superlearner.testing.exploration.run import Run, Scenario, play
+
+T = TypeVar("T")
+Outcome = Literal["passed", "failed", "fails_without_faults", "nondeterministic", "nothing_explored"]
+
+
+class Counterexample:
+    """A run in which the scenario fails. As the last line of a notebook cell it shows its replay."""
+
+    def __init__(self, scenario: Scenario, run: Run) -> None:
+        assert run.failure is not None
+        self._scenario, self._run, self._failure = scenario, run, run.failure
+        #: The faults in order, each with its ``kind``, ``target`` and ``boundary``.
+        self.faults: tuple[Injected, ...] = tuple(run.injected)
+        #: The exception that ended the scenario.
+        self.error: BaseException = run.failure.error
+        #: That exception in one line.
+        self.summary: str = run.failure.summary
+        #: What the scenario printed in this run.
+        self.output: str = run.output
+        #: Reproduces the run: ``explore(scenario, replay=token)``.
+        self.token: str = to_token(scenario.seed, run.plan)
+
+    def __str__(self) -> str:
+        lines = [f"  {number}. {_sentence(str(fault))}" for number, fault in enumerate(self.faults, 1)]
+        lines += ["", self._failure.details] if lines else [self._failure.details]
+        if self.output:
+            lines += ["", "Output:", textwrap.indent(self.output.rstrip(), "  ")]
+        if self.faults:
+            lines += ["", f'Reproduce it by adding replay="{self.token}" to the same call of explore().']
+        return "\n".join(lines)
+
+    def __repr__(self) -> str:
+        return f"<Counterexample {self.token}: {self.summary}>"
+
+    def record(self, recorder: Callable[[Any], AbstractContextManager[T]]) -> tuple[T, bool]:
+        """Run it again with all sandboxes traced, inside ``with recorder(cluster)``.
+
+        Return the value of that ``with``, and whether the run failed in the same way.
+        """
+        run = play(self._scenario, self._run.plan, recorder=recorder)
+        return run.recording, run.failure is not None and run.failure.signature == self._failure.signature
+
+    def _repr_mimebundle_(self, include: Any = None, exclude: Any = None) -> dict[str, Any]:
+        from superlearner.views.replay.counterexample import displayed
+
+        return displayed(str(self), self, in_notebook=in_notebook())
+
+
+@dataclass(frozen=True)
+class Coverage:
+    """What an exploration has tried."""
+
+    #: The message and checkpoint boundaries of the run without faults.
+    boundaries: int = 0
+    #: By kind of fault: how many single faults were tried, and how many are possible.
+    faults: Mapping[str, tuple[int, int]] = field(default_factory=dict)
+    #: How many pairs of faults were tried.
+    pairs: int = 0
+
+    @property
+    def tried(self) -> int:
+        """How many single faults were tried."""
+        return sum(tried for tried, _ in self.faults.values())
+
+    @property
+    def possible(self) -> int:
+        """How many single faults are possible."""
+        return sum(possible for _, possible in self.faults.values())
+
+    def __str__(self) -> str:
+        kinds = ", ".join(f"{kind} {tried}/{possible}" for kind, (tried, possible) in self.faults.items())
+        return (
+            f"Covered {self.tried:,} of {self.possible:,} single faults at {self.boundaries:,} boundaries ({kinds}), "
+            f"and {self.pairs:,} pair{'s' * (self.pairs != 1)} of faults."
+        )
+
+
+@dataclass(frozen=True, repr=False)
+class Exploration:
+    """The report of `explore`. Print it, or leave it as the last line of a notebook cell to see a failure's replay."""
+
+    #: ``"passed"``, ``"failed"``, ``"fails_without_faults"``, ``"nondeterministic"`` or ``"nothing_explored"``.
+    outcome: Outcome
+    #: How often the scenario ran, not counting the runs that shrank a counterexample.
+    runs: int
+    #: Real seconds that it took.
+    seconds: float
+    coverage: Coverage
+    #: The failing run, if the outcome is ``"failed"`` or ``"fails_without_faults"``.
+    counterexample: Counterexample | None = None
+    #: More about the outcome.
+    note: str = ""
+
+    @property
+    def ok(self) -> bool:
+        """Whether faults were injected and no run failed. That is evidence, not proof."""
+        return self.outcome == "passed"
+
+    def assert_ok(self) -> None:
+        """Raise `AssertionError` with this report, unless it is `ok`."""
+        __tracebackhide__ = True
+        if not self.ok:
+            raise AssertionError(str(self))
+
+    def __str__(self) -> str:
+        effort = f"{self.runs:,} run{'s' * (self.runs != 1)} ({self.seconds:.1f} s)"
+        headline = {
+            "passed": f"No failure found in {effort}.",
+            "failed": f"Counterexample found after {effort}:",
+            "fails_without_faults": "The scenario fails without any fault, so none was injected. Fix this first:",
+            "nondeterministic": "The scenario is not deterministic, so its failures could not be reproduced.",
+            "nothing_explored": "Nothing was explored.",
+        }[self.outcome]
+        covered = self.coverage if self.ok and self.coverage.faults else None
+        return "\n".join(str(part) for part in (headline, self.counterexample, covered, self.note) if part)
+
+    __repr__ = __str__
+
+    def _repr_mimebundle_(self, include: Any = None, exclude: Any = None) -> dict[str, Any]:
+        if self.counterexample is None:
+            return {"text/plain": str(self)}
+        from superlearner.views.replay.counterexample import displayed
+
+        return displayed(str(self), self.counterexample, in_notebook=in_notebook())
+
+
+def _sentence(text: str) -> str:
+    return f"{text[0].upper()}{text[1:]}."

@@ -1,0 +1,253 @@
+"""Plays a scenario once, on a fresh simulated cluster, with the faults of one plan."""
+
+from __future__ import annotations
+
+import contextvars
+import gc
+import inspect
+import io
+import math
+from asyncio import _get_running_loop
+from collections.abc import Callable, Mapping
+from contextlib import AbstractContextManager, ExitStack
+from dataclasses import dataclass, field
+from typing import Any
+
+from superlearner.cluster.client.observer import observed_by
+from superlearner.core.checking.fault_plans import Boundary, Fault, Plan
+from superlearner.testing.exploration.boundaries import BoundaryWatcher, Injected, Observation
+from superlearner.testing.exploration.failure import Failure
+from superlearner.testing.exploration.injector import Injector
+from superlearner.testing.exploration.tracing import TracedCluster, TracedSession
+from superlearner.testing.virtual.cluster import Simulation, VirtualCluster, VirtualSession
+from superlearner.testing.virtual.environment import SimulatedEnvironment, entered
+from superlearner.testing.virtual.host_loop import FREE_READINGS, POLL_TIME
+from superlearner.testing.virtual.interrupts import between_steps
+from superlearner.testing.virtual.runaway_handlers import (
+    LIMIT,
+    NeverEnds,
+    ending_endless_handlers,
+    stopped_handlers,
+)
+from superlearner.testing.virtual.world import World
+
+#: The virtual time at which each scenario starts, whether or not a recording was set up before.
+_START = 0.2
+#: After so many steps without any virtual time passing, the scenario is taken to be in a livelock.
+_MOST_STEPS_AT_ONCE = 200_000
+#: Sets up a recording of a run's cluster.
+Recorder = Callable[[Any], AbstractContextManager[object]]
+
+
+class NeverFinishes(BaseException):
+    """The scenario has exceeded its limit in virtual time. It passes an ``except Exception``."""
+
+
+@dataclass(frozen=True)
+class Scenario:
+    """A test function, and all else that its runs have in common."""
+
+    function: Callable[[Any], Any]
+    nodes: Mapping[str, dict[str, str]]
+    seed: int
+    #: Virtual seconds that a run may take.
+    timeout: float
+
+
+@dataclass
+class Run:
+    """What happened in one run."""
+
+    plan: Plan
+    failure: Failure | None = None
+    #: What the scenario has printed.
+    output: str = ""
+    #: Virtual seconds that it took.
+    duration: float = 0.0
+    #: Whether it entered ``cluster.chaos.explored()``.
+    entered: bool = False
+    #: What the recorder's ``with`` has returned.
+    recording: Any = None
+    injected: list[Injected] = field(default_factory=list)
+    boundaries: list[Boundary] = field(default_factory=list)
+    observations: list[Observation] = field(default_factory=list)
+
+
+def play(
+    scenario: Scenario,
+    plan: Plan,
+    selected: Callable[[Fault], bool] | None = None,
+    recorder: Recorder | None = None,
+) -> Run:
+    """Run a scenario. With `selected`, list the boundaries after the plan's last fault with such faults.
+
+    The garbage collector waits for the end of the run: it can destroy unnamed actors, so its timing would matter.
+    """
+    collecting = gc.isenabled()
+    gc.disable()
+    try:
+        return contextvars.copy_context().run(_play, scenario, plan, selected, recorder)
+    finally:
+        if collecting:
+            gc.enable()
+
+
+def _play(
+    scenario: Scenario, plan: Plan, selected: Callable[[Fault], bool] | None, recorder: Recorder | None
+) -> Run:
+    run, output = Run(plan), io.StringIO()
+    with ExitStack() as stack:
+        let_interrupt_through = stack.enter_context(between_steps())
+        stack.enter_context(observed_by(None))
+        stack.enter_context(ending_endless_handlers(LIMIT))
+        simulation = _BoundedSimulation(scenario, let_interrupt_through)
+        world = simulation.world
+        stack.enter_context(
+            entered(SimulatedEnvironment(output, simulation, world.began, str(scenario.seed)))
+        )
+        stack.callback(world.end)
+        manager, session = (
+            (VirtualCluster, VirtualSession) if recorder is None else (TracedCluster, TracedSession)
+        )
+        cluster = manager.of(session(simulation, asynchronous=False))
+        if recorder is not None:
+            run.recording = stack.enter_context(recorder(cluster))
+        injector = Injector(simulation, list(scenario.nodes))
+        watcher = BoundaryWatcher(world, injector, plan, selected)
+        world.explored_block = block = _ExploredBlock(simulation, watcher, injector)
+        simulation.block(_START - world.time.now)
+        try:
+            _call(scenario.function, cluster, simulation)
+        except BaseException as error:
+            if isinstance(error, KeyboardInterrupt) and not isinstance(error, NeverEnds):
+                raise
+            run.failure = Failure.of(error)
+        world.watcher = None
+        run.output, run.duration, run.entered = output.getvalue(), world.time.now - _START, block.entered
+        run.injected, run.boundaries = list(watcher.injected), list(watcher.boundaries)
+        run.observations = watcher.observations
+        if recorder is not None:
+            simulation.flush()
+    return run
+
+
+def _call(function: Callable[[Any], Any], cluster: VirtualCluster, simulation: _BoundedSimulation) -> None:
+    """Call a scenario; an async one runs on the client's loop, as it does with a real cluster."""
+    if not any(map(inspect.iscoroutinefunction, (function, type(function).__call__))):
+        result = function(cluster)
+        if not inspect.iscoroutine(result):
+            return
+        result.close()  # such as from a lambda around an async function
+    task = simulation.loop.create_task(function(cluster.awaited()))
+    try:
+        simulation.play(math.inf, task.done)
+    except NeverFinishes as error:
+        raise error.with_traceback(Failure.waiting_at(task.get_coro())) from None
+    task.result()
+
+
+class _BoundedSimulation(Simulation):
+    """A simulation that ends a scenario which takes too long; it is also the scenario's clock."""
+
+    def __init__(self, scenario: Scenario, let_interrupt_through: Callable[[], None]) -> None:
+        super().__init__(dict(scenario.nodes), World(scenario.seed, repeatable=True))
+        self._timeout, self._let_interrupt_through = scenario.timeout, let_interrupt_through
+        #: What has ended the run. It is raised again if the scenario catches it.
+        self._end: BaseException | None = None
+        self._readings = 0
+        #: The loop that runs this interpreter, as in a notebook.
+        self._outer = _get_running_loop()
+
+    def play(self, seconds: float, done: Callable[[], bool]) -> bool:
+        """Let time pass until `done` returns True, at most some seconds; return whether it did."""
+        if self._end is not None:
+            raise self._end
+        self._readings = 0
+        try:
+            return self._play_until(self.world.time.now + seconds, done)
+        except (NeverFinishes, KeyboardInterrupt) as error:
+            self._end = error
+            raise
+
+    def _play_until(self, until: float, done: Callable[[], bool]) -> bool:
+        time, deadline = self.world.time, _START + self._timeout
+        step, let_interrupt_through, stopped = time.step, self._let_interrupt_through, stopped_handlers()
+        until, instant, steps = min(until, deadline), time.now, 0
+        while not done():
+            if not step(until):
+                if until < deadline:
+                    return False
+                raise NeverFinishes(
+                    f"The scenario has not finished after {self._timeout:g} s of virtual time."
+                )
+            let_interrupt_through()
+            if stopped:
+                raise NeverEnds(stopped.pop())
+            if self._end is not None:  # within the step
+                raise self._end
+            if time.now != instant:
+                instant, steps = time.now, 0
+            elif (steps := steps + 1) > _MOST_STEPS_AT_ONCE:
+                raise NeverFinishes(
+                    "The scenario is in a livelock: code keeps running, but no virtual time passes."
+                )
+        return True
+
+    def play_within(self, seconds: float, done: Callable[[], bool]) -> None:
+        """Do the same for the scenario, even if that is a task of the client's loop."""
+        with self.loop.suspended():
+            self.play(seconds, done)
+
+    def flush(self) -> None:
+        """Let the last reports reach a recording."""
+        if self._end is None:
+            self._timeout = math.inf
+            self.block(0.3)
+
+    def read(self) -> float:
+        """Return the time for the `time` module; a loop that polls it gets to its end."""
+        readings = self._readings + 1
+        if readings > FREE_READINGS and _get_running_loop() in (self._outer, self.loop):
+            self.block(POLL_TIME)
+        self._readings = readings
+        return self.world.time.now
+
+    def block(self, seconds: float) -> None:
+        """Let virtual time pass."""
+        self.play_within(seconds, lambda: False)
+
+
+class _ExploredBlock:
+    """``cluster.chaos.explored()``: faults strike only inside, and the cluster has recovered when it is left."""
+
+    def __init__(self, simulation: _BoundedSimulation, watcher: BoundaryWatcher, injector: Injector) -> None:
+        self._simulation, self._watcher, self._injector = simulation, watcher, injector
+        self._depth = self._healed = 0
+        self.entered = False
+
+    def __enter__(self) -> None:
+        self._depth += 1
+        if self._depth == 1:
+            world = self._simulation.world
+            self.entered, world.watcher = True, self._watcher
+            self._watcher.start(list(world.hosts))
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        self._depth -= 1
+        simulation, watcher = self._simulation, self._watcher
+        if self._depth or simulation.world.ended:
+            return
+        simulation.world.watcher = None
+        if kind is None:
+            watcher.mark("the explored block ends")
+        with simulation.loop.suspended():
+            watcher.finish_step()
+        if len(watcher.injected) > self._healed and (kind is None or issubclass(kind, Exception)):
+            self._healed = len(watcher.injected)
+            simulation.play_within(math.inf, self._injector.heal().done)
+
+    async def __aenter__(self) -> None:
+        self.__enter__()
+
+    async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        self.__exit__(kind)

@@ -1,0 +1,282 @@
+"""`explore`: decides which plans to run, within a budget."""
+
+from __future__ import annotations
+
+import inspect
+import math
+import random
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import replace
+from itertools import zip_longest
+from time import monotonic as wall_clock
+from typing import Any
+
+from superlearner._util.durations import in_seconds
+from superlearner.cluster.client.observer import current_observer
+from superlearner.cluster.wire.names import NodesWanted
+from superlearner.core.checking import fault_plans
+from superlearner.core.checking.fault_plans import Boundary, Fault, Plan, Strike
+from superlearner.errors import InvalidSpec
+from superlearner.testing.exploration.progress import ProgressLine
+from superlearner.testing.exploration.report import Counterexample, Coverage, Exploration, Outcome
+from superlearner.testing.exploration.run import Run, Scenario, play
+from superlearner.testing.virtual.cluster import labelled
+
+_DEFAULT_SECONDS = 10.0
+#: The most runs that shrinking may take; fewer if each lasts until the timeout.
+_SHRINK_RUNS, _SHRINK_RUNS_IF_STUCK = 40, 4
+_MAKE_DETERMINISTIC = (
+    "Each run must start from the same state: keep nothing in globals or files between runs, and use time, random "
+    "and uuid4, which are simulated, instead of datetime.now(), secrets or os.urandom."
+)
+
+
+def explore(
+    scenario: Callable[[Any], Any],
+    *,
+    nodes: NodesWanted = 3,
+    seconds: float | None = None,
+    runs: int | None = None,
+    seed: int = 0,
+    faults: Iterable[str] | None = None,
+    replay: str | None = None,
+    timeout: float = 300.0,
+    progress: bool | Callable[[Exploration], object] = True,
+) -> Exploration:
+    """Run a test function on a simulated cluster with a fault at every step, and report the first failure.
+
+    The scenario first runs twice without faults, to find its message and checkpoint boundaries and to check that it is
+    deterministic. Then it runs with each fault at each boundary, and then with seeded pairs of faults, until it fails
+    or the budget is spent. Faults strike only inside ``with cluster.chaos.explored():``.
+
+    >>> class Counter:
+    ...     n = 0
+    ...     def increment(self):
+    ...         self.n += 1
+    ...         return self.n
+    >>> def scenario(cluster):
+    ...     counter = cluster.actor(Counter, name="counter", durable=True)
+    ...     with cluster.chaos.explored():
+    ...         replies = [counter.increment().result() for _ in range(3)]
+    ...     assert replies == [1, 2, 3]
+    >>> explore(scenario, runs=10).ok
+    True
+
+    Parameters
+    ----------
+    scenario
+        A plain or async function that takes a fresh `VirtualCluster`. It fails by raising, or by not finishing.
+    nodes
+        The number of nodes, their names, or their names with labels.
+    seconds
+        The budget in real seconds: 10 by default, and unlimited if only `runs` is given.
+    runs
+        The budget in runs, which gives the same result on any machine. At least one fault is always tried.
+    seed
+        Seeds the order of the faults, the network's delays, `random` and `uuid.uuid4`.
+    faults
+        The faults to inject; by default ``kill_process``, ``kill_sandbox``, ``kill_node``, ``pause_node``,
+        ``partition``, ``lose_reply``, ``slow_replication`` and ``migrate``. There are also ``lose_message`` and
+        ``duplicate_message``. ``"kill_sandbox:hall"`` restricts a fault to one target.
+    replay
+        The token of a counterexample: run that alone, with the seed in the token.
+    timeout
+        Virtual seconds after which a run counts as never finishing.
+    progress
+        Whether to show a progress line in notebooks and terminals; or a function that gets the report so far after
+        each run.
+
+    Raises
+    ------
+    InvalidSpec
+        An argument is invalid; nothing was run.
+    KeyboardInterrupt
+        It was interrupted; a note on the exception reports the result so far.
+    """
+    _check(scenario, runs, seed)
+    if seconds is None:
+        seconds = _DEFAULT_SECONDS if runs is None else math.inf
+    selected = fault_plans.select_faults(fault_plans.DEFAULT_FAULTS if faults is None else faults)
+    seed, plan = (seed, None) if replay is None else fault_plans.from_token(replay)
+    line = ProgressLine()
+    search = _Search(
+        Scenario(scenario, labelled(nodes), seed, _positive(timeout, "timeout")),
+        _positive(seconds, "seconds"),
+        math.inf if runs is None else runs,
+        progress if callable(progress) else line if progress else None,
+    )
+    try:
+        return search.explore(selected) if plan is None else search.replay(plan)
+    except KeyboardInterrupt as interrupt:
+        interrupt.add_note(f"The exploration was interrupted. {search.report()}")
+        raise
+    finally:
+        line.close()
+
+
+def _check(scenario: Any, runs: Any, seed: Any) -> None:
+    if (
+        not callable(scenario)
+        or inspect.isgeneratorfunction(scenario)
+        or inspect.isasyncgenfunction(scenario)
+    ):
+        raise InvalidSpec(
+            f"{scenario!r} is not a scenario; nothing was run. Pass a plain or async function that takes a cluster."
+        )
+    if runs is not None and (type(runs) is not int or runs < 1):
+        raise InvalidSpec(f"runs={runs!r} must be a positive integer; nothing was run.")
+    if type(seed) is not int:
+        raise InvalidSpec(f"seed={seed!r} must be an integer; nothing was run.")
+
+
+def _positive(duration: object, option: str) -> float:
+    seconds = in_seconds(duration, option, "nothing was run")
+    if seconds <= 0:
+        raise InvalidSpec(f"{option}={duration!r} must be positive; nothing was run.")
+    return seconds
+
+
+class _Search:
+    """One call of `explore`."""
+
+    def __init__(
+        self,
+        scenario: Scenario,
+        seconds: float,
+        runs: float,
+        progress: Callable[[Exploration], object] | None,
+    ) -> None:
+        self._scenario, self._progress = scenario, progress
+        self._most_seconds, self._most_runs = seconds, runs
+        self._began = wall_clock()
+        self._runs = self._pairs = 0
+        self._boundaries: list[Boundary] = []
+        self._possible: Counter[str] = Counter()
+        self._tried: Counter[str] = Counter()
+        #: The simplest failing run so far.
+        self._failed: Run | None = None
+
+    def explore(self, selected: Callable[[Fault], bool]) -> Exploration:
+        """Try single faults, then pairs."""
+        baseline = self._play((), selected)
+        if difference := _difference(baseline, self._play((), None)):
+            return self.report("nondeterministic", f"{difference} {_MAKE_DETERMINISTIC}")
+        if baseline.failure is not None:
+            self._failed = baseline
+            return self.report()
+        if not baseline.entered:
+            return self.report(
+                "nothing_explored", "Put the steps to be tested inside `with cluster.chaos.explored():`."
+            )
+        if not baseline.boundaries:
+            return self.report("nothing_explored", "None of the selected faults applies to this scenario.")
+        self._boundaries = baseline.boundaries
+        for run in self._faulty_runs(selected):
+            if run.failure is not None:
+                return self._shrink(run)
+            if self._runs >= self._most_runs or wall_clock() - self._began >= self._most_seconds:
+                break
+        return self.report()
+
+    def replay(self, plan: Plan) -> Exploration:
+        """Run one plan."""
+        run = self._play(plan, None)
+        if run.failure is not None:
+            self._failed = run
+            return self.report()
+        if len(run.injected) < len(plan):
+            return self.report(
+                "nothing_explored",
+                "The scenario passed, but never reached a step in the token: it has changed, or `nodes` differs. "
+                "Explore it again without replay=.",
+            )
+        return self.report(note=f"Replayed: {'; '.join(map(str, run.injected)) or 'no fault'}.")
+
+    def report(self, outcome: Outcome | None = None, note: str = "") -> Exploration:
+        """Return the report so far."""
+        kinds = {kind: (self._tried[kind], possible) for kind, possible in self._possible.items()}
+        coverage = Coverage(len(self._boundaries), kinds, self._pairs)
+        report = Exploration(outcome or "passed", self._runs, wall_clock() - self._began, coverage, note=note)
+        if outcome is not None or self._failed is None:
+            return report
+        return replace(
+            report,
+            outcome="failed" if self._failed.injected else "fails_without_faults",
+            counterexample=Counterexample(self._scenario, self._failed),
+        )
+
+    def _faulty_runs(self, selected: Callable[[Fault], bool]) -> Iterator[Run]:
+        chance = random.Random(self._scenario.seed).random
+        singles = fault_plans.strikes_at(self._boundaries, chance)
+        self._possible.update(strike.fault.kind for strike in singles)
+        firsts: list[tuple[Strike, list[Boundary]]] = []
+        reaches_pairs = self._runs + len(singles) < self._most_runs
+        for strike in singles:
+            run = self._play((strike,), selected if reaches_pairs else None)
+            firsts.append((strike, run.boundaries))
+            yield run
+        for plan in fault_plans.pairs(firsts, chance):
+            yield self._play(plan, None)
+
+    def _play(self, plan: Plan, selected: Callable[[Fault], bool] | None) -> Run:
+        run = play(self._scenario, plan, selected)
+        self._runs += 1
+        if len(plan) == 1:
+            self._tried[plan[0].fault.kind] += 1
+        elif len(run.injected) > 1:
+            self._pairs += 1
+        if run.failure is not None and plan:
+            self._failed = run
+        self._notify()
+        return run
+
+    def _notify(self) -> None:
+        if self._progress is not None:
+            self._progress(self.report())
+        if (observer := current_observer.get()) is not None:
+            observer.waiting()
+
+    def _shrink(self, found: Run) -> Exploration:
+        assert found.failure is not None
+        signature = found.failure.signature
+        left = _SHRINK_RUNS_IF_STUCK if signature[0] == "NeverFinishes" else _SHRINK_RUNS
+
+        def fails(plan: Plan) -> bool:
+            nonlocal left
+            left -= 1
+            if left < 0:
+                return False
+            run = play(self._scenario, plan)
+            same = run.failure is not None and run.failure.signature == signature
+            if same := same and len(run.injected) == len(plan):
+                self._failed = run
+            self._notify()
+            return same
+
+        if not fails(found.plan):
+            note = f"A run failed with {found.failure.summary}, but the same faults did not cause that again."
+            return self.report("nondeterministic", f"{note} {_MAKE_DETERMINISTIC}")
+        fault_plans.simplify(found.plan, self._boundaries, fails)
+        return self.report()
+
+
+def _difference(first: Run, second: Run) -> str:
+    """Describe how two runs without faults differ; empty if they do not."""
+    results = [run.failure and run.failure.signature for run in (first, second)]
+    if results[0] != results[1]:
+        one, other = (
+            f"failed with {run.failure.summary}" if run.failure else "passed" for run in (first, second)
+        )
+        return f"Without faults, the first run {one}, and the second {other}."
+    for number, (a, b) in enumerate(zip_longest(first.observations, second.observations), 1):
+        if a != b:
+            if a is not None and b is not None and a.description == b.description:
+                how = f"{a.description} {'at different times' if a.at != b.at else 'with different content'}"
+            else:
+                one, other = ("nothing more happens" if seen is None else seen.description for seen in (a, b))
+                how = f"first {one}, then {other}"
+            return f"Two runs without faults differ at step {number}: {how}."
+    return (
+        "" if first.duration == second.duration else "Two runs without faults took different virtual times."
+    )

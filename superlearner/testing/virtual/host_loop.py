@@ -1,0 +1,119 @@
+"""The event loop of a simulated host, which runs the application's code."""
+
+from __future__ import annotations
+
+import asyncio
+import io
+from collections.abc import Callable
+from contextvars import Context
+from time import monotonic as wall_clock
+from typing import TYPE_CHECKING, Any, TextIO, TypeVar, TypeVarTuple
+
+from superlearner.otp import _process
+from superlearner.testing.virtual.environment import Environment, SimulatedEnvironment, current
+from superlearner.testing.virtual.event_loop import HostedLoop
+from superlearner.testing.virtual.runaway_handlers import running_turns
+from superlearner.testing.virtual_time import SimulatedProcess
+
+if TYPE_CHECKING:
+    from superlearner.otp._kernel import Kernel
+    from superlearner.testing.virtual.world import World
+
+T = TypeVar("T")
+Ts = TypeVarTuple("Ts")
+#: Code that reads the clock this often without waiting is polling it: each further reading takes `POLL_TIME` seconds.
+FREE_READINGS, POLL_TIME = 1000, 0.0001
+
+
+class HostLoop(HostedLoop):
+    """A loop whose code has an environment of its own, and may block.
+
+    ``time.sleep`` returns immediately, with the host's clock ahead of the true time. Until that has caught up, the loop
+    takes no turn, and other processes do not see what it has written.
+
+    Parameters
+    ----------
+    world, process
+        Where it lives, and its process.
+    node
+        The name of its node.
+    output, pid
+        Where its code prints to, and what ``os.getpid()`` returns there.
+    """
+
+    def __init__(self, world: World, process: SimulatedProcess, node: str, output: TextIO, pid: int) -> None:
+        super().__init__(process, world.began)
+        self.node, self.pid = node, pid
+        self._world = world
+        self._environment = SimulatedEnvironment(output, self, world.began, f"{world.seed} {pid}", pid)
+        self._blocked_until = 0.0
+        self._readings = 0
+        #: The application's processes; None until the first one runs.
+        self.kernel: Kernel | None = None
+
+    def time(self) -> float:
+        """Return the time of the host."""
+        return max(self._time.now, self._blocked_until)
+
+    def read(self) -> float:
+        """Return the time for the `time` module; a loop that polls it gets to its end."""
+        self._readings += 1
+        if self._readings > FREE_READINGS:
+            self.block(POLL_TIME)
+        return self.time()
+
+    def block(self, seconds: float) -> None:
+        """Advance the host's clock."""
+        self._blocked_until = self.time() + seconds
+
+    def emit(self, effect: Callable[[*Ts], object], *args: *Ts) -> None:
+        """Do something that other processes see, once the true time is that of the host."""
+        if self._blocked_until > self._time.now:
+            self._time.post(self._blocked_until, self.process.run, effect, *args)
+        else:
+            effect(*args)
+
+    def call_soon(self, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None) -> Any:
+        """Call a function in the next turn; the first context of a process reveals the kernel."""
+        if self.kernel is None and context is not None:
+            process = context.get(_process.current)
+            if process is not None and process.loop is self:
+                self.kernel = process.kernel
+        return HostedLoop.call_soon(self, callback, *args, context=context)
+
+    def run_in_executor(self, executor: Any, func: Callable[[*Ts], T], *args: *Ts) -> asyncio.Future[T]:
+        """Call a function here and now. If it sleeps, its result is late, but the loop runs on, as beside a thread."""
+        began = self.time()
+        outcome = super().run_in_executor(executor, func, *args)
+        ended, self._blocked_until = self.time(), began
+        if ended == began:
+            return outcome
+
+        async def later() -> T:
+            await asyncio.sleep(ended - self.time())
+            return outcome.result()
+
+        return self.create_task(later())
+
+    def _take_turn(self, when: float) -> None:
+        if when == self._turn and self._blocked_until > self._time.now:
+            self._turn = None
+            self._wake_at(self._blocked_until)
+        else:
+            HostedLoop._take_turn(self, when)  # noqa: SLF001
+
+    def _run_calls(self) -> None:
+        before, current.environment = current.environment, self._environment
+        turns = running_turns()
+        turns.append(wall_clock())
+        self._readings = 0
+        try:
+            HostedLoop._run_calls(self)  # noqa: SLF001
+        finally:
+            turns.pop()
+            current.environment = before
+        if (watcher := self._world.watcher) is not None:
+            watcher.host_ran(self)
+
+    def _silenced(self) -> Environment:
+        return SimulatedEnvironment(io.StringIO(), self, self._began, "", self.pid)

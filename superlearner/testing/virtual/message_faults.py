@@ -1,0 +1,102 @@
+"""Loses and duplicates messages between sandboxes, by filtering the frames between each host and its node."""
+
+from __future__ import annotations
+
+import itertools
+import random
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+import msgpack
+
+from superlearner.sandbox.protocol.frames import pack
+
+if TYPE_CHECKING:
+    from superlearner.testing.virtual.host_loop import HostLoop
+    from superlearner.testing.virtual.world import World
+
+#: How many copies of an affected message arrive, by the kind of fault.
+COPIES = {"lose_messages": 0, "duplicate_messages": 2}
+#: The verbs of the frames in which a process sends a message to another sandbox.
+MESSAGE_VERBS = frozenset({"ask", "once", "cast", "send"})
+#: The numbers of duplicated calls begin above those of any host, which therefore ignores their replies.
+_FIRST_DUPLICATE = 2**48
+_HEADER = 4
+
+
+@dataclass(frozen=True, eq=False)
+class MessageRule:
+    """Makes `copies` of a share of the messages from one sandbox to another; ``"*"`` stands for any sandbox."""
+
+    source: str
+    target: str
+    copies: int
+    probability: float
+    chance: random.Random
+
+    def strikes(self, source: str, target: str) -> bool:
+        """Decide whether the next message between two sandboxes is affected."""
+        matches = self.source in (source, "*") and self.target in (target, "*")
+        return matches and self.chance.random() < self.probability
+
+
+class FrameFilter:
+    """Shows the frames of one host to the world's watcher, and applies its message rules."""
+
+    def __init__(self, world: World, host: HostLoop) -> None:
+        self._world, self._host = world, host
+        #: The beginning of a frame, in each direction.
+        self._from_host, self._to_host = bytearray(), bytearray()
+        #: The sandbox that each unanswered call went to.
+        self._callees: dict[int, str] = {}
+        self._duplicates = itertools.count(_FIRST_DUPLICATE)
+
+    def from_host(self, data: bytes) -> bytes:
+        """Return what the node gets of the host's bytes."""
+        return self._filter(self._from_host, data, self._sent)
+
+    def to_host(self, data: bytes) -> bytes:
+        """Return what the host gets of the node's bytes."""
+        return self._filter(self._to_host, data, self._received)
+
+    def _filter(self, pending: bytearray, data: bytes, passed: Callable[[Any, bytes], bytes]) -> bytes:
+        if not pending and self._world.watcher is None and not self._world.message_rules:
+            return data
+        pending += data
+        output = []
+        while len(pending) >= (end := _HEADER + int.from_bytes(pending[:_HEADER], "big")):
+            whole = bytes(pending[:end])
+            del pending[:end]
+            output.append(passed(msgpack.unpackb(whole[_HEADER:], strict_map_key=False), whole))
+        return b"".join(output)
+
+    def _sent(self, frame: list[Any], whole: bytes) -> bytes:
+        watcher = self._world.watcher
+        copies = 1 if watcher is None else watcher.host_wrote(self._host, frame)
+        if frame[0] != "out":
+            return whole
+        _, verb, number, target, *rest = frame
+        if verb == "drop":
+            self._callees.pop(number, None)
+        if verb not in MESSAGE_VERBS:
+            return whole
+        if number:
+            self._callees[number] = target
+        if copies == 1:
+            copies = self._copies(self._sandbox, target)
+        if copies < 2:
+            return whole * copies
+        return whole + pack(["out", verb, number and next(self._duplicates), target, *rest])
+
+    def _received(self, frame: list[Any], whole: bytes) -> bytes:
+        callee = self._callees.pop(frame[1], None) if frame[0] == "in" else None
+        # A caller takes the first reply alone, so a duplicate would change nothing.
+        return b"" if callee is not None and not self._copies(callee, self._sandbox) else whole
+
+    @property
+    def _sandbox(self) -> str:
+        return "" if self._host.kernel is None else self._host.kernel.sandbox
+
+    def _copies(self, source: str, target: str) -> int:
+        return next((rule.copies for rule in self._world.message_rules if rule.strikes(source, target)), 1)
