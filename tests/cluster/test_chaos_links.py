@@ -101,13 +101,13 @@ def test_a_flapping_link_lets_calls_pass_now_and_then(cluster, counters):
 
 
 def test_a_lost_message_breaks_the_connection_and_the_next_call_opens_another(cluster, counters):
-    value(counters["alpha"])
+    before = value(counters["alpha"])
     with (
         cluster.chaos.drop("client", "alpha", 1.0, one_way=True),
         pytest.raises((sl.NoConnection, sl.CallTimeout)),
     ):
         increment(counters["alpha"], timeout=0.5)
-    assert value(counters["alpha"]) > 0
+    assert value(counters["alpha"]) == before
 
 
 def test_a_paused_node_is_silent_and_goes_on_where_it_was(cluster, counters):
