@@ -27,7 +27,7 @@ FLOORS = (
 )  # fmt: skip
 
 #: The rooms of `superlearner.cluster`, one for each OS process: each may import those before it.
-ROOMS = ("wire", "storage", "client", "node", "control", "local")
+ROOMS = ("dask_compat", "wire", "storage", "client", "node", "control", "local")
 
 #: Imports that still point up, as (importer, imported).
 PENDING = {
