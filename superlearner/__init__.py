@@ -11,6 +11,7 @@ import sys
 from typing import TYPE_CHECKING, Any
 
 from superlearner._util.moved_modules import MovedModules
+from superlearner._util.simulated_mode import simulated_mode
 
 __version__ = "0.2.0"
 
@@ -91,8 +92,7 @@ _WHERE = {
     "supervisor": "otp",
 }
 
-if sys.platform == "emscripten":
-    # A browser has neither OS processes nor sockets.
+if simulated_mode():
     _WHERE |= {"Cluster": "testing.virtual.browser", "connect": "testing.virtual.browser"}
 
 __all__ = [

@@ -48,8 +48,9 @@ class LabFailed(SuperlearnerError):
 def lab(folder: Path | None, port: int, nodes: list[str] | None, *, no_browser: bool) -> None:
     """Open JupyterLab on your own copies of the notebooks, with a running cluster.
 
-    The copies are in ~/superlearner. Existing files are never overwritten; missing notebooks are copied again. With
-    DIR, JupyterLab opens that directory, which is filled with fresh copies if it does not exist yet.
+    The copies are in ~/superlearner. Missing notebooks are copied again and untouched ones are updated. A notebook
+    that you have edited or run is kept, and its new version is saved next to it. With DIR, JupyterLab opens that
+    directory, which is filled with fresh copies if it does not exist yet.
 
     If a cluster is already running, it is used and left running. Otherwise one is started, and stopped on exit; its
     sandboxes are kept on disk and restored on the next start. Ctrl-C stops everything.
@@ -70,14 +71,23 @@ def lab(folder: Path | None, port: int, nodes: list[str] | None, *, no_browser: 
 
 
 def notebooks(folder: Path | None) -> Path:
-    """Return the folder to serve: `folder` as it is if it exists, else one with copies of the notebooks."""
-    if folder is not None and folder.is_dir():
-        return folder.resolve()
-    from superlearner.teaching.notebook_copies import copy_notebooks, home_folder
+    """Return the folder to serve, with up-to-date copies of the notebooks unless it is an unrelated existing folder."""
+    from superlearner.teaching.notebook_copies import CopyFailed, copy_notebooks, holds_copies, home_folder
 
     root = local_path(folder or home_folder(), "DIR").resolve()
-    new = ", ".join(path.name for path in copy_notebooks(root))
-    click.echo(f"Your notebooks are in {root}{f' (new: {new})' if new else ''}.")
+    if folder is not None and root.is_dir() and not holds_copies(root):
+        return root
+    try:
+        copies = copy_notebooks(root)
+    except CopyFailed as error:
+        if not holds_copies(root):
+            raise
+        click.echo(error.what(), err=True)  # the existing copies are still usable
+        return root
+    new = ", ".join(path.name for path in copies.new)
+    click.echo(
+        "\n".join([f"Your notebooks are in {root}{f' (new: {new})' if new else ''}.", *copies.notices()])
+    )
     return root
 
 

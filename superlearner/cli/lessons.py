@@ -1,4 +1,4 @@
-"""``lessons``: list, create, preview, build and check lessons, and summarise a class's progress."""
+"""``lessons``: list, create, preview, build, check and share lessons, and summarise a class's progress."""
 
 from __future__ import annotations
 
@@ -20,16 +20,16 @@ class LessonsBroken(SuperlearnerError):
 
 @click.group()
 def lessons() -> None:
-    """List, write, build or check lessons."""
+    """List, write, check and share lessons."""
 
 
 @lessons.command("list")
 @json_option
 def list_lessons(*, as_json: bool) -> None:
-    """List the lessons with their exercises."""
-    from superlearner.teaching.lesson import describe, find_lessons, lessons_folder
+    """List the course's lessons, added ones and your own."""
+    from superlearner.teaching.lesson import all_lessons, describe
 
-    rows = [describe(lesson) for lesson in find_lessons(lessons_folder())]
+    rows = [describe(lesson) for lesson in all_lessons()]
     if as_json:
         print_json(rows)
         return
@@ -90,13 +90,15 @@ def build_lessons(folder: Path | None, *, only_check: bool, as_json: bool) -> No
 @lessons.command("check")
 @click.argument("folder", metavar="[DIR]", required=False, type=click.Path(exists=True, path_type=Path))
 @click.option(
-    "--run", is_flag=True, help="Also try each starter, solution and likely mistake, on a simulated cluster."
+    "--run",
+    is_flag=True,
+    help="Also run each cell, experiment, starter, solution and likely mistake on a simulated cluster.",
 )
 @json_option
 def check_lessons(folder: Path | None, *, run: bool, as_json: bool) -> None:
     """Check the lessons for problems: code, ids, tags, hints and outdated notebooks."""
     from superlearner.teaching.authoring import build
-    from superlearner.teaching.authoring.selftest import simulated_complaints
+    from superlearner.teaching.authoring.dry_run import simulated_complaints
     from superlearner.teaching.lesson import lessons_folder
 
     folder = folder or lessons_folder()
@@ -106,6 +108,55 @@ def check_lessons(folder: Path | None, *, run: bool, as_json: bool) -> None:
     report(problems, as_json=as_json, key="problems")
     if problems:
         raise LessonsBroken(f"{fmt.count(len(problems), 'problem')} found in the lessons.")
+
+
+@lessons.command("pack")
+@click.argument("lesson")
+@click.option(
+    "--output",
+    type=click.Path(dir_okay=False, path_type=Path),
+    help="The file to write.  [default: LESSON.zip]",
+)
+@json_option
+def pack_lesson(lesson: str, output: Path | None, *, as_json: bool) -> None:
+    """Pack a lesson and its files into a zip file for students. LESSON is its number, name or folder."""
+    from superlearner.teaching.authoring.lint import problems
+    from superlearner.teaching.authoring.package import pack
+    from superlearner.teaching.lesson import Lesson, find_lesson
+
+    found = Lesson(Path(lesson).resolve()) if Path(lesson, "lesson.md").is_file() else find_lesson(lesson)
+    if wrong := problems(found):
+        raise LessonsBroken(f"{found.name} was not packed: {' '.join(wrong)}")
+    path = local_path(output or f"{found.name}.zip", "--output")
+    pack(found, path)
+    report([str(path)], as_json=as_json, key="written")
+
+
+@lessons.command("add")
+@click.argument("file", type=click.Path(exists=True, path_type=Path))
+@click.option(
+    "--into",
+    type=click.Path(file_okay=False, path_type=Path),
+    help="Your folder of notebooks.  [default: the one that `superlearner lab` opens]",
+)
+@json_option
+def add_lesson(file: Path, into: Path | None, *, as_json: bool) -> None:
+    """Add or update a teacher's lesson from its zip file or folder. Your own work is never overwritten.
+
+    A lesson contains code that will run as you: add lessons only from people you trust.
+    """
+    from superlearner.teaching.authoring.package import add
+    from superlearner.teaching.notebook_copies import copy_notebooks, home_folder
+
+    folder = local_path(into or home_folder(), "--into")
+    lesson = add(file)
+    copies = copy_notebooks(folder, only=lesson)
+    notebook = folder / f"{lesson.name}.ipynb"
+    if as_json:
+        print_json({"lesson": lesson.name, "notebook": notebook, "copies": copies})
+        return
+    command = f"superlearner lab {into}" if into else "superlearner lab"
+    click.echo("\n".join([f"Added {lesson.name}. Run `{command}` and open {notebook}.", *copies.notices()]))
 
 
 @lessons.command("site")

@@ -1,8 +1,10 @@
-"""Where the lessons and notebooks lie that come with the package."""
+"""Where the course's lessons are installed, and the lessons that a student has added."""
 
 from __future__ import annotations
 
 from pathlib import Path
+
+from superlearner.teaching.progress import default_path
 
 
 def course_folder() -> Path:
@@ -13,3 +15,8 @@ def course_folder() -> Path:
     """
     package = Path(__file__).parent
     return package if (package / "lessons").is_dir() else package.parents[1]
+
+
+def added_folder() -> Path:
+    """Return the folder into which ``superlearner lessons add`` installs, next to the progress file."""
+    return default_path().with_name("added-lessons")

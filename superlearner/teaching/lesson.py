@@ -37,7 +37,7 @@ from typing import Any
 
 from superlearner.errors import SuperlearnerError
 from superlearner.teaching.check import Exercise, Prediction, Question
-from superlearner.teaching.course import course_folder
+from superlearner.teaching.course import added_folder, course_folder
 from superlearner.teaching.lesson_text import Cell, UnreadableOptions, prose, read_cells
 
 #: Names the folder that holds the lessons, where it is neither above the working directory nor in the package.
@@ -52,6 +52,7 @@ class LessonNotFound(SuperlearnerError):
 
     code = "lesson_not_found"
     advice = (
+        "Install a teacher's lesson with `superlearner lessons add FILE`. "
         "For lessons of your own, work below the folder that holds `lessons`, "
         f"or set {LESSONS_VARIABLE} to the lessons folder."
     )
@@ -99,9 +100,10 @@ class Lesson:
         """
         try:
             return (self.folder / "lesson.md").read_text(encoding="utf-8-sig")
-        except UnicodeDecodeError:
+        except UnicodeDecodeError as error:
+            line = error.object.count(b"\n", 0, error.start) + 1
             raise InvalidLesson(
-                f"{self.name}/lesson.md is not UTF-8: open it in your editor and save it as UTF-8."
+                f"{self.name}/lesson.md:{line}: this is not UTF-8: open the file in your editor and save it as UTF-8."
             ) from None
 
     def cells(self) -> list[Cell]:
@@ -112,12 +114,39 @@ class Lesson:
         InvalidLesson
             If the options of a cell cannot be read.
         """
+        text, cells = self.text(), list[Cell]()
         try:
-            return list(read_cells(self.text()))
-        except UnreadableOptions as error:
+            cells.extend(read_cells(text))
+        except (UnreadableOptions, AttributeError, TypeError) as error:  # the latter: YAML of the wrong shape
+            after = max((cell.line for cell in cells), default=1)
+            lines = enumerate(text.splitlines()[after - 1 :], after)
+            line = next((number for number, line in lines if re.match(r"[`~]+\{\w+-cell\}", line)), after)
             raise InvalidLesson(
-                f"{self.name}/lesson.md: the options of a cell cannot be read: {error}"
+                f"{self.name}/lesson.md:{line}: the options of this cell cannot be read: {error}"
             ) from None
+        return cells
+
+    def place(self, file: str, *texts: str, occurrence: int = 0) -> str:
+        """Return ``lesson/file:line`` for a line of one of the lesson's files that contains any of `texts`."""
+        lines = (self.folder / file).read_text("utf-8", errors="replace").splitlines()
+        numbers = [number for number, line in enumerate(lines, 1) if any(text in line for text in texts)] or [
+            1
+        ]
+        return f"{self.name}/{file}:{numbers[min(occurrence, len(numbers) - 1)]}"
+
+    def locate(self, error: BaseException, *copies: Path) -> str | None:
+        """Return ``lesson/file:line`` for the last line of the lesson that led to `error`; None if there is none.
+
+        `copies` are folders with copies of the lesson's files.
+        """
+        frames = [(frame.filename, frame.lineno) for frame in traceback.extract_tb(error.__traceback__)]
+        if isinstance(error, SyntaxError) and error.filename:
+            frames.append((error.filename, error.lineno))
+        for file, line in reversed(frames):
+            for folder in (self.folder.absolute(), *copies):
+                if Path(file).absolute().is_relative_to(folder) and not file.startswith("<"):
+                    return f"{self.name}/{Path(file).absolute().relative_to(folder).as_posix()}:{line}"
+        return None
 
     def cut(self, cell: Cell, *, solution: bool) -> str:
         """Return the source of a cell as the learner gets it, or with its worked solution.
@@ -149,12 +178,13 @@ class Lesson:
             isinstance(question, Question) for question in declared
         ):
             raise InvalidLesson(
-                f"{self.name}/check.py must define QUESTIONS, a tuple of "
+                f"{self.place('check.py', 'QUESTIONS')}: check.py must define QUESTIONS, a tuple of "
                 "Exercise, Prediction, Recall and ChartQuestion."
             )
         twice = [id for id, times in Counter(question.id for question in declared).items() if times > 1]
         if twice:
-            raise InvalidLesson(f"{self.name}/check.py has two questions with the id {twice[0]!r}.")
+            place = self.place("check.py", f'"{twice[0]}"', repr(twice[0]), occurrence=1)
+            raise InvalidLesson(f"{place}: there are two questions with the id {twice[0]!r}.")
         return {question.id: question for question in declared}
 
     def earlier_questions(self) -> dict[str, Question]:
@@ -194,10 +224,8 @@ class Lesson:
         try:
             spec.loader.exec_module(module)
         except Exception as error:
-            frames = traceback.extract_tb(error.__traceback__)
-            lines = [frame.lineno for frame in frames if frame.filename == str(path)]
-            line = error.lineno if isinstance(error, SyntaxError) else lines[-1] if lines else 1
-            raise InvalidLesson(f"{self.name}/check.py:{line}: {type(error).__name__}: {error}") from error
+            place = self.locate(error) or f"{self.name}/check.py:1"
+            raise InvalidLesson(f"{place}: {type(error).__name__}: {error}") from error
         finally:
             sys.path.remove(str(self.folder))
             for name in set(sys.modules) - before - {module_name}:
@@ -296,24 +324,20 @@ def lessons_folder(start: Path | None = None) -> Path:
 def find_lesson(name: str, start: Path | None = None) -> Lesson:
     """Return the lesson called `name`, which may be its number alone, such as ``"01"``.
 
-    It is looked for in `lessons_folder`. By its whole name a lesson that comes with the package is found also where
-    another course's lessons lie above the working directory.
+    The lessons of `lessons_folder` are searched first, then those of the course, then the added ones.
 
     Raises
     ------
     LessonNotFound
         If there is no such lesson; the message lists those there are.
     """
-    folder = lessons_folder(start)
-    lessons = find_lessons(folder)
-    for lesson in lessons:
+    for lesson in _by_precedence(start):
         if name in (lesson.name, lesson.name.partition("_")[0]):
             return lesson
-    for lesson in find_lessons(course_folder() / "lessons"):
-        if name == lesson.name:
-            return lesson
-    known = ", ".join(lesson.name for lesson in lessons)
-    raise LessonNotFound(f"There is no lesson {name!r} in {folder}; there are: {known}.")
+    known = ", ".join(lesson.name for lesson in all_lessons(start))
+    raise LessonNotFound(
+        f"There is no lesson {name!r} in {lessons_folder(start)} or the course; there are: {known}."
+    )
 
 
 def find_lessons(folder: Path) -> list[Lesson]:
@@ -321,10 +345,15 @@ def find_lessons(folder: Path) -> list[Lesson]:
     return [Lesson(path.parent) for path in sorted(folder.glob("*/lesson.md"))]
 
 
-def all_lessons() -> list[Lesson]:
-    """Return the lessons of the package together with those of `lessons_folder`, which win if both have a name."""
-    found = (*find_lessons(course_folder() / "lessons"), *find_lessons(lessons_folder()))
-    return sorted({lesson.name: lesson for lesson in found}.values(), key=lambda lesson: lesson.name)
+def all_lessons(start: Path | None = None) -> list[Lesson]:
+    """Return every lesson that `find_lesson` finds, sorted by name."""
+    found = {lesson.name: lesson for lesson in reversed(_by_precedence(start))}
+    return [found[name] for name in sorted(found)]
+
+
+def _by_precedence(start: Path | None) -> list[Lesson]:
+    folders = (lessons_folder(start), course_folder() / "lessons", added_folder())
+    return [lesson for folder in folders for lesson in find_lessons(folder)]
 
 
 def _holds_lessons(folder: Path) -> bool:

@@ -1,10 +1,12 @@
-"""Files that replace nothing: each is written whole, under a name that was free."""
+"""Atomic file creation and replacement."""
 
 from __future__ import annotations
 
 import itertools
 import os
 import secrets
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 
@@ -12,13 +14,26 @@ def create(path: Path, content: bytes) -> bool:
     """Write a new file, whole or not at all. Return False, and change nothing, if the name is taken."""
     if os.path.lexists(path):
         return False
+    with _temporary(path, content) as temporary:
+        return _publish(temporary, path)
+
+
+def replace(path: Path, content: bytes) -> None:
+    """Write a file, whole or not at all, replacing any file of that name."""
+    with _temporary(path, content) as temporary:
+        temporary.replace(path)
+
+
+@contextmanager
+def _temporary(path: Path, content: bytes) -> Iterator[Path]:
+    """Yield a finished file next to `path`."""
     temporary = path.with_name(f".{path.name}.{secrets.token_hex(4)}")
     try:
         with temporary.open("xb") as file:
             file.write(content)
             file.flush()
             os.fsync(file.fileno())
-        return _publish(temporary, path)
+        yield temporary
     finally:
         temporary.unlink(missing_ok=True)
 

@@ -5,12 +5,8 @@ from __future__ import annotations
 import shutil
 
 import pytest
-from click.testing import CliRunner
 
-from superlearner.cli.app import main
 from superlearner.teaching.authoring.lint import problems
-from superlearner.teaching.authoring.new_lesson import create_lesson
-from superlearner.teaching.authoring.selftest import simulated_complaints
 from superlearner.teaching.lesson import Lesson, find_lesson
 
 LESSON = find_lesson("08")
@@ -19,8 +15,8 @@ LESSON = find_lesson("08")
 @pytest.mark.parametrize(
     ("right", "wrong", "said"),
     [
-        ("open_halls()\nlive", "open_halls(\nlive", "this cell is no Python: "),
-        ("# start(Payments, job, ...)", "# start(Payments, job ...)", "as the learner gets it, is no Python"),
+        ("open_halls()\nlive", "open_halls(\nlive", "this cell is not valid Python: "),
+        ("# start(Payments, job, ...)", "# start(Payments, job ...)", "as the learner gets it, is not valid Python"),
         ('q.predict("empty", "nothing")', 'q.predict("emtpy", "nothing")', "no such question; there are: empty"),
         ('q.predict("empty", "nothing")', 'q.predict("empty", "nohting")', "the choices are "),
         ('q.experiment("copies")', 'q.experiment("copy")', "check.py has no such question"),
@@ -57,15 +53,3 @@ def test_a_fence_that_nothing_closes_is_named(tmp_path):
         LESSON.text().rstrip() + "\n\n```{code-cell} ipython3\n1 + 1\n", "utf-8"
     )
     assert "this fence is never closed" in problems(Lesson(folder))[0]
-
-
-def test_a_new_lesson_proves_itself_and_a_wrong_solution_is_told(tmp_path):
-    folder = create_lesson("A full queue", tmp_path)
-    assert simulated_complaints([Lesson(folder)]) == []
-    text = (folder / "lesson.md").read_text("utf-8")
-    assert "if sold == 3" in text
-    (folder / "lesson.md").write_text(text.replace("if sold == 3", "if sold == 4"), "utf-8")
-    CliRunner().invoke(main, ["lessons", "build", str(folder.parent)])
-    checked = CliRunner().invoke(main, ["lessons", "check", "--run", str(folder)])
-    assert checked.exit_code == 1
-    assert "hall, solution: passed (mistake: None) was expected, got wrong" in checked.stdout

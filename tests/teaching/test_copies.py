@@ -1,9 +1,11 @@
-"""Copies for learners: laid once, never over anything, whole or not at all."""
+"""Learners' copies: created whole or not at all, updated while untouched, and never written over their work."""
 
 from __future__ import annotations
 
 import errno
+import json
 import os
+import shutil
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -13,9 +15,12 @@ from superlearner.teaching import new_files
 from superlearner.teaching.authoring import build
 from superlearner.teaching.lesson import Lesson
 from superlearner.teaching.notebook_copies import (
+    MANIFEST,
+    Copies,
     CopyFailed,
     copy_notebooks,
     fresh_copy,
+    holds_copies,
     home_folder,
     notebook_folder,
 )
@@ -31,8 +36,8 @@ def listing(folder: Path) -> list[str]:
 
 def test_every_notebook_is_copied_into_a_new_folder(tmp_path):
     folder = tmp_path / "new" / "folder"
-    assert [path.name for path in copy_notebooks(folder)] == NAMES
-    assert listing(folder) == NAMES
+    assert [path.name for path in copy_notebooks(folder).new] == NAMES
+    assert listing(folder) == [MANIFEST, *NAMES]
     for name in NAMES:
         assert (folder / name).read_bytes() == (ROOT / "notebooks" / name).read_bytes()
 
@@ -48,15 +53,15 @@ def test_what_a_learner_wrote_stays_and_what_is_missing_comes_back(tmp_path):
     copy_notebooks(tmp_path)
     (tmp_path / NAMES[0]).write_text("my answers")
     (tmp_path / NAMES[1]).unlink()
-    assert copy_notebooks(tmp_path) == [tmp_path / NAMES[1]]
+    assert copy_notebooks(tmp_path) == Copies(new=[tmp_path / NAMES[1]])
     assert (tmp_path / NAMES[0]).read_text() == "my answers"
-    assert copy_notebooks(tmp_path) == []
+    assert copy_notebooks(tmp_path) == Copies()
 
 
 def test_a_link_that_leads_nowhere_is_not_followed(tmp_path):
     (tmp_path / "folder").mkdir()
     (tmp_path / "folder" / NAMES[0]).symlink_to(tmp_path / "unplugged")
-    assert tmp_path / "folder" / NAMES[0] not in copy_notebooks(tmp_path / "folder")
+    assert tmp_path / "folder" / NAMES[0] not in copy_notebooks(tmp_path / "folder").new
     assert not (tmp_path / "unplugged").exists()
 
 
@@ -81,9 +86,69 @@ def test_a_place_without_hard_links_will_do(refusal, tmp_path, monkeypatch):
     monkeypatch.setattr(Path, "hardlink_to", Mock(side_effect=refusal))
     copy_notebooks(tmp_path)
     (tmp_path / NAMES[0]).write_text("my answers")
-    assert copy_notebooks(tmp_path) == []
+    assert copy_notebooks(tmp_path) == Copies()
     assert (tmp_path / NAMES[0]).read_text() == "my answers"
-    assert listing(tmp_path) == NAMES
+    assert listing(tmp_path) == [MANIFEST, *NAMES]
+
+
+# -- Updates --------------------------------------------------------------------------------------------------
+
+
+@pytest.fixture(params=["0.1.0", "0.1.0+0cc3d61"])
+def old_copy(request, tmp_path) -> Path:
+    """Lesson 1 in a folder that an earlier release has filled."""
+    shutil.copytree(ROOT / "tests" / "released" / request.param / "notebooks", tmp_path / "copies")
+    return tmp_path / "copies" / f"{LESSON.name}.ipynb"
+
+
+def resave(path: Path, change=lambda _cells: None) -> bytes:
+    """Save a notebook as JupyterLab does, with other metadata and layout, after `change` to its cells."""
+    notebook = json.loads(path.read_bytes())
+    notebook["metadata"]["language_info"]["version"] = "3.11.7"
+    notebook["cells"].append({"cell_type": "code", "source": [], "outputs": []})
+    change(notebook["cells"])
+    path.write_text(json.dumps(notebook))
+    return path.read_bytes()
+
+
+def test_untouched_copies_of_earlier_releases_are_replaced_even_if_they_were_opened(old_copy):
+    resave(old_copy)
+    assert holds_copies(old_copy.parent)
+    copies = copy_notebooks(old_copy.parent)
+    assert (old_copy in copies.updated, copies.offered) == (True, {})
+    for name in NAMES:
+        assert (old_copy.parent / name).read_bytes() == (ROOT / "notebooks" / name).read_bytes()
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        pytest.param(lambda cells: cells[1].update(source="mine"), id="edited"),
+        pytest.param(lambda cells: cells.pop(1), id="cell deleted"),
+        pytest.param(list.reverse, id="reordered"),
+        pytest.param(lambda cells: cells[1].update(outputs=[{"output_type": "stream"}]), id="run"),
+    ],
+)
+def test_a_used_copy_is_kept_and_the_new_version_is_offered_once(old_copy, change):
+    mine, offer = resave(old_copy, change), old_copy.with_stem(f"{LESSON.name}_updated")
+    assert copy_notebooks(old_copy.parent).offered == {old_copy: offer}
+    assert offer.read_bytes() == (ROOT / "notebooks" / old_copy.name).read_bytes()
+    offer.unlink()
+    assert copy_notebooks(old_copy.parent) == Copies()
+    assert old_copy.read_bytes() == mine
+
+
+@pytest.mark.parametrize("damage", ["{", "[]", '{"a": 1}'])
+def test_a_damaged_manifest_costs_no_work(damage, tmp_path):
+    copy_notebooks(tmp_path)
+    (tmp_path / NAMES[0]).write_text("my answers")
+    (tmp_path / MANIFEST).write_text(damage)
+    assert copy_notebooks(tmp_path).updated == []
+    assert (tmp_path / NAMES[0]).read_text() == "my answers"
+
+
+def test_built_notebooks_are_not_taken_for_copies():
+    assert not holds_copies(ROOT / "notebooks")
 
 
 # -- When it cannot be done -----------------------------------------------------------------------------------

@@ -152,20 +152,21 @@ def test_an_exercise_that_was_pasted_twice_and_two_questions_with_one_id_are_tol
     (lesson.folder / "check.py").write_text(CHECK)
     assert "02_two/lesson.md:33: the exercise two has a cell on line 25 already." in problems(lesson)
     (lesson.folder / "check.py").write_text(CHECK + "QUESTIONS += QUESTIONS\n")
-    assert problems(lesson) == ["02_two/check.py has two questions with the id 'two'."]
+    assert problems(lesson) == ["02_two/check.py:3: there are two questions with the id 'two'."]
 
 
 def test_a_new_lesson_is_sound_and_gets_the_next_number(tmp_path):
     write_lesson(tmp_path, TEXT)
     folder = create_lesson("A queue: full!", tmp_path)
-    assert folder == tmp_path / "lessons" / "03_a_queue_full"
+    assert folder == tmp_path / "lessons" / "13_a_queue_full"
+    assert create_lesson("Next", tmp_path).name == "14_next"
     assert Lesson(folder).title == "A queue: full!"
     assert problems(Lesson(folder)) == []
     assert complaints(Lesson(folder)) == []
 
 
 def test_the_first_lesson_of_a_teacher_goes_into_a_folder_of_their_own(tmp_path):
-    assert create_lesson("One", tmp_path) == tmp_path / "lessons" / "01_one"
+    assert create_lesson("One", tmp_path) == tmp_path / "lessons" / "13_one"
 
 
 def test_a_preview_shows_both_sides(tmp_path):

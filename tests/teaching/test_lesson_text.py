@@ -118,7 +118,7 @@ def test_an_incomplete_installation_says_where_it_was_looked_and_what_to_do(tmp_
 def test_an_unknown_lesson_lists_the_known_ones(tmp_path):
     make_lesson(tmp_path / "lessons")
     with pytest.raises(LessonNotFound, match="07_seven"):
-        find_lesson("08", tmp_path)
+        find_lesson("98", tmp_path)
 
 
 def test_a_lesson_without_checks_has_no_questions(tmp_path):
@@ -158,7 +158,7 @@ def test_the_title_is_the_first_heading_and_no_comment_of_the_code(tmp_path):
 def test_a_lesson_in_another_encoding_is_named_and_hides_no_other(tmp_path):
     folder = make_lesson(tmp_path) / "07_seven"
     (folder / "lesson.md").write_text("# Zähler\n", encoding="cp1252")
-    assert "07_seven/lesson.md is not UTF-8" in describe(Lesson(folder))["title"]
+    assert "07_seven/lesson.md:1: this is not UTF-8" in describe(Lesson(folder))["title"]
 
 
 def test_a_mistake_in_a_check_module_is_named_with_its_line(tmp_path):

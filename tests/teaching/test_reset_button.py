@@ -66,3 +66,9 @@ def test_a_failure_is_said_below_the_button(notebook, monkeypatch):
     widget.button.click()
     assert "the disk is full (No space left on device). Free some space and try again" in widget.text()
     assert "<a " not in html(widget)
+
+
+def test_it_links_to_the_version_that_an_update_has_offered(notebook):
+    offer = notebook.with_stem(f"{LESSON.name}_updated")
+    offer.write_text(render(LESSON))
+    assert f'the new version is in <a href="{offer.name}"' in html(reset_button(LESSON))

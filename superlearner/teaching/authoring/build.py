@@ -5,12 +5,14 @@ from __future__ import annotations
 import hashlib
 import json
 import re
+import shutil
 import sys
 from collections import Counter
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
+from superlearner.teaching.authoring.lesson_files import notebook_files
 from superlearner.teaching.authoring.lint import problems
 from superlearner.teaching.lesson import InvalidLesson, Lesson, find_lessons
 from superlearner.teaching.new_files import create_numbered
@@ -119,7 +121,7 @@ def target(lesson: Lesson, notebooks: Path | None = None) -> Path:
 
 
 def build(lessons: Iterable[Lesson], notebooks: Path | None = None) -> list[Path]:
-    """Write the notebooks of `lessons`; return the files that changed.
+    """Write the notebooks of `lessons`, and copy the files that they need; return the files that changed.
 
     A notebook in which somebody has changed a cell is kept: it gets a name with a number. A lesson that `unbuildable`
     names is left out: its notebook might show what is to be hidden.
@@ -133,7 +135,26 @@ def build(lessons: Iterable[Lesson], notebooks: Path | None = None) -> list[Path
                 changed.append(create_numbered(path, path.read_bytes()))
             path.write_text(text, encoding="utf-8")
             changed.append(path)
+        for source, copy in _stale_files(lesson, notebooks):
+            copy.parent.mkdir(parents=True, exist_ok=True)
+            if copy.exists() and copy.stat().st_mtime > source.stat().st_mtime:  # the copy was edited
+                changed.append(create_numbered(copy, copy.read_bytes()))
+            shutil.copy2(source, copy)
+            changed.append(copy)
     return changed
+
+
+def _stale_files(lesson: Lesson, notebooks: Path | None) -> list[tuple[Path, Path]]:
+    """Return each file of a lesson whose copy next to the notebook is missing or differs, and that copy."""
+    if _rendered(lesson) is None:
+        return []
+    folder = target(lesson, notebooks).parent
+    pairs = ((source, folder / name) for name, source in notebook_files(lesson).items())
+    return [
+        (source, copy)
+        for source, copy in pairs
+        if not copy.is_file() or copy.read_bytes() != source.read_bytes()
+    ]
 
 
 def edited(path: Path) -> bool:
@@ -151,12 +172,13 @@ def edited(path: Path) -> bool:
 
 
 def stale(lessons: Iterable[Lesson], notebooks: Path | None = None) -> list[Path]:
-    """Return the notebooks that are missing or do not say what their lesson says; nothing is written."""
-    return [
-        target(lesson, notebooks)
-        for lesson in lessons
-        if _text(target(lesson, notebooks)) != _rendered(lesson)
-    ]
+    """Return the notebooks and files that are missing or differ from their lesson; nothing is written."""
+    found = []
+    for lesson in lessons:
+        if _text(target(lesson, notebooks)) != _rendered(lesson):
+            found.append(target(lesson, notebooks))
+        found += [copy for _, copy in _stale_files(lesson, notebooks)]
+    return found
 
 
 def unbuildable(lessons: Iterable[Lesson]) -> list[str]:
@@ -192,9 +214,20 @@ def check(folder: Path, notebooks: Path | None = None) -> list[str]:
         return [f"{folder} contains no lesson: a lesson is a folder with a lesson.md file."]
     found = {lesson: problems(lesson) for lesson in lessons}
     sound = [lesson for lesson, wrong in found.items() if not wrong]
-    return [problem for wrong in found.values() for problem in wrong] + [
+    outdated = (
         f"{path.name} is out of date: run `superlearner lessons build`." for path in stale(sound, notebooks)
-    ]
+    )
+    return [problem for wrong in found.values() for problem in wrong] + (_clashes(sound) or list(outdated))
+
+
+def _clashes(lessons: list[Lesson]) -> list[str]:
+    """Report different files of the same name: all notebooks share one folder."""
+    found, first = [], dict[str, Path]()
+    for lesson in lessons:
+        for name, path in notebook_files(lesson).items():
+            if first.setdefault(name, path).read_bytes() != path.read_bytes():
+                found.append(f"{path}: {first[name]} has the same name but other content: rename one.")
+    return found
 
 
 def _cell_id(lesson: str, kind: str, source: str, seen: Counter[str]) -> str:

@@ -36,7 +36,8 @@ def cell_problems(lesson: Lesson, cells: list[Cell], questions: Mapping[str, Que
                 )  # fmt: skip
             except SyntaxError as error:
                 which, line = "" if solution else ", as the learner gets it,", (error.text or "").strip()
-                yield f"{_place(lesson, cell)}: this cell{which} is no Python: {error.msg} in {line!r}."
+                offset = next((n for n, text in enumerate(cell.source.splitlines()) if line in text), 0)
+                yield f"{_place(lesson, cell, offset)}: this cell{which} is not valid Python: {error.msg} in {line!r}."
                 break
             except InvalidLesson:  # `problems` reports it
                 break
@@ -49,8 +50,8 @@ def cell_problems(lesson: Lesson, cells: list[Cell], questions: Mapping[str, Que
                 )
 
 
-def _place(lesson: Lesson, cell: Cell) -> str:
-    return f"{lesson.name}/lesson.md:{cell.line}"
+def _place(lesson: Lesson, cell: Cell, offset: int = 0) -> str:
+    return f"{lesson.name}/lesson.md:{cell.line + offset}"
 
 
 def _calls(lesson: Lesson, tree: ast.AST, questions: Mapping[str, Question]) -> Iterator[str]:

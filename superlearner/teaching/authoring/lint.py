@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from superlearner.teaching.authoring.cell_lint import cell_problems
-from superlearner.teaching.check import Exercise
+from superlearner.teaching.authoring.lesson_files import notebooks_of
+from superlearner.teaching.check import ChartQuestion, Exercise, Question, Recall
 from superlearner.teaching.lesson import InvalidLesson, Lesson, solved, starter
 from superlearner.teaching.lesson_text import Cell, prose, unclosed
 
@@ -38,6 +39,7 @@ def problems(lesson: Lesson) -> list[str]:
     return found or [
         *_tag_problems(lesson, cells, exercises),
         *_question_problems(lesson, exercises),
+        *_choice_problems(lesson, questions.values()),
         *cell_problems(lesson, cells, questions),
     ]
 
@@ -47,13 +49,12 @@ def _text_problems(lesson: Lesson) -> Iterator[str]:
         yield f"{lesson.name}/lesson.md:1: it begins with a byte order mark: save it as UTF-8 without one."
     if (open_since := unclosed(lesson.text())) is not None:
         yield f"{lesson.name}/lesson.md:{open_since}: this fence is never closed, so it swallows the rest of the file."
-    notebooks = lesson.folder.parent.parent / "notebooks"
     for number, line in prose(lesson.text()):
         for picture in _PICTURE.findall(line):
-            if not (notebooks / picture).exists():
+            if not any((folder / picture).exists() for folder in (lesson.folder, notebooks_of(lesson))):
                 yield (
                     f"{lesson.name}/lesson.md:{number}: the notebook would not find the picture {picture!r}: put it "
-                    f"into {notebooks}, and write its path from there."
+                    f"into {lesson.folder}, and write its path from there."
                 )
         if re.match(r"#+[^\S \t]", line):
             yield (
@@ -77,7 +78,7 @@ def _tag_problems(lesson: Lesson, cells: list[Cell], exercises: dict[str, Exerci
         tagged.setdefault(id, cell)
     for id in exercises:
         if id not in tagged:
-            yield f"{_place(lesson, id)}: no cell is tagged exercise-{id}."
+            yield f"{place_in_checks(lesson, id)}: no cell is tagged exercise-{id}."
 
 
 def _question_problems(lesson: Lesson, exercises: dict[str, Exercise]) -> Iterator[str]:
@@ -85,17 +86,26 @@ def _question_problems(lesson: Lesson, exercises: dict[str, Exercise]) -> Iterat
         hints = Counter(mistake.hint for mistake in exercise.mistakes)
         for hint, times in hints.items():
             if times > 1:
-                yield f"{_place(lesson, hint)}: two mistakes of {id} share the hint {hint!r}."
+                yield f"{place_in_checks(lesson, hint)}: two mistakes of {id} share the hint {hint!r}."
         if not exercise.hints:
-            yield f"{_place(lesson, id)}: the exercise {id} has no hints."
+            yield f"{place_in_checks(lesson, id)}: the exercise {id} has no hints."
         for mistake in exercise.mistakes:
             if not mistake.example:
-                yield f"{_place(lesson, mistake.id)}: the mistake {mistake.id} of {id} has no example."
+                yield f"{place_in_checks(lesson, mistake.id)}: the mistake {mistake.id} of {id} has no example."
 
 
-def _place(lesson: Lesson, text: str) -> str:
-    """Return the file, and the first line of ``check.py`` that holds `text` in quotes."""
-    lines = (lesson.folder / "check.py").read_text(encoding="utf-8").splitlines()
+def _choice_problems(lesson: Lesson, questions: Iterable[Question]) -> Iterator[str]:
+    for question in questions:
+        if isinstance(question, Recall | ChartQuestion) and question.right not in question.choices:
+            yield (
+                f"{place_in_checks(lesson, question.id)}: the right answer to {question.id}, {question.right!r}, "
+                f"is not one of its choices: {', '.join(question.choices)}."
+            )
+
+
+def place_in_checks(lesson: Lesson, text: str) -> str:
+    """Return the file, and the first line of ``check.py`` that defines the id `text`, or else has it in quotes."""
     quoted = (f'"{text}"', f"'{text}'")
-    number = next((n for n, line in enumerate(lines, 1) if any(text in line for text in quoted)), 1)
-    return f"{lesson.name}/check.py:{number}"
+    definitions = [f"id={one}" for one in quoted]
+    source = (lesson.folder / "check.py").read_text(encoding="utf-8")
+    return lesson.place("check.py", *(definitions if any(one in source for one in definitions) else quoted))

@@ -13,7 +13,7 @@ _TEMPLATE = Path(__file__).parent / "template"
 
 
 def create_lesson(topic: str, start: Path | None = None) -> Path:
-    """Write a lesson about `topic` with the next number, and return its folder.
+    """Write a lesson about `topic` with the next number after the course's, and return its folder.
 
     It goes into the folder ``lessons`` above `start` (default: the working directory), else into a new one there. The
     lessons that come with an installed package are left alone.
@@ -25,7 +25,8 @@ def create_lesson(topic: str, start: Path | None = None) -> Path:
         folder = begin / "lessons"
     if folder == course_folder() / "lessons" and not begin.resolve().is_relative_to(folder.parent):
         folder = begin / "lessons"
-    numbers = [int(found[0]) for lesson in find_lessons(folder) if (found := re.match(r"\d+", lesson.name))]
+    taken = (*find_lessons(folder), *find_lessons(course_folder() / "lessons"))
+    numbers = [int(found[0]) for lesson in taken if (found := re.match(r"\d+", lesson.name))]
     slug = re.sub(r"\W+", "_", topic.lower()).strip("_") or "topic"
     made = folder / f"{max(numbers, default=0) + 1:02}_{slug}"
     made.mkdir(parents=True)

@@ -7,11 +7,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
 from superlearner.teaching.authoring.exercise_script import run_source, standalone
+from superlearner.teaching.authoring.lint import place_in_checks
 from superlearner.teaching.check import Exercise, Mistake, Observation, Outcome, Raised, Verdict, judge
 from superlearner.teaching.lesson import InvalidLesson, Lesson
 from superlearner.teaching.schedules import try_work
@@ -53,35 +54,22 @@ def cases(lesson: Lesson) -> Iterator[Case]:
         yield Case(exercise, "starter", standalone(lesson, exercise.id, solution=False), ("not tried",))
         yield Case(exercise, "solution", standalone(lesson, exercise.id), ("passed",))
         for mistake in exercise.mistakes:
-            source = _example(standalone(lesson, exercise.id), mistake)
+            source = _example(lesson, standalone(lesson, exercise.id), mistake)
             yield Case(exercise, mistake.id, source, ("wrong", "crashed"), mistake.id)
 
 
-def _example(solution: str, mistake: Mistake) -> str:
+def _example(lesson: Lesson, solution: str, mistake: Mistake) -> str:
     """Return the cell that makes a mistake."""
     if isinstance(mistake.example, str):
         return mistake.example
     for right, wrong in mistake.example.items():
         if right not in solution:
             raise InvalidLesson(
-                f"The example of {mistake.id} replaces {right!r}, which the solution does not have."
+                f"{place_in_checks(lesson, mistake.id)}: the example of {mistake.id} replaces {right!r}, "
+                "which the solution does not contain."
             )
         solution = solution.replace(right, wrong)
     return solution
-
-
-def simulated_complaints(lessons: Iterable[Lesson]) -> list[str]:
-    """Return the complaints of lessons, each tried on a simulated cluster of its own."""
-    from superlearner.testing import VirtualCluster
-
-    found = []
-    for lesson in lessons:
-        with VirtualCluster() as cluster:
-            try:
-                found += [f"{lesson.name}: {complaint}" for complaint in complaints(lesson, cluster)]
-            except InvalidLesson as error:
-                found.append(f"{lesson.name}: {error}")
-    return found
 
 
 def complaints(lesson: Lesson, cluster: Any = None) -> list[str]:

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import os
 from html import escape
+from itertools import takewhile
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote
@@ -11,7 +13,7 @@ import ipywidgets
 
 from superlearner.teaching.authoring.build import render
 from superlearner.teaching.lesson import Lesson
-from superlearner.teaching.notebook_copies import fresh_copy, notebook_folder
+from superlearner.teaching.notebook_copies import fresh_copy, notebook_folder, offer_names
 from superlearner.views.text.error_text import explain
 
 LABEL = "Get a fresh copy of this lesson"
@@ -27,6 +29,15 @@ def with_button(html: str, lesson: Lesson) -> ipywidgets.VBox:
     return ipywidgets.VBox([ipywidgets.HTML(html), reset_button(lesson)])
 
 
+def _newer_version(lesson: Lesson) -> Path | None:
+    """Return the latest version that an update has put next to this notebook, if there is one."""
+    copy = notebook_folder() / f"{lesson.name}.ipynb"
+    if Path(os.environ.get("JPY_SESSION_NAME", "")).name != copy.name:
+        return None
+    offers = list(takewhile(Path.exists, offer_names(copy)))
+    return offers[-1] if offers else None
+
+
 class ResetButton(ipywidgets.VBox):  # type: ignore[misc]
     """The button and, below it, what it does or has done."""
 
@@ -37,7 +48,10 @@ class ResetButton(ipywidgets.VBox):  # type: ignore[misc]
         self.button.on_click(self._press)
         self._outcome = ipywidgets.Output()
         super().__init__([self.button, self._outcome], layout={"align_items": "flex-start"})
-        self._show("The copy is saved next to this notebook, which is not changed.")
+        if offer := _newer_version(lesson):
+            self._show("This lesson has been updated. Your work was kept, and the new version is in", offer)
+        else:
+            self._show("The copy is saved next to this notebook, which is not changed.")
 
     def text(self) -> str:
         """Return what is shown as text."""

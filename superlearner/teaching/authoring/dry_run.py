@@ -1,0 +1,81 @@
+"""``lessons check --run``: run each lesson in a child process, on a simulated cluster and in a scratch folder."""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Iterable
+from pathlib import Path
+
+from superlearner._util.simulated_mode import SIMULATED_VARIABLE
+from superlearner.teaching.authoring.lesson_files import notebook_files
+from superlearner.teaching.lesson import LESSONS_VARIABLE, Lesson
+from superlearner.teaching.progress import PROGRESS_VARIABLE
+
+#: Seconds that one cell, or one case of an exercise, may take.
+STEP_LIMIT = 120.0
+
+
+def simulated_complaints(lessons: Iterable[Lesson]) -> list[str]:
+    """Run the cells, predictions and exercises of `lessons`; return the problems, each with file and line."""
+    return [problem for lesson in lessons for problem in _run(lesson)]
+
+
+def _run(lesson: Lesson) -> list[str]:
+    with tempfile.TemporaryDirectory(prefix="superlearner-check-") as scratch:
+        report, errors, notebooks = (Path(scratch) / name for name in ("report", "errors", "notebooks"))
+        report.touch()
+        notebooks.mkdir()
+        for name, path in notebook_files(lesson).items():
+            (notebooks / name).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copyfile(path, notebooks / name)
+        folder = lesson.folder.absolute()
+        environment = {
+            SIMULATED_VARIABLE: "1",
+            LESSONS_VARIABLE: str(folder.parent),
+            PROGRESS_VARIABLE: str(Path(scratch) / "progress.json"),
+            "PYTHONUTF8": "1",
+        }
+        with (
+            errors.open("wb") as stderr,
+            subprocess.Popen(
+                [sys.executable, "-m", "superlearner.teaching.authoring.dry_run_main", folder, report],
+                cwd=notebooks,
+                env=os.environ | environment,
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.DEVNULL,
+                stderr=stderr,
+            ) as child,
+        ):
+            code = _wait(child, report)
+        entries = [json.loads(line) for line in report.read_text("utf-8").splitlines()]
+        problems = [text for kind, text in entries if kind == "problem"]
+        if ["done", ""] not in entries:
+            place = [f"{lesson.name}/lesson.md:1", *(text for kind, text in entries if kind == "step")][-1]
+            last_error = "".join(errors.read_text("utf-8", errors="replace").splitlines()[-1:])
+            problems.append(
+                f"{place}: this did not finish within {STEP_LIMIT:g} s, so the rest was not checked."
+                if code is None
+                else f"{place}: Python exited with code {code}, so the rest was not checked. {last_error}".strip()
+            )
+        return list(dict.fromkeys(problems))
+
+
+def _wait(child: subprocess.Popen[bytes], report: Path) -> int | None:
+    """Return the exit code of `child`; kill it and return None once `report` has not grown for `STEP_LIMIT`."""
+    size, since = 0, time.monotonic()
+    try:
+        while time.monotonic() - since < STEP_LIMIT:
+            try:
+                return child.wait(0.25)
+            except subprocess.TimeoutExpired:
+                if (now := report.stat().st_size) != size:
+                    size, since = now, time.monotonic()
+        return None
+    finally:
+        child.kill()

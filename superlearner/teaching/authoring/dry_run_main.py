@@ -1,0 +1,155 @@
+"""The child process of `dry_run`: it runs one solved lesson, and appends each step and problem to a report."""
+
+from __future__ import annotations
+
+import ast
+import asyncio
+import inspect
+import json
+import os
+import sys
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from pathlib import Path
+from types import ModuleType
+from typing import Any
+
+from superlearner.teaching.authoring.exercise_script import plain
+from superlearner.teaching.authoring.lint import place_in_checks
+from superlearner.teaching.authoring.selftest import Case, cases
+from superlearner.teaching.check import Exercise, Prediction, judge
+from superlearner.teaching.grading.kernel_history import NOTEBOOK
+from superlearner.teaching.lesson import InvalidLesson, Lesson
+from superlearner.testing import VirtualCluster
+
+
+class DryRun:
+    """Finds the problems of one lesson; `step` is given the place of each piece of code before it runs."""
+
+    def __init__(self, lesson: Lesson, step: Callable[[str], None]) -> None:
+        self._lesson, self._step = lesson, step
+        self._cells = [cell for cell in lesson.cells() if cell.kind == "code"]
+
+    def problems(self) -> Iterator[str]:
+        """Run the notebook from top to bottom, then each case of its exercises."""
+        if failure := asyncio.run(self._run_cells()):
+            yield failure  # later cells and exercises would fail for the same reason
+            return
+        for question in self._lesson.questions().values():
+            if isinstance(question, Prediction):
+                yield from self._prediction_problems(question)
+            elif isinstance(question, Exercise) and not question.script:
+                verdict = NOTEBOOK.memory(self._lesson).verdicts.get(question.id)
+                if verdict is not None and verdict.outcome != "passed":
+                    place = self._exercise_place(question)
+                    yield f"{place}: the solution of {question.id} does not pass: {verdict.message}"
+        try:
+            with VirtualCluster() as cluster:
+                for case in cases(self._lesson):
+                    yield from self._case_problems(case, cluster)
+        except InvalidLesson as error:
+            yield str(error)
+
+    async def _run_cells(self) -> str | None:
+        """Run the cells as a kernel does, in ``__main__`` and with a running event loop; return the first error."""
+        main = sys.modules["__main__"] = ModuleType("__main__")
+        vars(main)["display"] = print
+        for cell in self._cells:
+            place = f"{self._lesson.name}/lesson.md:{cell.line}"
+            self._step(place)
+            # Markers and starters are comments, so the text as written is the solved cell, line by line.
+            source = "\n" * (cell.line - 1) + plain(cell.source)
+            try:
+                path = self._lesson.folder / "lesson.md"
+                code = compile(source, path, "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT, dont_inherit=True)
+                if inspect.iscoroutine(result := eval(code, vars(main))):  # noqa: S307 - a lesson's own source
+                    await result
+            except Exception as error:
+                if "raises-exception" not in cell.tags:
+                    return self._explain(error, place)
+        return None
+
+    def _prediction_problems(self, prediction: Prediction) -> Iterator[str]:
+        id, memory = prediction.id, NOTEBOOK.memory(self._lesson)
+        place = place_in_checks(self._lesson, id)
+        if id not in memory.seen:
+            if id not in memory.verdicts:
+                yield f"{place}: no cell runs the prediction {id}: add `with q.experiment({id!r}):`."
+            return
+        try:
+            # The notebook hides errors of `happened`, which a learner's unexpected reply may cause.
+            result = prediction.happened(memory.seen[id])
+        except Exception as error:
+            yield self._explain(error, place)
+            return
+        usual = self._lesson.usual_choice(id)
+        if not isinstance(result, tuple):
+            yield f"{place}: `happened` of {id} returned {result!r} after its experiment, not (choice, evidence)."
+        elif usual not in (None, result[0]):
+            place = self._lesson.place("lesson.md", f'q.predict("{id}"', f"q.predict('{id}'")
+            yield f"{place}: the solution predicts {usual!r} for {id}, but the experiment results in {result[0]!r}."
+
+    def _case_problems(self, case: Case, cluster: Any) -> Iterator[str]:
+        exercise, raised = case.exercise, list[Exception]()
+        place = (
+            place_in_checks(self._lesson, case.mistake) if case.mistake else self._exercise_place(exercise)
+        )
+        self._step(place)
+        # A verdict blames every exception on the learner's code, or hides it.
+        watched = replace(
+            exercise,
+            script=_recording(exercise.script, raised) if callable(exercise.script) else exercise.script,
+            passed=_recording(exercise.passed, raised),
+            mistakes=tuple(
+                replace(mistake, found=_recording(mistake.found, raised))
+                if mistake.id == case.mistake
+                else mistake
+                for mistake in exercise.mistakes
+            ),
+        )
+        try:
+            complaint = case.complaint(judge(watched, replace(case, exercise=watched).observe(cluster)))
+        except Exception as error:
+            yield self._explain(error, place)
+            return
+        if complaint is not None:
+            own = [error for error in raised if type(error).__module__ == "builtins"]
+            yield self._explain(own[0], place) if own else f"{place}: {complaint}"
+
+    def _exercise_place(self, exercise: Exercise) -> str:
+        line = next(cell.line for cell in self._cells if cell.exercise == exercise.id)
+        return f"{self._lesson.name}/lesson.md:{line}"
+
+    def _explain(self, error: Exception, fallback: str) -> str:
+        place = self._lesson.locate(error, Path.cwd()) or fallback
+        return f"{place}: {type(error).__name__}: {error}".rstrip(": ")
+
+
+def _recording(function: Callable[..., Any], raised: list[Exception]) -> Callable[..., Any]:
+    """Wrap `function` so that its exceptions are also appended to `raised`."""
+
+    def call(*arguments: Any) -> Any:
+        try:
+            return function(*arguments)
+        except Exception as error:
+            raised.append(error)
+            raise
+
+    return call
+
+
+def main(folder: str, report: str) -> None:
+    """Check the lesson in `folder`."""
+    with Path(report).open("a", encoding="utf-8") as file:
+
+        def write(kind: str, text: str) -> None:
+            print(json.dumps([kind, text]), file=file, flush=True)
+
+        for problem in DryRun(Lesson(Path(folder)), lambda place: write("step", place)).problems():
+            write("problem", problem)
+        write("done", "")
+    os._exit(0)  # a thread that a cell has started must not keep this process alive
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
