@@ -15,6 +15,7 @@ from types import ModuleType
 MOVED = {
     "arsenal.jupyter": "server.jupyter",
     "cluster.client.cluster": "cluster.local.cluster",
+    "cluster.wire.offers": "core.offers",
     "core.alerts": "core.health.alerts",
     "core.faults": "core.link_faults",
     "core.picture": "core.snapshot",

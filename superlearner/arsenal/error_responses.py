@@ -15,7 +15,7 @@ from pydantic import BaseModel, ConfigDict, Field
 
 from superlearner import errors as e
 from superlearner.arsenal import errors as r
-from superlearner.cluster.wire.offers import NotOffered, OfferTaken
+from superlearner.core.offers import NotOffered, OfferTaken
 from superlearner.errors import SuperlearnerError
 
 logger = logging.getLogger(__name__)

@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import json
 import logging
+import secrets
 from collections.abc import Hashable, Iterator
 from typing import Annotated, Any, ClassVar, cast
 
@@ -26,7 +27,7 @@ from superlearner.arsenal.operation import AwaitedCluster, Operation, Params
 from superlearner.arsenal.pipeline import run_for_offer
 from superlearner.arsenal.registry import Registry
 from superlearner.arsenal.routes import Route
-from superlearner.cluster.wire.offers import Offer
+from superlearner.core.offers import Offer
 from superlearner.errors import ClusterSilent, SuperlearnerError
 
 logger = logging.getLogger(__name__)
@@ -62,7 +63,7 @@ def to_offer(operation: Operation) -> Offer:
         "creates": None if operation.creates is None else operation.creates.path,
         "group": operation.group,
     }
-    return Offer.new(operation.name, operation.place, json.dumps(declaration).encode())
+    return Offer(operation.name, operation.place, json.dumps(declaration).encode(), secrets.token_hex(8))
 
 
 def _is_hidden(field: FieldInfo, schema: Any) -> bool:

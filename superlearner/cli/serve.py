@@ -96,10 +96,10 @@ async def _serve(
     *,
     as_json: bool,
 ) -> None:
-    from superlearner.arsenal.http.server import Server
     from superlearner.arsenal.http.tokens import token_path
     from superlearner.arsenal.reference.openapi import API_ROOT
     from superlearner.cluster.local.running import connect
+    from superlearner.server.standalone import Server
 
     try:
         served = Server(connect, token_file or token_path(), host=host, port=port, names=names, limits=limits)

@@ -21,7 +21,7 @@ from superlearner.arsenal.reference.openapi import document
 from superlearner.arsenal.reference.pages import reference
 from superlearner.arsenal.remote_operations import remote_operation, to_offer
 from superlearner.cli.app import main
-from superlearner.cluster.wire.offers import OfferTaken
+from superlearner.core.offers import OfferTaken
 
 PATH = "/greetings/{name}"
 

@@ -6,7 +6,7 @@ import pytest
 from cluster_kit import awaiting
 
 import superlearner as sl
-from superlearner.cluster.wire.offers import NotOffered, Offer, OfferTaken
+from superlearner.core.offers import NotOffered, Offer, OfferTaken
 from superlearner.errors import NoConnection
 
 
@@ -18,7 +18,7 @@ async def whisper(body: bytes) -> bytes:
     return body.lower()
 
 
-SHOUT = Offer.new("speak", "POST /speak", b"{}")
+SHOUT = Offer("speak", "POST /speak", b"{}", mark="first")
 
 
 @pytest.fixture
@@ -57,7 +57,7 @@ def test_what_is_offered_is_carried_out_for_others_until_it_is_withdrawn(cluster
 
 def test_one_that_is_offered_anew_does_not_answer_for_the_earlier_one(cluster, other):
     add(cluster, SHOUT)
-    anew = Offer.new("speak", "GET /speak", b"{}")
+    anew = Offer("speak", "GET /speak", b"{}", mark="second")
     add(cluster, anew, whisper)
     assert ask(other, anew) == b"hello"
     with pytest.raises(NotOffered):
@@ -67,11 +67,11 @@ def test_one_that_is_offered_anew_does_not_answer_for_the_earlier_one(cluster, o
 
 def test_a_name_and_a_place_belong_to_one_client_which_may_be_followed_by_another(cluster, other):
     add(cluster, SHOUT)
-    mine = Offer.new("speak", "GET /elsewhere", b"{}")
+    mine = Offer("speak", "GET /elsewhere", b"{}", mark="third")
     with pytest.raises(OfferTaken, match="replace=True"):
         add(other, mine, whisper)
     with pytest.raises(OfferTaken, match="another path"):
-        add(other, Offer.new("talk", SHOUT.place, b"{}"), whisper, replace=True)
+        add(other, Offer("talk", SHOUT.place, b"{}", mark="fourth"), whisper, replace=True)
     assert ask(other, SHOUT) == b"HELLO"
     add(other, mine, whisper, replace=True)
     assert ask(cluster, mine) == b"hello"

@@ -29,13 +29,6 @@ FLOORS = (
 #: The rooms of `superlearner.cluster`, one for each OS process: each may import those before it.
 ROOMS = ("dask_compat", "wire", "storage", "client", "node", "control", "local")
 
-#: Imports that still point up, as (importer, imported).
-PENDING = {
-    ("superlearner.arsenal.http.server", "superlearner.server.standalone"),
-    ("superlearner.arsenal.error_responses", "superlearner.cluster.wire.offers"),
-    ("superlearner.arsenal.remote_operations", "superlearner.cluster.wire.offers"),
-}
-
 #: The only exemption from the layers: IPython's display hooks may import the view that renders their object.
 DISPLAY_HOOK = re.compile(r"_repr_\w+_|_ipython_display_")
 
@@ -111,7 +104,7 @@ def dependencies(path: Path) -> list[tuple[str, int]]:
     return [
         (name, line)
         for name, line in imported(path, outside_display_hooks)
-        if name.split(".")[0] == "superlearner" and (dotted(path), name) not in PENDING
+        if name.split(".")[0] == "superlearner"
     ]
 
 

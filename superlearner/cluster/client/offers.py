@@ -1,4 +1,4 @@
-"""The client side of `superlearner.cluster.wire.offers`: run own handlers, call those of other clients."""
+"""The client side of `superlearner.core.offers`: run own handlers, call those of other clients."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from typing import TYPE_CHECKING, Any
 
 from superlearner.cluster.wire.channel import Channel, ChannelClosed
-from superlearner.cluster.wire.offers import Offer
+from superlearner.core.offers import Offer
 
 if TYPE_CHECKING:
     from superlearner.cluster.client.session import Session

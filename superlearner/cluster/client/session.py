@@ -27,7 +27,7 @@ from superlearner.cluster.client.runner import Runner
 from superlearner.cluster.client.state_warnings import StateWarnings
 from superlearner.cluster.client.transport import ClusterTransport
 from superlearner.cluster.storage.connection_file import ConnectionInfo, SchedulerAddress
-from superlearner.cluster.wire.offers import Offer
+from superlearner.core.offers import Offer
 from superlearner.errors import (
     ClusterClosed,
     ClusterNotFound,

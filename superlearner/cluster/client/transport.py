@@ -27,9 +27,9 @@ from superlearner.cluster.wire.channel import (
     Response,
     has_control_plane,
 )
-from superlearner.cluster.wire.offers import Offer
 from superlearner.cluster.wire.pool import ChannelPool
 from superlearner.core.history import Event
+from superlearner.core.offers import Offer
 from superlearner.core.retry import decide, doubted, leaves_doubt
 from superlearner.core.snapshot.rows import ENDED, RECONNECTED, RECONNECTING
 from superlearner.core.snapshot.serialization import event_from_plain

@@ -1,4 +1,4 @@
-"""The registry of offers in the control plane: see `superlearner.cluster.wire.offers`."""
+"""The registry of offers in the control plane: see `superlearner.core.offers`."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import secrets
 
 from superlearner._util.immutable import immutable
 from superlearner.cluster.wire.channel import ServedChannel
-from superlearner.cluster.wire.offers import NotOffered, Offer, OfferTaken
+from superlearner.core.offers import NotOffered, Offer, OfferTaken
 from superlearner.errors import NoConnection
 
 

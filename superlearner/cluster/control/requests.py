@@ -25,7 +25,6 @@ from superlearner.cluster.control.protocols import NodeLauncher
 from superlearner.cluster.node.commands import InstanceGone
 from superlearner.cluster.wire.channel import ServedChannel
 from superlearner.cluster.wire.names import node_id
-from superlearner.cluster.wire.offers import Offer
 from superlearner.core.control.events import (
     ControlEvent,
     CreateRequested,
@@ -57,6 +56,7 @@ from superlearner.core.info import (
     SandboxInfo,
 )
 from superlearner.core.link_faults import SCHEDULER, FaultRecord
+from superlearner.core.offers import Offer
 from superlearner.core.scheduling.quorum import can_decide
 from superlearner.core.scheduling.rebalance import Suggestion, plan
 from superlearner.core.snapshot.cluster import ClusterSnapshot

@@ -19,9 +19,9 @@ from superlearner.cluster.local.promotion import Promotion
 from superlearner.cluster.local.transport import LocalTransport
 from superlearner.cluster.local.transport_pair import TransportPair
 from superlearner.cluster.storage.connection_file import ConnectionInfo, SchedulerAddress
-from superlearner.cluster.wire.offers import Offer
 from superlearner.core.history import Event
 from superlearner.core.info import ClusterStatus, Migration, SandboxInfo
+from superlearner.core.offers import Offer
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.spec import SandboxSpec
 from superlearner.errors import (

@@ -11,7 +11,7 @@ from superlearner.cluster.client.transport import ClusterTransport
 from superlearner.cluster.local.node import LocalNode
 from superlearner.cluster.local.plane import LocalPlane
 from superlearner.cluster.wire.channel import ChannelClosed, Response
-from superlearner.cluster.wire.offers import Offer
+from superlearner.core.offers import Offer
 from superlearner.errors import ClusterClosed, StaleEpoch
 from superlearner.sandbox.protocol.statuses import REFUSED, Refusal
 

@@ -6,8 +6,6 @@ with that client.
 
 from __future__ import annotations
 
-import secrets
-
 from superlearner._util.immutable import immutable
 from superlearner.errors import SuperlearnerError, did_you_mean
 
@@ -23,11 +21,6 @@ class Offer:
     declaration: bytes
     #: Changes when the same name is registered again.
     mark: str
-
-    @classmethod
-    def new(cls, name: str, place: str, declaration: bytes) -> Offer:
-        """Make an offer with a new mark."""
-        return cls(name, place, declaration, secrets.token_hex(8))
 
 
 class NotOffered(SuperlearnerError):
