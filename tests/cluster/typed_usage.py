@@ -2,9 +2,10 @@
 
 from typing import Any, Literal, assert_type
 
-from superlearner import Cluster, Sandbox, connect
+from superlearner import Cluster, DualSandboxManager, LocalSandboxManager, Sandbox, connect
 from superlearner.cluster.client.actor import Actor
-from superlearner.core.info import ClusterStatus, ProcessInfo
+from superlearner.core.info import ClusterStatus, Migration, ProcessInfo
+from superlearner.testing.virtual.cluster import VirtualCluster
 
 
 async def blocking() -> None:
@@ -37,6 +38,13 @@ async def asynchronous() -> None:
         _: ClusterStatus = cluster.status()  # type: ignore[assignment]
         cluster.destroy_sandbox("shop")  # type: ignore[unused-coroutine]
     assert_type(await (await connect(asynchronous=True)).status(), ClusterStatus)
+
+
+async def other_managers() -> None:
+    assert_type(LocalSandboxManager().status(), ClusterStatus)
+    assert_type(await LocalSandboxManager(asynchronous=True).status(), ClusterStatus)
+    assert_type(await DualSandboxManager(asynchronous=True).promote("shop"), Migration)
+    assert_type(await VirtualCluster(asynchronous=True).status(), ClusterStatus)
 
 
 def unknown_mode(flag: bool) -> None:

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import os
-from typing import TypeAlias
+from typing import Any, TypeAlias
 
 from distributed import Client, Security
 
 from superlearner import setting
+from superlearner._util.call_mode import Mode, awaitable_if_async
 from superlearner.cluster.client.manager import Manager
 from superlearner.cluster.client.session import Session
 from superlearner.cluster.control.install import install
@@ -23,7 +24,7 @@ from superlearner.core.info import Migration
 from superlearner.errors import ClusterNotFound, InvalidSpec
 
 #: The ways to specify a cluster.
-Target: TypeAlias = Cluster | Client | str | None
+Target: TypeAlias = Cluster[Any] | Client | str | None
 
 
 class DualSession(Session):
@@ -69,7 +70,7 @@ class DualSession(Session):
         return await install(self._target.address, self._target.security)
 
 
-class DualSandboxManager(Manager):
+class DualSandboxManager(Manager[Mode]):
     """Runs sandboxes in a cluster if one is available, otherwise on this machine, with one interface for both.
 
     `create_sandbox` prefers the cluster. If none responds, or it has no quorum, the sandbox starts on this machine,
@@ -99,11 +100,12 @@ class DualSandboxManager(Manager):
         *,
         security: Security | None = None,
         state_dir: str | os.PathLike[str] | None = None,
-        asynchronous: bool = False,
+        asynchronous: Mode = False,  # type: ignore[assignment]
     ) -> None:
         directory = None if state_dir is None else StateDirectory(state_dir)
         self._begin(DualSession(cluster, security, directory, asynchronous=asynchronous))
 
+    @awaitable_if_async
     def promote(self, id: str, node: str = "auto") -> Migration:
         """Migrate a local sandbox and its state into the cluster; calls wait until the migration is complete.
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 
+from superlearner._util.call_mode import Mode
 from superlearner.cluster.client.actor_future import register_with_dask
 from superlearner.cluster.client.manager import Manager
 from superlearner.cluster.client.session import Session
@@ -34,7 +35,7 @@ class LocalSession(Session):
         return LocalTransport(LocalPlane(self._directory))
 
 
-class LocalSandboxManager(Manager):
+class LocalSandboxManager(Manager[Mode]):
     """Runs sandboxes as OS processes of this machine, without Dask's scheduler or workers.
 
     The interface is that of `superlearner.Cluster`, and the same rules govern restarts and checkpoints. There
@@ -62,7 +63,10 @@ class LocalSandboxManager(Manager):
     """
 
     def __init__(
-        self, state_dir: str | os.PathLike[str] | None = None, *, asynchronous: bool = False
+        self,
+        state_dir: str | os.PathLike[str] | None = None,
+        *,
+        asynchronous: Mode = False,  # type: ignore[assignment]
     ) -> None:
         directory = None if state_dir is None else StateDirectory(state_dir)
         self._begin(LocalSession(directory, asynchronous=asynchronous))

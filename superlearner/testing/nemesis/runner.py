@@ -19,6 +19,7 @@ from typing import Any, TypeVar
 
 import dask.config
 
+from superlearner._util.call_mode import Async
 from superlearner.cluster.client.session import Session
 from superlearner.cluster.local.cluster import Cluster
 from superlearner.cluster.storage.connection_file import ConnectionInfo
@@ -111,7 +112,7 @@ class Run:
     def __init__(
         self,
         schedule: FaultSchedule,
-        cluster: Cluster,
+        cluster: Cluster[Async],
         large: LargeState | None = None,
         disk: SmallDisk | None = None,
         clock: SteppedClock | None = None,
@@ -124,8 +125,7 @@ class Run:
         self._large = large
         self._disk = disk
         self._clock = clock
-        #: The cluster; untyped, because its methods are awaited.
-        self.cluster: Any = cluster
+        self.cluster = cluster
         self._session = cluster._session  # noqa: SLF001 - for other connections, and requests without a method
         found = self._session.connection_info
         assert isinstance(found, ConnectionInfo), "a cluster of its own is a local one"
@@ -195,7 +195,7 @@ class Run:
         async def find() -> ConnectionInfo:
             return self.connection
 
-        connections = [Cluster.of(Session(find, asynchronous=True)) for _ in CLIENTS]
+        connections: list[Cluster[Async]] = [Cluster.of(Session(find, asynchronous=True)) for _ in CLIENTS]
         try:
             yield [
                 Client(

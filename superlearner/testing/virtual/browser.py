@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from superlearner.cluster.client.manager import Manager
 from superlearner.cluster.wire.names import NodesWanted
 from superlearner.errors import Unsupported
 from superlearner.testing.virtual.cluster import VirtualCluster
@@ -18,7 +19,7 @@ _running: list[VirtualCluster] = []
 
 def connect(
     target: Any = None, *, nodes: NodesWanted | None = None, asynchronous: bool = False, **others: Any
-) -> VirtualCluster:
+) -> Manager[Any]:
     """Return the simulated cluster of this interpreter; start it if there is none.
 
     Raises

@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from time import monotonic as wall_clock
 from typing import Any, TypeVar, cast
 
+from superlearner._util.call_mode import Mode
 from superlearner.cluster.client.manager import Manager
 from superlearner.cluster.client.observer import current_observer
 from superlearner.cluster.client.runner import Runner
@@ -282,7 +283,7 @@ class VirtualSession(Session):
             self._runner.close()
 
 
-class VirtualCluster(Manager):
+class VirtualCluster(Manager[Mode]):
     """A simulated cluster with all methods of `superlearner.Cluster`, in this interpreter.
 
     It runs the code of a real cluster and yours. Simulated are the OS processes, the network and the time: it passes
@@ -316,7 +317,12 @@ class VirtualCluster(Manager):
     chaos: VirtualChaos
 
     def __init__(
-        self, nodes: NodesWanted = 3, *, seed: int = 0, live: bool = False, asynchronous: bool = False
+        self,
+        nodes: NodesWanted = 3,
+        *,
+        seed: int = 0,
+        live: bool = False,
+        asynchronous: Mode = False,  # type: ignore[assignment]
     ) -> None:
         simulation = Simulation(labelled(nodes), World(seed), live=live)
         self._begin(VirtualSession(simulation, asynchronous=asynchronous))
