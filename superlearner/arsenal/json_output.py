@@ -9,6 +9,7 @@ from pydantic import BaseModel
 
 from superlearner.arsenal.error_responses import clean_text
 from superlearner.core.history import Event
+from superlearner.core.plain_data import to_plain
 from superlearner.errors import NotSerializable, in_words
 
 
@@ -28,20 +29,16 @@ def event_json(event: Event) -> dict[str, Any]:
     >>> event_json(Event("node_lost", node="beta", reason="it has left"))["reason"]
     'it has left'
     """
-    clean: dict[str, Any] = _clean(event.as_dict())
+    clean: dict[str, Any] = to_plain(event.as_dict(), _redact)
     return clean
 
 
-def _clean(value: Any) -> Any:
+def _redact(value: Any) -> Any:
     if isinstance(value, str):
         return clean_text(value)
-    if value is None or isinstance(value, bool | int | float):
-        return value
     if isinstance(value, dict):
-        return {str(key): _clean(item) for key, item in value.items() if key != "traceback"}
-    if isinstance(value, list | tuple):
-        return [_clean(item) for item in value]
-    return plain_text(value)
+        return {key: item for key, item in value.items() if key != "traceback"}
+    return value if isinstance(value, int | float | list | tuple | None) else plain_text(value)
 
 
 def as_json(value: Any, what: str = "the reply") -> Any:

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import dataclasses
 import json
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 import click
+
+from superlearner.core.plain_data import to_plain
 
 json_option: Callable[[Any], Any] = click.option(
     "--json", "as_json", is_flag=True, help="Print one JSON document instead of text."
@@ -16,23 +18,20 @@ json_option: Callable[[Any], Any] = click.option(
 
 
 def plain(value: Any) -> Any:
-    """Turn frozen snapshots into what JSON knows; anything else foreign becomes its text.
+    """Convert snapshots to JSON values; other objects become strings.
 
     >>> from superlearner.core.history import Event
     >>> plain((Event("node_joined", node="alpha"),))[0]["node"]
     'alpha'
     """
+    return to_plain(value, _with_all_fields)
+
+
+def _with_all_fields(value: Any) -> Any:
+    """Return a dataclass or named tuple as a dictionary, including the fields that have their defaults."""
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
-        return {f.name: plain(getattr(value, f.name)) for f in dataclasses.fields(value)}
-    if hasattr(value, "_asdict"):
-        return plain(value._asdict())
-    if isinstance(value, Mapping):
-        return {str(key): plain(inner) for key, inner in value.items()}
-    if isinstance(value, list | tuple | set | frozenset):
-        return [plain(inner) for inner in value]
-    if value is None or isinstance(value, str | int | float | bool):
-        return value
-    return str(value)
+        return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
+    return value._asdict() if hasattr(value, "_asdict") else value
 
 
 def print_json(value: Any) -> None:

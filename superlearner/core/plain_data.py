@@ -23,17 +23,25 @@ def from_plain(dataclass: type[T], plain: Mapping[str, Any]) -> T:
     return dataclass(**{name: readers[name](item) for name, item in plain.items() if name in readers})
 
 
-def to_plain(value: Any) -> Any:
-    """Return dataclasses, mappings and sequences as dictionaries and lists, and what is no plain value as its text."""
+def to_plain(value: Any, adapt: Callable[[Any], Any] | None = None) -> Any:
+    """Convert dataclasses, mappings and sequences to dictionaries and lists, and other objects to strings.
+
+    `adapt` may replace the value, and each value nested in it, before it is converted.
+
+    >>> to_plain({"pair": (1, 2j)}), to_plain([1, [2j]], lambda item: None if item == 2j else item)
+    ({'pair': [1, '2j']}, [1, [None]])
+    """
+    if adapt is not None:
+        value = adapt(value)
     if isinstance(value, _PLAIN):
         return value
     if is_dataclass(value) and not isinstance(value, type):
         found = ((name, getattr(value, name), default) for name, default in _defaults(type(value)))
-        return {name: to_plain(item) for name, item, default in found if item != default}
+        return {name: to_plain(item, adapt) for name, item, default in found if item != default}
     if isinstance(value, Mapping):
-        return {str(key): to_plain(item) for key, item in value.items()}
+        return {str(key): to_plain(item, adapt) for key, item in value.items()}
     if isinstance(value, list | tuple | set | frozenset):
-        return [to_plain(item) for item in value]
+        return [to_plain(item, adapt) for item in value]
     return str(value)
 
 
