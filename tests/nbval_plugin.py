@@ -21,6 +21,7 @@ VARYING = {
     r"\b\d[\d.,]* (s|ms|µs)\b": "<duration>",
     r"\d+%": "<percent>",
     r"Tickets: \d+": "Tickets: <count>",
+    r"\berrors: [1-9]\d*": "errors: <some>",
 }
 VERDICT = re.compile(r"^\[[a-z ]+\] .*", re.MULTILINE)
 
