@@ -3,6 +3,8 @@
 from typing import Any
 
 import superlearner
+import superlearner.testing
+import superlearner.views
 
 project = "superlearner"
 release = superlearner.__version__
@@ -25,14 +27,29 @@ html_theme = "furo"
 html_title = f"{project} {release}"
 html_show_copyright = False
 
+# autodoc lists a module with dir(), which omits the names that it imports on first use.
+for package in (superlearner.testing, superlearner.views):
+    vars(package).update({name: getattr(package, name) for name in package.__all__})
 
-def _skip_reexports(app: Any, what: str, name: str, member: Any, skip: bool, options: Any) -> bool | None:
-    """Document errors and OTP names on their own pages, although the top-level package re-exports some."""
-    on_first_page = what == "module" and app.env.docname == "api/cluster"
+
+def _skip_member(app: Any, what: str, name: str, member: Any, skip: bool, options: Any) -> bool | None:
+    """Document re-exported errors and OTP names only on their own pages, and omit the errors' helpers."""
+    if what != "module":
+        return None
+    if app.env.docname == "api/errors":
+        return not isinstance(member, type) or None
     module = getattr(member, "__module__", None) or ""
-    return (on_first_page and module.startswith(("superlearner.errors", "superlearner.otp"))) or None
+    reexported = module.startswith(("superlearner.errors", "superlearner.otp"))
+    return (app.env.docname == "api/cluster" and reexported) or None
+
+
+def _keep_colons(app: Any, what: str, name: str, member: Any, options: Any, lines: list[str]) -> None:
+    """Give attributes an empty type, or napoleon takes the text before their first colon for one."""
+    if what in {"attribute", "data", "property"} and lines and lines[0]:
+        lines[0] = f": {lines[0]}"
 
 
 def setup(app: Any) -> None:
-    """Register the hook with Sphinx."""
-    app.connect("autodoc-skip-member", _skip_reexports)
+    """Register the hooks with Sphinx."""
+    app.connect("autodoc-skip-member", _skip_member)
+    app.connect("autodoc-process-docstring", _keep_colons, priority=400)  # before napoleon
