@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import importlib
 import os
+import sys
 from collections.abc import Callable
 from typing import Any
 
@@ -11,7 +12,7 @@ import click
 
 from superlearner._util.install_command import install_command
 from superlearner.cli.output import print_json
-from superlearner.errors import SuperlearnerError
+from superlearner.errors import SuperlearnerError, Unsupported
 from superlearner.setting import malformed_file
 
 #: Where each command lives: its module, and its line in the overview. The module is imported when it is needed.
@@ -45,6 +46,9 @@ COMMANDS = {
     "token": ("superlearner.cli.token", "Manage the access tokens for `serve`."),
 }
 
+#: The commands that work with a real local cluster only.
+_NEED_LINUX = frozenset({"demo", "ls", "nemesis", "start", "status", "stop"})
+
 #: Whether programs read the output of a command, in its context.
 _AS_JSON = "superlearner.as_json"
 
@@ -64,6 +68,18 @@ class Commands(click.Group):
         command = getattr(importlib.import_module(module), cmd_name)
         assert isinstance(command, click.Command)
         return command
+
+    def resolve_command(
+        self, ctx: click.Context, args: list[str]
+    ) -> tuple[str | None, click.Command | None, list[str]]:
+        """Refuse a command that cannot work on this platform, before its module is imported."""
+        if args[0] in _NEED_LINUX and sys.platform != "linux":
+            error = Unsupported(
+                f"`superlearner {args[0]}` needs a real cluster, which needs Linux; nothing was done."
+            )
+            error.advice = "Use WSL2 or Binder, or run `superlearner lab` for a simulated cluster."
+            raise error
+        return super().resolve_command(ctx, args)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Write the overview from the table alone, without importing anything."""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ctypes
 import importlib.metadata
 import importlib.util
 import os
@@ -11,19 +10,16 @@ import socket
 import stat
 import sys
 from collections.abc import Callable, Iterator
-from pathlib import Path
 
 import click
 
 from superlearner._util.immutable import immutable
 from superlearner._util.install_command import install_command
 from superlearner._util.paths import used_dirs
+from superlearner._util.simulated_mode import linux_features
 from superlearner.cli.output import json_option, print_json
 from superlearner.core.health.thresholds import FULL, ROOM
 from superlearner.views.text.numbers import size
-
-#: The request of prctl(2) that asks without changing anything.
-PR_GET_CHILD_SUBREAPER = 37
 
 
 @immutable
@@ -120,20 +116,10 @@ def disks() -> Iterator[Check]:
 
 
 def kernel() -> Iterator[Check]:
-    """Look for what keeps sandboxes from outliving their node: /proc and prctl."""
-    proc = Path("/proc/self/stat").exists()
-    yield Check("/proc", proc, "readable" if proc else "not available", "run on Linux, with /proc mounted")
-    try:
-        flag = ctypes.c_int()
-        works = ctypes.CDLL(None).prctl(PR_GET_CHILD_SUBREAPER, ctypes.byref(flag), 0, 0, 0) == 0
-    except (OSError, AttributeError):
-        works = False
-    yield Check(
-        "prctl",
-        works,
-        "works" if works else "refused",
-        "run on Linux 3.4 or newer, without a filter on prctl",
-    )
+    """Look for the features of Linux that a real cluster needs; the simulated one works without them."""
+    advice = "`superlearner lab` will use a simulated cluster; for a real one, use Linux, WSL2 or Binder"
+    for name, available in linux_features().items():
+        yield Check(name, available, "available" if available else "not available", advice, needed=False)
 
 
 def runtime() -> Iterator[Check]:
@@ -181,8 +167,9 @@ PROBES: tuple[Callable[[], Iterator[Check]], ...] = (
 
 
 def examine() -> list[Check]:
-    """Make every check, in order."""
-    return [check for probe in PROBES for check in probe()]
+    """Run the checks in order, without those of a real cluster's directories where no such cluster can start."""
+    skipped = () if all(linux_features().values()) else (disks, runtime)
+    return [check for probe in PROBES if probe not in skipped for check in probe()]
 
 
 @click.command()

@@ -8,7 +8,7 @@ import secrets
 import subprocess
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -16,6 +16,7 @@ import click
 
 from superlearner._util.install_command import install_command
 from superlearner._util.paths import local_path
+from superlearner._util.simulated_mode import SIMULATED_VARIABLE, linux_features, simulated_mode
 from superlearner.cli import cluster
 from superlearner.cli.cluster import end_and_keep, nodes_option, say_other_size
 from superlearner.cli.restore_report import RestoreReport
@@ -45,7 +46,14 @@ class LabFailed(SuperlearnerError):
     "--port", type=click.IntRange(1, 65535), default=8888, show_default=True, help="The first port to try."
 )
 @nodes_option
-def lab(folder: Path | None, port: int, nodes: list[str] | None, *, no_browser: bool) -> None:
+@click.option(
+    "--simulated",
+    is_flag=True,
+    help="Give each notebook a simulated cluster. The default where a real one cannot start, as on macOS and Windows.",
+)
+def lab(
+    folder: Path | None, port: int, nodes: list[str] | None, *, no_browser: bool, simulated: bool
+) -> None:
     """Open JupyterLab on your own copies of the notebooks, with a running cluster.
 
     The copies are in ~/superlearner. Missing notebooks are copied again and untouched ones are updated. A notebook
@@ -57,17 +65,37 @@ def lab(folder: Path | None, port: int, nodes: list[str] | None, *, no_browser: 
     """
     if importlib.util.find_spec("jupyterlab") is None:
         raise LabFailed(f"JupyterLab is not installed: run `{install_command('lab')}`.")
+    simulated = choose_simulated(nodes, requested=simulated or simulated_mode())
     root = notebooks(folder)
     try:
         # They start side by side. A lesson that connects before the cluster is ready waits for it.
         with (
             stops_cleanly(),
-            jupyterlab(root, port=port, browser=not no_browser) as server,
-            local_cluster(nodes),
+            jupyterlab(root, port=port, browser=not no_browser, simulated=simulated) as server,
+            nullcontext() if simulated else local_cluster(nodes),
         ):
             serve(server, root)
     except KeyboardInterrupt:
         click.echo("JupyterLab has stopped.", err=True)
+
+
+def choose_simulated(nodes: list[str] | None, *, requested: bool) -> bool:
+    """Return whether the notebooks get simulated clusters, and tell the user if they do."""
+    missing = [name for name, available in linux_features().items() if not available]
+    if requested:
+        click.echo("Each notebook gets its own simulated cluster.")
+    elif missing:
+        click.echo(
+            f"A real cluster cannot start here (no {', '.join(missing)}), so each notebook gets a simulated one; "
+            "for real processes, use Linux, WSL2 or Binder."
+        )
+    else:
+        return False
+    if nodes is not None:
+        click.echo(
+            "--nodes does not apply to simulated clusters: use sl.connect(nodes=...) in a notebook.", err=True
+        )
+    return True
 
 
 def notebooks(folder: Path | None) -> Path:
@@ -119,14 +147,14 @@ def local_cluster(nodes: list[str] | None, *, quiet: bool = False) -> Iterator[N
         end_and_keep(started)
 
 
-def arguments(root: Path, *, port: int, browser: bool) -> list[str]:
+def arguments(root: Path, *, port: int, browser: bool, simulated: bool = False) -> list[str]:
     """Return the settings of JupyterLab as flags, because an editable installation carries no settings files."""
     flags = [
         f"--ServerApp.root_dir={root}",
         "--ServerApp.ip=127.0.0.1",
         f"--ServerApp.port={port}",
         "--ServerApp.allow_unauthenticated_access=False",
-        "--ServerApp.jpserver_extensions=superlearner.arsenal.jupyter=True",
+        f"--ServerApp.jpserver_extensions=superlearner.arsenal.jupyter={not simulated}",
         "--ServerApp.log_level=INFO",
         f"--LabApp.default_url={first_page(root)}",
         f"--LabApp.app_settings_dir={_SETTINGS}",
@@ -137,7 +165,8 @@ def arguments(root: Path, *, port: int, browser: bool) -> list[str]:
     ]
     if not browser:
         flags.append("--no-browser")
-    if os.geteuid() == 0:  # Jupyter refuses root unless told; it listens on the loopback interface alone
+    # Jupyter refuses root without this flag; it listens on the loopback interface only.
+    if not hasattr(os, "geteuid") or os.geteuid() == 0:
         flags.append("--allow-root")
     return flags
 
@@ -155,10 +184,11 @@ class JupyterLab:
 
     process: subprocess.Popen[str]
     token: str
+    simulated: bool
 
 
 @contextmanager
-def jupyterlab(root: Path, *, port: int, browser: bool) -> Iterator[JupyterLab]:
+def jupyterlab(root: Path, *, port: int, browser: bool, simulated: bool = False) -> Iterator[JupyterLab]:
     """Start JupyterLab, and do not wait for it; it is gone after the block."""
     token = secrets.token_urlsafe(24)
     server = subprocess.Popen(
@@ -166,12 +196,11 @@ def jupyterlab(root: Path, *, port: int, browser: bool) -> Iterator[JupyterLab]:
             sys.executable,
             "-m",
             "superlearner.cli.server",
-            str(os.getpid()),
-            *arguments(root, port=port, browser=browser),
+            *arguments(root, port=port, browser=browser, simulated=simulated),
         ],
         # By the environment: a command line can be read by every user of the machine.
-        env=os.environ | {"JUPYTER_TOKEN": token},
-        stdin=subprocess.DEVNULL,
+        env=os.environ | {"JUPYTER_TOKEN": token} | ({SIMULATED_VARIABLE: "1"} if simulated else {}),
+        stdin=subprocess.PIPE,  # it stops when this closes, even if this process is killed
         stderr=subprocess.PIPE,
         text=True,
         errors="replace",
@@ -179,7 +208,7 @@ def jupyterlab(root: Path, *, port: int, browser: bool) -> Iterator[JupyterLab]:
         start_new_session=True,
     )
     try:
-        yield JupyterLab(server, token)
+        yield JupyterLab(server, token, simulated)
     finally:
         stop(server)
 
@@ -192,13 +221,13 @@ def serve(server: JupyterLab, root: Path) -> None:
     LabFailed
         It ended before it was ready, or with an error.
     """
-    listened = follow(server.process, f"{first_page(root)}?token={server.token}")
+    listened = follow(server.process, f"{first_page(root)}?token={server.token}", simulated=server.simulated)
     code = server.process.wait()
     if code != 0 or not listened:
         raise LabFailed(f"JupyterLab exited with code {code}.")
 
 
-def follow(server: subprocess.Popen[str], page: str) -> bool:
+def follow(server: subprocess.Popen[str], page: str, *, simulated: bool = False) -> bool:
     """Read the log until JupyterLab ends; print where `page` is once it listens, and pass on errors after that.
 
     What it says before it listens is only of interest when it never does. Returns whether it did.
@@ -209,12 +238,13 @@ def follow(server: subprocess.Popen[str], page: str) -> bool:
         if line.startswith(LISTENS):
             listens = True
             address = line.removeprefix(LISTENS).strip().rstrip("/")
-            click.echo(
-                f"JupyterLab: {address}{page}\n"
+            other_pages = (
                 "After opening that URL:\n"
                 f"  standalone dashboard: {address}/{PREFIX}/dashboard\n"
                 f"  operations: {address}/{PREFIX}/\n"
-                "Press Ctrl-C to stop."
+            )
+            click.echo(
+                f"JupyterLab: {address}{page}\n{'' if simulated else other_pages}Press Ctrl-C to stop."
             )
         elif not listens:
             said.append(line)
@@ -227,8 +257,9 @@ def follow(server: subprocess.Popen[str], page: str) -> bool:
 
 def stop(server: subprocess.Popen[str]) -> None:
     """Ask JupyterLab to end its kernels and itself, and see to it that it does."""
+    if server.stdin is not None:
+        server.stdin.close()
     if server.poll() is None:
-        server.terminate()
         try:
             server.wait(timeout=SHUTDOWN)
         except subprocess.TimeoutExpired:

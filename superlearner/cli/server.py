@@ -2,35 +2,55 @@
 
 from __future__ import annotations
 
-import ctypes
 import os
-import signal
 import socket
 import sys
+import threading
 from typing import Any
 
-#: The request of prctl(2) that asks for a signal when the parent ends.
-PR_SET_PDEATHSIG = 1
+from superlearner._util.simulated_mode import simulated_mode
+
 #: What stands before the address in the line that is written to stderr once JupyterLab listens there. (Its own
 #: log tells the address before that, so whoever goes there at once may be refused.)
 LISTENS = "superlearner: JupyterLab listens at "
 
 
 def main() -> None:
-    """Run JupyterLab with the arguments of the command line; the first one is the pid of the parent."""
-    parent = int(sys.argv.pop(1))
-    ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, int(signal.SIGTERM), 0, 0, 0)
-    if os.getppid() != parent:  # it ended before the signal was asked for
-        return
+    """Run JupyterLab with the arguments of the command line, until its standard input is closed."""
+    started: list[Any] = []
+    stop_with_parent(started)
     from jupyterlab.labapp import LabApp
 
     server = LabApp.initialize_server(argv=sys.argv[1:])
+    if simulated_mode():
+        server.web_app.settings["page_config_hook"] = without_dashboard
     hold_port(server)
     # Callbacks run in the order in which they were added, and binding the port is one of those before.
     server.io_loop.add_callback(
         lambda: print(f"{LISTENS}{server.connection_url}", file=sys.stderr, flush=True)
     )
+    server.io_loop.add_callback(started.append, server)
     server.start()
+
+
+def stop_with_parent(started: list[Any]) -> None:
+    """Stop the server in `started`, or exit if it has not started, once the parent closes our input or dies."""
+    pipe = os.dup(0)
+    with open(os.devnull, "rb") as nothing:  # noqa: PTH123
+        os.dup2(nothing.fileno(), 0)  # on Windows, a pending read of stdin can block the loading of libraries
+
+    def watch() -> None:
+        os.read(pipe, 1)
+        if not started:
+            os._exit(0)
+        started[0].io_loop.add_callback(started[0].stop)
+
+    threading.Thread(target=watch, name="superlearner-parent", daemon=True).start()
+
+
+def without_dashboard(_handler: Any, config: dict[str, Any]) -> dict[str, Any]:
+    """Hide the Cluster button: each kernel has its own simulated cluster, and the server has none to show."""
+    return config | {"disabledExtensions": [*config.get("disabledExtensions", ()), "superlearner:dashboard"]}
 
 
 def hold_port(server: Any) -> None:

@@ -435,7 +435,7 @@ def test_doctor_makes_a_runtime_directory_private(monkeypatch, tmp_path):
 
 
 def test_doctor_sees_the_memory_that_its_container_has_left(monkeypatch):
-    monkeypatch.setattr("distributed.system.MEMORY_LIMIT", 3 * 2**29)
+    monkeypatch.setattr("superlearner.cluster.dask_compat.helpers.MEMORY_LIMIT", 3 * 2**29)
     monkeypatch.setattr("superlearner.cluster.node.telemetry.container_memory", lambda: 2**30)
     assert findings()["free memory"].found == "512.0 MiB"
     assert not findings()["free memory"].ok

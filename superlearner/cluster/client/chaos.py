@@ -5,12 +5,12 @@ from __future__ import annotations
 import asyncio
 import inspect
 import random
-import signal
 from collections.abc import Callable, Coroutine, Generator, Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Concatenate, Self, cast
 
 from superlearner._util.call_mode import Async, HasMode, ModalMethod, Mode, P, awaitable_if_async
+from superlearner._util.signal_numbers import SIGKILL
 from superlearner.cluster.client.sandbox import Sandbox
 from superlearner.cluster.client.session import Session
 from superlearner.cluster.client.validation import check_names, split_target
@@ -119,7 +119,7 @@ class Chaos(HasMode[Mode]):
     @awaitable_if_async
     def kill_sandbox(self, id: str) -> int:
         """Kill the OS process of a sandbox with SIGKILL and return its pid; its node restarts it."""
-        return self._ask("signal_sandbox", sandbox=id, number=int(signal.SIGKILL))
+        return self._ask("signal_sandbox", sandbox=id, number=int(SIGKILL))
 
     @awaitable_if_async
     def kill_node(self, node: str) -> int:
@@ -128,7 +128,7 @@ class Chaos(HasMode[Mode]):
         Everything on the node dies with it, and the control plane restarts the sandboxes elsewhere. If a cut link
         hides the loss from the control plane, this returns without waiting for it.
         """
-        return self._ask("signal_node", node=node, number=int(signal.SIGKILL))
+        return self._ask("signal_node", node=node, number=int(SIGKILL))
 
     @awaitable_if_async
     def kill_scheduler(self) -> None:
@@ -304,7 +304,7 @@ class Chaos(HasMode[Mode]):
     async def _kill_scheduler(self) -> None:
         transport = self._session.transport
         with suppress(NoConnection):  # the scheduler dies before it can respond
-            await transport.ask_exempt("signal_scheduler", number=int(signal.SIGKILL))
+            await transport.ask_exempt("signal_scheduler", number=int(SIGKILL))
         await transport.ask("hello")  # waits for the new scheduler
 
     def _ask(self, verb: str, **kwargs: Any) -> Any:

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import asyncio
 import itertools
-import signal
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Protocol
 
+from superlearner._util.signal_numbers import SIGCONT, SIGSTOP
 from superlearner.cluster.control.link_rules import LinkedCluster, LinkRulePublisher
 from superlearner.cluster.control.protocols import EventSink, NodeLauncher
 from superlearner.cluster.control.snapshot_publisher import SnapshotPublisher
@@ -214,7 +214,7 @@ class FaultControl:
         launcher = self._plane.launcher
 
         async def resume() -> None:
-            launcher.signal(node, signal.SIGCONT)
+            launcher.signal(node, SIGCONT)
             await self._publish(waking=node)  # the node may have missed rules while it was frozen
 
         active.undo = resume
@@ -233,11 +233,11 @@ class FaultControl:
 
         async def resume() -> None:
             with suppress(NoConnection):  # the sandbox has ended
-                await self.signal_sandbox(address, sandbox, epoch, signal.SIGCONT)
+                await self.signal_sandbox(address, sandbox, epoch, SIGCONT)
 
         active.undo = resume
         try:
-            await self.signal_sandbox(address, sandbox, epoch, signal.SIGSTOP)
+            await self.signal_sandbox(address, sandbox, epoch, SIGSTOP)
         except NoConnection:
             await self.revert(active.record.id)
             raise

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import signal
 from collections import deque
 from collections.abc import Callable, Coroutine, Iterable, Mapping
 from contextlib import suppress
@@ -16,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 import msgpack
 
 from superlearner import setting
+from superlearner._util.signal_numbers import SIGKILL, signal_name
 from superlearner.cluster.control.actor_collector import ActorCollector, ActorOwner
 from superlearner.cluster.control.alert_monitor import AlertMonitor
 from superlearner.cluster.control.application_versions import ApplicationVersions
@@ -574,7 +574,7 @@ class Requests:
         self._note_fault(number, node=node, pid=pid)
         await self._plane.faults.signal_node(node, number)
         while (
-            number == signal.SIGKILL
+            number == SIGKILL
             and not self._plane.faults.rules.hides(node)
             and (facts := self._plane.known.get(node)) is not None  # else it has ended, and counts no more
             and facts["up"]
@@ -686,7 +686,7 @@ class Requests:
         self, number: int, *, node: str | None, pid: int | None, sandbox: str | None = None
     ) -> None:
         """Record a fault before it acts."""
-        detail = {"signal": signal.Signals(number).name, "pid": pid}
+        detail = {"signal": signal_name(number), "pid": pid}
         cause = self._plane.new_cause("chaos")
         self._plane.record(
             Event(

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-import signal
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+from superlearner._util.signal_numbers import SIGKILL
 from superlearner.core.control.instructions import StartInstance
 from superlearner.sandbox.instance.lifecycle import Instance
 from superlearner.sandbox.protocol.statuses import REFUSED, call_timeout, was_executed
@@ -37,7 +37,7 @@ class SandboxActor(Instance):
         if host is None or host.ended.done():
             return
         host.signal(number)
-        if number == signal.SIGKILL:
+        if number == SIGKILL:
             await asyncio.wait([host.ended])
 
     async def start(self) -> dict[str, Any]:

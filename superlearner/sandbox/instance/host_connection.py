@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import signal
 import socket
 from collections.abc import Callable, Mapping
 from dataclasses import asdict
 from typing import Any, Protocol
 
 from superlearner._util.clocks import unix_time
+from superlearner._util.signal_numbers import SIGKILL
 from superlearner.core.durability.checkpoints import CheckpointVersion, LargeState
 from superlearner.core.durability.overdue_changes import OverdueChanges
 from superlearner.core.history import Event
@@ -79,7 +79,7 @@ class HostCallbacks(Protocol):
 
 
 #: Exit codes with an external cause: unknown, SIGKILL, an expired lease, a lost instance.
-_EXTERNAL_EXITS = frozenset({None, -signal.SIGKILL, EXIT_FENCED, EXIT_ORPHANED})
+_EXTERNAL_EXITS = frozenset({None, -SIGKILL, EXIT_FENCED, EXIT_ORPHANED})
 
 
 def _send_now(sock: socket.socket, data: bytes) -> int:
@@ -256,7 +256,7 @@ class HostConnection:
             # Until `exited` is done, the pid still belongs to the host.
             if not self._process.exited.done():
                 with contextlib.suppress(ProcessLookupError):
-                    self._process.signal(signal.SIGKILL)
+                    self._process.signal(SIGKILL)
 
     async def _wait_for_end(self) -> Any:
         status = await asyncio.shield(self._process.exited)
@@ -399,7 +399,7 @@ class HostConnection:
         else:
             self._lingered = True
             with contextlib.suppress(ProcessLookupError):
-                self._process.signal(signal.SIGKILL)
+                self._process.signal(SIGKILL)
 
     # -- Health
 

@@ -21,18 +21,18 @@ from __future__ import annotations
 
 import errno
 import math
-import os
-import signal
+import mmap
 import sys
 import threading
 
 from superlearner._util.immutable import immutable
+from superlearner._util.signal_numbers import SIGKILL, SIGUSR2, SIGXCPU, signal_name
 from superlearner.core.spec import Resources
 from superlearner.sandbox.host.audit_hook import install_audit_hook
 from superlearner.sandbox.spawn.usage import Usage, private_memory
 
 #: The signal at which a host writes what keeps it from responding.
-SHOW_BLOCKING = signal.SIGUSR2
+SHOW_BLOCKING = SIGUSR2
 #: Exit code of a host whose own code ran out of memory.
 EXIT_MEMORY = 213
 #: Exit code of a host whose instance is gone.
@@ -43,7 +43,7 @@ EXIT_FENCED = 215
 EXIT_BROKEN = 70
 #: Stack size of threads in a host with a memory limit: all of glibc's 8 MiB would count for ``RLIMIT_DATA``.
 THREAD_STACK = 2**20
-_PAGE = os.sysconf("SC_PAGE_SIZE")
+_PAGE = mmap.PAGESIZE
 #: Seconds that the kernel has to enforce the CPU time limit of the host itself.
 _CPU_GRACE = 0.5
 
@@ -103,7 +103,7 @@ def name_exit(status: ExitStatus, limits: Resources) -> str:
 
     >>> name_exit(ExitStatus(-9), Resources()), name_exit(ExitStatus(3), Resources())
     ('killed (SIGKILL)', 'exit code 3')
-    >>> name_exit(ExitStatus(-signal.SIGXCPU, cpu_time=2.0), Resources(cpu_time=2))
+    >>> name_exit(ExitStatus(-SIGXCPU, cpu_time=2.0), Resources(cpu_time=2))
     'CPU time limit 2 s'
     """
     code = status.code
@@ -121,10 +121,10 @@ def name_exit(status: ExitStatus, limits: Resources) -> str:
         return f"exit code {code}"
     cpu_time = limits.cpu_time
     used_up = cpu_time is not None and status.cpu_time >= math.ceil(cpu_time) - 0.05
-    if -code == signal.SIGXCPU or (-code == signal.SIGKILL and used_up):
+    if -code == SIGXCPU or (-code == SIGKILL and used_up):
         return f"CPU time limit {cpu_time:g} s" if cpu_time is not None else "killed (SIGXCPU)"
     try:
-        return f"killed ({signal.Signals(-code).name})"
+        return f"killed ({signal_name(-code)})"
     except ValueError:
         return f"killed (signal {-code})"
 

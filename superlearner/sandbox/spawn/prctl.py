@@ -13,7 +13,8 @@ PR_SET_NAME = 15
 #: Whether this process adopts orphans among its descendants.
 PR_SET_CHILD_SUBREAPER = 36
 
-_libc = ctypes.CDLL(None)
+if sys.platform == "linux":
+    _libc = ctypes.CDLL(None)
 
 
 def prctl(option: int, argument: Any) -> None:

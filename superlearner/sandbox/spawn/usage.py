@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import contextlib
+import mmap
 import os
 import sys
 
 from superlearner._util.immutable import immutable
 
-PAGE = os.sysconf("SC_PAGE_SIZE")
-_TICKS = os.sysconf("SC_CLK_TCK")
+PAGE = mmap.PAGESIZE
+_TICKS = os.sysconf("SC_CLK_TCK") if hasattr(os, "sysconf") else 100
 #: A shorter answer of ``/proc`` is a whole one: nothing that is read here has entries of this size.
 _FULL = PAGE // 2
 #: Maximum number of processes and threads counted: a fork bomb must not keep its node busy.

@@ -55,6 +55,8 @@ class DryRun:
         main = sys.modules["__main__"] = ModuleType("__main__")
         vars(main)["display"] = print
         for cell in self._cells:
+            if "needs-real" in cell.tags:
+                continue
             place = f"{self._lesson.name}/lesson.md:{cell.line}"
             self._step(place)
             # Markers and starters are comments, so the text as written is the solved cell, line by line.

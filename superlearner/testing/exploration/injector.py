@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-import signal
 from collections.abc import Coroutine
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from superlearner import setting
+from superlearner._util.signal_numbers import SIGKILL
 from superlearner.core.checking.fault_plans import Fault
 from superlearner.core.history import Event
 from superlearner.errors import SuperlearnerError
@@ -67,7 +67,7 @@ class Injector:
             case "kill_sandbox":
                 host = self._serving()[target]
                 self._record({"signal": "SIGKILL", "pid": host.pid}, node=host.node, sandbox=target)
-                self._world.hosts[host].signal(signal.SIGKILL)
+                self._world.hosts[host].signal(SIGKILL)
             case "migrate":
                 self._start(self._plane.requests.move(target, "auto"))
             case "slow_replication":
@@ -117,7 +117,7 @@ class Injector:
     async def _impair(self, kind: str, node: str) -> None:
         try:
             if kind == "kill_node":
-                await self._plane.requests.signal_node(node, signal.SIGKILL)
+                await self._plane.requests.signal_node(node, SIGKILL)
             else:
                 await self._isolate(kind, node)
             await self._recovered()

@@ -1,7 +1,8 @@
-"""`superlearner.connect` in a browser, where no other cluster can exist."""
+"""`superlearner.connect` in simulated mode: in a browser, or under ``superlearner lab --simulated``."""
 
 from __future__ import annotations
 
+import sys
 from typing import Any
 
 from superlearner.cluster.client.manager import Manager
@@ -15,6 +16,12 @@ from superlearner.testing.virtual.runaway_handlers import stop_endless_handlers
 Cluster = VirtualCluster
 #: The cluster of this interpreter.
 _running: list[VirtualCluster] = []
+_IN_BROWSER = sys.platform == "emscripten"
+#: The notebooks of the static site have a first cell that says this.
+_NOTICE = (
+    "This cluster is simulated, even where the text says real: its nodes, OS processes and network exist only in this "
+    "kernel, and follow the rules of a real cluster."
+)
 
 
 def connect(
@@ -25,14 +32,17 @@ def connect(
     Raises
     ------
     Unsupported
-        A cluster elsewhere was asked for, which a browser cannot reach.
+        A cluster elsewhere was asked for, which simulated mode cannot reach.
     """
     if target is not None or any(value is not None for value in others.values()):
         raise Unsupported(
-            "In a browser there is only the simulated cluster: write superlearner.connect(). Nothing was done."
+            f"In {'a browser' if _IN_BROWSER else 'simulated mode'} there is only the simulated cluster: write "
+            "superlearner.connect(). Nothing was done."
         )
     stop_endless_handlers()
     interrupt_cells()
     if not _running or _running[0].closed:
         _running[:] = [VirtualCluster(3 if nodes is None else nodes, live=True)]
+        if not _IN_BROWSER:
+            print(_NOTICE)  # noqa: T201 - for the learner, below the cell
     return _running[0].awaited() if asynchronous else _running[0]

@@ -5,11 +5,11 @@ from __future__ import annotations
 import asyncio
 import io
 import os
-import signal
 from collections.abc import Callable, Mapping
 from typing import Any, NoReturn
 
 from superlearner._util.immutable import immutable
+from superlearner._util.signal_numbers import SIGCONT, SIGKILL, SIGSTOP
 from superlearner.sandbox.host.main import Host
 from superlearner.sandbox.instance.output import Output
 from superlearner.sandbox.spawn.forkserver import ForkServer, HostProcess
@@ -67,9 +67,9 @@ class HostedProcess(HostProcess):
         """Kill, stop or continue it."""
         if not self.process.alive:
             raise ProcessLookupError
-        if number == signal.SIGSTOP:
+        if number == SIGSTOP:
             self.process.freeze()
-        elif number == signal.SIGCONT:
+        elif number == SIGCONT:
             self.process.thaw()
         elif number != SHOW_BLOCKING:  # what blocks it is in sight, in this process
             self.end(-number)
@@ -121,7 +121,7 @@ class HostedForkServer(ForkServer):
     async def close(self) -> None:
         """End all hosts."""
         for host in list(self._running.values()):
-            host.end(-signal.SIGKILL)
+            host.end(-SIGKILL)
 
     async def host(self) -> HostProcess:
         """Start a host that belongs to no sandbox yet."""
@@ -167,7 +167,7 @@ class HostedForkServer(ForkServer):
     async def kill_group(self, pid: int) -> None:
         """Kill a host."""
         if pid in self._running:
-            self._running[pid].end(-signal.SIGKILL)
+            self._running[pid].end(-SIGKILL)
 
     async def prepare(self, load: bytes) -> None:
         """Do nothing: simulated hosts start at once."""

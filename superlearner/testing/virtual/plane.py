@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import pickle
-import signal
 from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
 from typing import Any
 
 from superlearner import setting
+from superlearner._util.signal_numbers import SIGCONT, SIGSTOP
 from superlearner.cluster.control.driver import ControlDriver
 from superlearner.cluster.control.requests import Requests
 from superlearner.cluster.node.agent import REPORT_OP, START_OP
@@ -164,16 +164,16 @@ class Nodes:
     def signal(self, name: str, number: int) -> None:
         """Kill, stop or continue a node's process."""
         process = self._processes[name]
-        if number == signal.SIGSTOP:
+        if number == SIGSTOP:
             process.freeze()
-        elif number == signal.SIGCONT:
+        elif number == SIGCONT:
             process.thaw()
         else:
             process.die()
 
     async def pause(self, name: str) -> None:
         """Freeze a node."""
-        self.signal(name, signal.SIGSTOP)
+        self.signal(name, SIGSTOP)
 
     def when_ended(self, name: str, then: Callable[[], object]) -> None:
         """Call a function when the present process of a node ends."""

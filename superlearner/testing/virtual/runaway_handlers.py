@@ -104,7 +104,7 @@ def _jumped(code: CodeType, _from: int, _to: int) -> Any:
         return _monitoring.DISABLE
     if busy_for() > LIMIT:
         raise TimeoutError(
-            f"{code.co_qualname} was stopped after {LIMIT:g} s: it has a loop that does not end. In this page all else "
-            "waits for a handler; on a real cluster only its own process would."
+            f"{code.co_qualname} was stopped after {LIMIT:g} s: it has a loop that does not end. In a simulation "
+            "all else waits for a handler; on a real cluster only its own process would."
         )
     return None

@@ -16,6 +16,7 @@ from typing import Any
 
 import ipywidgets
 
+from superlearner._util.simulated_mode import simulated_mode
 from superlearner.errors import InvalidSpec, Unsupported
 from superlearner.sandbox.pickling.payload import cut
 from superlearner.views.panels.chart import Chart
@@ -77,7 +78,7 @@ class Sweep(Panel):
             )
         if real and callable(run):
             _require_cluster_parameter(run)
-        self._run, self._real = run, real and not in_browser()
+        self._run, self._real = run, real and not simulated_mode()
         self._controls = Controls(run, controls, labels)
         self._time_label = labels.get("time", "time (s)")
         #: The widget of each parameter; setting its ``value`` measures a point.
@@ -107,14 +108,14 @@ class Sweep(Panel):
         self._cancel = self._button("Cancel", self.cancel)
         self._replay = self._button("Replay", lambda: self._show_replay(self.replay is None))
         self._repeat = self._button("Repeat on a real cluster", self._on_repeat)
-        if real or in_browser() or not takes_cluster(run):
+        if real or simulated_mode() or not takes_cluster(run):
             self._repeat.layout.display = "none"
         self._progress = ipywidgets.FloatProgress(max=1)
         self._status, self._output, self._below = ipywidgets.HTML(), ipywidgets.HTML(), ipywidgets.VBox()
         actions = row(*self.buttons.values(), self._progress, self._status)
         title = (inspect.getdoc(run.func if isinstance(run, partial) else run) or "Sweep").splitlines()[0]
-        if real and in_browser():
-            title += " (Simulated: a browser cannot run the real cluster that this measurement needs.)"
+        if real and simulated_mode():
+            title += " (Simulated: the real cluster that this measurement needs is not available here.)"
         super().__init__(
             title, [row(*self.controls.values()), actions, self._output, self.chart, self._below]
         )
@@ -142,8 +143,10 @@ class Sweep(Panel):
 
         Parameters that are not given have the values of their controls. With `real` it uses a real cluster.
         """
-        if real and in_browser():
-            raise Unsupported("A browser cannot run a real cluster; nothing was measured. Remove real=True.")
+        if real and simulated_mode():
+            raise Unsupported(
+                "A real cluster is not available in simulated mode; nothing was measured. Remove real=True."
+            )
         if real:
             _require_cluster_parameter(self._run)
         return self._measure_now(self._measurement(self._controls.values(**parameters), real)).metrics
