@@ -14,6 +14,7 @@ There is no process 'shop/counter'. Check the names in tree() or processes().
 from __future__ import annotations
 
 import dataclasses
+import errno
 import os
 import string
 from collections.abc import Iterable
@@ -485,7 +486,21 @@ class SandboxFailed(SuperlearnerError):
     #: Its last exit reason.
     reason: Any = None
 
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        if isinstance(self.reason, str) and NOT_RESTORED in self.reason:
+            self.advice = (
+                "If the cause is temporary, call restart(). Otherwise call restore(epoch, seq) with an older entry of "
+                "checkpoints(), or reset() to start from scratch."
+            )
+            self.plain_advice = (
+                "If the cause is temporary, restart it. Otherwise restore an older checkpoint, or reset it to start "
+                "from scratch."
+            )
 
+
+#: Part of the exit reason of a sandbox whose checkpoint does not load.
+NOT_RESTORED = "could not be restored"
 #: The prefix of the exit reason of a durable sandbox that cannot find its acknowledged state.
 STATE_LOST = "its state is lost"
 
@@ -802,11 +817,17 @@ class DrainFailed(SuperlearnerError):
             )
 
 
-#: The advice for an object that cannot be pickled as a whole.
-LEAVE_OUT = (
-    "Locks, connections and open files cannot be saved: exclude them in __getstate__, and recreate them in "
-    "__setstate__."
-)
+def unsaved_advice(reason: Any) -> str:
+    """Return what to do about a state that cannot be saved for this reason."""
+    if "(loading " in str(reason):
+        return (
+            "That value can be pickled but not unpickled: store plain data instead, such as an exception's message, "
+            "or give its class a __reduce__."
+        )
+    return (
+        "Locks, connections and open files cannot be saved: exclude them in __getstate__, and recreate them in "
+        "__setstate__."
+    )
 
 
 @with_fields
@@ -831,8 +852,8 @@ class NotDurable(SuperlearnerError):
     template = "The reply from {target!q} is not durable: {reason!s}."
     definite = False
     advice = (
-        "The request was executed, but its effect is lost if the sandbox's node fails before the next checkpoint. "
-        "Check the state, or retry the call with the same request_id, if it had one."
+        "The request was executed, but its effect is lost if the sandbox restarts before a checkpoint succeeds. "
+        "Until then, other calls fail too, including reads. Afterwards, a retry with the same request_id is safe."
     )
 
     #: The sandbox or process that was called.
@@ -844,10 +865,16 @@ class NotDurable(SuperlearnerError):
         super().__post_init__()
         reason = str(self.reason)
         if "cannot be saved" in reason:
-            self.advice = f"{self.advice} {LEAVE_OUT}"
+            self.advice += (
+                " Make a call that removes the value, or restart the sandbox from its last checkpoint. "
+                + unsaved_advice(reason)
+            )
+        elif any(f"[Errno {code}]" in reason for code in (errno.ENOSPC, errno.EDQUOT)):
+            self.advice += " Checkpoints resume as soon as space is available where this write failed."
         elif "could not be written" in reason:
-            self.advice = (
-                f"{self.advice} Checkpoints resume as soon as space is available where this write failed."
+            self.advice += (
+                " Check that this directory exists, is mounted and is writable; checkpoints then resume "
+                "automatically."
             )
 
 

@@ -82,6 +82,10 @@ class Kernel:
         self.dropped_children: dict[tuple[Any, ...], Any] = {}
         #: Called with a server whose state is lost because it will restart from `init`.
         self.on_reset: Callable[[Process], None] | None = None
+        #: Called with the servers that a reload has stopped although they had a state.
+        self.on_dropped: Callable[[list[Process]], None] | None = None
+        #: Takes a checkpoint, and calls its argument when an exit of the application no longer loses it.
+        self.save_then: Callable[[Callable[[], None]], None] | None = None
         #: What a snapshot holds of the processes that reloads have ended, for a roll-back.
         self.ended: dict[str, dict[tuple[Any, ...], Any]] = {"states": {}, "children": {}, "options": {}}
         #: Classes whose use of ``self`` has been reported; see `AttributeCheck`.

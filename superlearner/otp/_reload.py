@@ -25,7 +25,7 @@ from superlearner.otp._kernel import label
 from superlearner.otp._process import Process, discard, is_async
 from superlearner.otp._server import ServerProcess, is_invalid_state, shortened
 from superlearner.otp._supervision import SupervisorProcess, SupervisorRequest
-from superlearner.otp.application import APPLICATION_ERRORS, as_application
+from superlearner.otp.application import APPLICATION_ERRORS, as_application, bare_class
 from superlearner.otp.genserver import GenServer
 from superlearner.otp.messages import Ignore, NoReply, Stop, exit_reason, find_error, one_line
 from superlearner.otp.supervisor import Supervisor
@@ -52,6 +52,8 @@ async def reload(
     """
     plan = _ReloadPlan()
     await _plan_changes(plan, root, app)
+    if not crossed:
+        _check_options(plan, app)
     converted = await _find_converted(root, crossed)
     _check_returns(plan, converted)
     ended = ", ".join(label(process) for process in plan.ending if isinstance(process, ServerProcess))
@@ -75,6 +77,9 @@ async def reload(
                 with suppress(NoProcess, ProcessDied):
                     await _ask(supervisor, SupervisorRequest("prune"))
     root.kernel.record("application_reloaded", root, reason=reason, detail={"changed": changed})
+    dropped: list[Process] = [p for p in plan.ending if isinstance(p, ServerProcess) and p.state is not None]
+    if dropped and root.kernel.on_dropped is not None:
+        root.kernel.on_dropped(dropped)
 
 
 async def _plan_changes(
@@ -101,6 +106,28 @@ async def _plan_changes(
                     f"The child {key!r} is a GenServer and cannot become something else: give it a different id."
                 )
             plan.servers.append((process, new))
+
+
+def _check_options(plan: _ReloadPlan, app: SupervisorSpec) -> None:
+    """Refuse a bare class if its default options would replace a server's ``recover=True`` or registered name."""
+    if (cls := bare_class(app)) is None:
+        return
+    kept = [process for process, _ in plan.servers]
+    for process in (*kept, *plan.ending):
+        if not isinstance(process, ServerProcess):
+            continue
+        spec = process.spec
+        if spec.recover or (process in kept and spec.name not in (None, cls.__name__)):
+            options = ", ".join(
+                f"{name}={value!r}"
+                for name in ("id", "name", "recover")
+                if (value := getattr(spec, name)) or name == "id"
+            )
+            refused = ReloadFailed(
+                process.id, f"the class {cls.__name__} alone would drop its options {options}"
+            )
+            refused.advice += f" Reload the whole application, with child({cls.__name__}, ..., {options})."
+            raise refused
 
 
 def _is_added(supervisor: SupervisorProcess, key: Hashable) -> bool:
@@ -285,7 +312,22 @@ async def _apply(root: SupervisorProcess, plan: _ReloadPlan, undo: list[Callable
                 await _ask(supervisor, SupervisorRequest("prune"))
         if isinstance(error, ReloadFailed) or not isinstance(error, Exception):
             raise
-        raise ReloadFailed(root.id, getattr(error, "reason", error)) from find_error(error)
+        raise _explain(root, getattr(error, "reason", error)) from find_error(error)
+
+
+def _explain(root: SupervisorProcess, reason: Any) -> ReloadFailed:
+    """Return the error for a reload whose new children did not start."""
+    match reason:
+        case (str("already_started"), pid) if (holder := root.kernel.processes.get(pid)) is not None:
+            failed = ReloadFailed(
+                root.id,
+                f"a new child has the name {label(holder)!r}, which the child {holder.id!r} already has",
+            )
+            failed.advice += (
+                f" To keep that child's state, keep id={holder.id!r}; otherwise use another name."
+            )
+            return failed
+    return ReloadFailed(root.id, reason)
 
 
 def _check_alive(servers: list[tuple[ServerProcess, Any]]) -> None:

@@ -291,11 +291,29 @@ class ServerProcess(Process):
             case Stop(reason=reason, reply=reply, state=state):
                 if state is not ABSENT:
                     self.state = state
-                self._end(reason, None if reply is ABSENT else partial(self.kernel.reply, sender, reply))
+                if reply is ABSENT:
+                    self._end(reason)
+                else:
+                    self._reply_and_end(reason, partial(self.kernel.reply, sender, reply))
                 return False
             case _:
                 self._bad_return("handle_call", result, _ANSWER, request)
                 return False
+
+    def _reply_and_end(self, reason: Any, reply: Callable[[], None]) -> None:
+        """Handle ``Stop(reply=...)``. If the sandbox will restart from a checkpoint, save this call's effect first."""
+        save_then = self.kernel.save_then
+        if save_then is None or not (self.recovers and self._loses_state(reason)):
+            self._end(reason, reply)
+            return
+
+        def end() -> None:
+            if not self.dead:
+                self._end(reason)
+
+        reply()
+        # In the next iteration, when the reply has been passed on. The mailbox is not read meanwhile.
+        self.loop.call_soon(save_then, partial(self.context.run, end))
 
     def _next_state(self, message: Any, result: Any) -> bool:
         if result.__class__ is Stop:

@@ -8,7 +8,7 @@ import pickle
 import sys
 import traceback
 from collections.abc import Mapping
-from dataclasses import field
+from dataclasses import field, replace
 from typing import Any
 
 from superlearner._util.immutable import immutable
@@ -112,6 +112,18 @@ def as_application(obj: Any) -> SupervisorSpec:
     if isinstance(obj, ChildSpec):
         return supervisor([obj], id="root")
     raise InvalidSpec(_explain_invalid(obj))
+
+
+def bare_class(app: SupervisorSpec) -> type | None:
+    """Return the class if `app` is what a class alone stands for: one child with default options.
+
+    >>> bare_class(as_application(GenServer)).__name__, bare_class(supervisor([GenServer]))
+    ('GenServer', None)
+    """
+    match app.children:
+        case (ChildSpec(start=type() as cls) as only,) if app.id == "root" and is_behaviour(cls):
+            return cls if replace(only, args=()) == child(cls, name=cls.__name__) else None
+    return None
 
 
 def _explain_invalid(obj: Any) -> str:

@@ -305,7 +305,7 @@ def test_what_cannot_be_written_is_not_durable(tmp_path):
         with pytest.raises(NotDurable, match="could not be written") as caught:
             box.call("ledger", ("note", "sold"), request_id="order-1")
         assert not caught.value.definite
-        assert "as soon as space is available" in caught.value.advice
+        assert "Check that this directory exists" in caught.value.advice
         assert "__getstate__" not in caught.value.advice
         folder.unlink()
         (tmp_path / "elsewhere").rename(folder)

@@ -14,7 +14,7 @@ from pathlib import Path
 import psutil
 import pytest
 from cluster_kit import awaiting, run
-from power_cut import wait_synced, wait_until
+from power_cut import cut_power, wait_synced, wait_until
 
 import superlearner as sl
 from superlearner.cluster.control.registry_files import RegistryFiles
@@ -22,6 +22,8 @@ from superlearner.cluster.node import checkpoint_writer
 from superlearner.cluster.storage import state_dir
 from superlearner.cluster.storage.checkpoint_files import CheckpointFiles
 from superlearner.cluster.storage.connection_file import find_connection
+from superlearner.cluster.storage.file_format import checkpoint_name, stored_versions
+from superlearner.cluster.storage.staged_files import StagedFiles
 from superlearner.cluster.storage.state_dir import StateDirectory
 from superlearner.core.control.saved_registry import KeptGroup, KeptSandbox
 from superlearner.core.durability.checkpoints import CheckpointVersion, TornCheckpoint, choose
@@ -268,6 +270,47 @@ def test_start_reports_what_it_really_restored(own_cluster):
     assert "initial state" in lines["Lost state: empty"]
 
 
+def kill_cluster():
+    guardian = psutil.Process(find_connection().pid)
+    processes = [guardian, *guardian.children(recursive=True)]
+    for stop in (psutil.Process.suspend, psutil.Process.kill):  # none may react to the death of another
+        for process in processes:
+            with suppress(psutil.NoSuchProcess):
+                stop(process)
+    psutil.wait_procs(processes, timeout=5)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("unsynced", ["torn", "missing"])
+def test_start_and_an_alert_report_the_state_lost_in_a_power_cut(own_cluster, unsynced):
+    policies, files = {"reply": REPLY, "fsync": FSYNC}, CheckpointFiles(own_cluster)
+    with sl.connect(nodes=1) as cluster:
+        boxes = [cluster.create_sandbox(id, COUNTER, checkpoint=one) for id, one in policies.items()]
+        count = max(box.call("Counter", "increment", 60) for box in boxes)
+        for _ in range(2):  # a sync has only just finished, so the next one is seconds away
+            wait_synced(own_cluster, "reply")
+            count = max(box.call("Counter", "increment", 60) for box in boxes)
+        kill_cluster()
+    synced = files.last_synced("reply")
+    if "reply" not in cut_power(own_cluster):
+        pytest.skip("the last checkpoint was synced before the cluster could be killed")
+    if unsynced == "missing":
+        folder = own_cluster / "sandboxes" / "reply"
+        for version in stored_versions(folder):
+            if version > synced:
+                (folder / checkpoint_name(version)).unlink()
+    running = StagedFiles()
+    running.write(own_cluster / "running", f"{os.uname().nodename} another-boot".encode())
+    running.flush()
+
+    started = cli("start", "--nodes", "1")
+    assert [line.split()[2] for line in started.stderr.splitlines() if "Lost state:" in line] == ["reply"]
+    with sl.connect() as cluster:
+        after = {id: cluster.call(f"{id}/Counter", "increment", timeout=60) - 1 for id in policies}
+        assert after == {"reply": count - 1, "fsync": count}
+        wait_until(lambda: [a.sandbox for a in cluster.alerts() if a.rule == "lost_state"] == ["reply"])
+
+
 @pytest.mark.slow
 def test_a_power_cut_on_ext4(tmp_path, own_cluster):
     image, mount = tmp_path / "disk", tmp_path / "mount"
@@ -307,10 +350,7 @@ def cut_power_on_ext4(image, mount, state):
                 assert [box.call("Counter", "increment", 60) for box in boxes] == [number, number]
                 if number == 20:
                     wait_synced(state, "reply")
-        guardian = psutil.Process(find_connection().pid)
-        for process in [guardian, *guardian.children(recursive=True)]:
-            with suppress(psutil.NoSuchProcess):
-                process.kill()
+        kill_cluster()
         subprocess.run(["cp", "--sparse=always", image, f"{image}-cut"], check=True)
     with mounted(f"{image}-cut", mount):
         report = json.loads(cli("start", "--nodes", "2", "--json").stdout)

@@ -390,8 +390,9 @@ ERRORS = [
         False,
         "The reply from 'shop/countr' is not durable: no money.",
         (
-            "The request was executed, but its effect is lost if the sandbox's node fails before the next "
-            "checkpoint. Check the state, or retry the call with the same request_id, if it had one."
+            "The request was executed, but its effect is lost if the sandbox restarts before a checkpoint "
+            "succeeds. Until then, other calls fail too, including reads. Afterwards, a retry with the same "
+            "request_id is safe."
         ),
     ),
     (

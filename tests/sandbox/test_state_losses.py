@@ -3,13 +3,18 @@
 from __future__ import annotations
 
 import asyncio
+import errno
+import os
+import tempfile
 import threading
+import time
 from contextlib import suppress
 
 import pytest
 
 import superlearner as sl
-from superlearner.errors import InvalidSpec, MoveFailed, ProcessDied
+from superlearner.core.health.state_loss import risk_of
+from superlearner.errors import InvalidSpec, MoveFailed, NotDurable, ProcessDied, ReloadFailed, SandboxFailed
 from superlearner.otp import Exit, GenServer, Reply, Runtime, Stop, child, monitor, supervisor
 from superlearner.testing import VirtualCluster
 
@@ -92,6 +97,89 @@ def test_the_call_that_crashes_has_an_unknown_outcome(cluster):
     with pytest.raises(ProcessDied, match="half done") as raised:
         shop.call("hall", "crash")
     assert not raised.value.definite
+
+
+@pytest.mark.parametrize("request_id", [None, "a"])
+def test_the_call_that_crashes_gets_the_exception_as_its_cause(cluster, request_id):
+    shop = cluster.create_sandbox("shop", app(), checkpoint=REPLY)
+    with pytest.raises(ProcessDied) as raised:
+        shop.call("hall", "crash", 60, request_id=request_id)
+    assert repr(raised.value.__cause__) == "ValueError('half done')"
+
+
+class Till(GenServer):
+    def init(self):
+        return 0
+
+    def handle_call(self, request, sender, state):
+        if request == "close":
+            return Stop("normal", reply="bye", state=state + 10)
+        if request == "crash later":
+            return Reply("ok", state + 100, continue_="crash")
+        return Reply(state + 1, state + 1)
+
+    def handle_continue(self, value, state):
+        raise ValueError("too late")
+
+
+class AsyncTill(Till):
+    async def handle_call(self, request, sender, state):
+        await asyncio.sleep(0.01)
+        return super().handle_call(request, sender, state)
+
+
+@pytest.mark.parametrize("request_id", [None, "a"])
+@pytest.mark.parametrize(("cls", "durability"), [(Till, "reply"), (AsyncTill, "reply"), (Till, "interval")])
+def test_a_stop_with_a_reply_delivers_it_and_keeps_the_state(cluster, cls, durability, request_id):
+    till = child(cls, name="till", recover=True)
+    shop = cluster.create_sandbox("shop", till, checkpoint=sl.Checkpoint(durability=durability))
+    assert shop.call("till", "sell") == 1
+    assert shop.call("till", "close", request_id=request_id) == "bye"
+    cluster.sleep(3)
+    if request_id:
+        assert shop.call("till", "close", request_id=request_id) == "bye"
+    assert shop.call("till", "sell") == 12
+    assert len(cluster.events(kind="host_exited")) == 1
+
+
+def test_a_request_that_crashes_after_its_reply_is_tried_three_times(cluster):
+    shop = cluster.create_sandbox("shop", child(Till, name="till", recover=True), checkpoint=REPLY)
+    with pytest.raises(ProcessDied, match="too late"):
+        shop.call("till", "crash later", 60, request_id="a")
+    assert shop.call("till", "sell", 60) == 1
+    assert len(cluster.events(kind="host_exited")) == 3
+
+
+@pytest.mark.parametrize(
+    "options",
+    [{"name": "till"}, {"name": "Till", "recover": True}, {"id": "t", "name": "t", "recover": True}],
+)
+def test_reloading_a_bare_class_does_not_drop_the_options_of_its_child(cluster, options):
+    shop = cluster.create_sandbox("shop", supervisor([child(Till, **options)]), checkpoint=REPLY)
+    shop.call(options["name"], "sell")
+    with pytest.raises(ReloadFailed) as raised:
+        shop.reload(Till)
+    assert all(f"{name}={value!r}" in raised.value.advice for name, value in options.items())
+    shop.reload(child(AsyncTill, **{"id": "Till", **options}))
+    cluster.migrate_sandbox("shop")
+    assert shop.call(options["name"], "sell") == 2
+    assert not alerts(cluster)
+
+
+def test_a_reload_that_stops_a_process_with_a_state_raises_an_alert(cluster):
+    shop = cluster.create_sandbox("shop", child(Till, id="till", name="till"))
+    shop.call("till", "sell")
+    shop.reload(Till)
+    cluster.sleep(3)
+    assert "a reload stopped 'till'" in alerts(cluster)
+    shop.roll_back()
+    assert shop.call("till", "sell") == 2
+
+
+def test_a_reload_that_changes_only_the_id_of_a_child_names_the_old_id(cluster):
+    shop = cluster.create_sandbox("shop", child(Till, id="old", name="till"))
+    with pytest.raises(ReloadFailed, match=r"has the name 'till', .* keep id='old'"):
+        shop.reload(child(Till, id="new", name="till"))
 
 
 @pytest.mark.parametrize(
@@ -215,6 +303,145 @@ def test_a_task_that_a_migration_stops_is_reported(cluster):
     cluster.migrate_sandbox("trainer")
     cluster.sleep(3)
     assert "without its task train" in alerts(cluster)
+
+
+class Holder:
+    async def set_up(self, change):
+        change(self)
+
+    def ring(self):
+        pass
+
+
+def with_timer(holder):
+    asyncio.get_running_loop().call_later(600, holder.ring)
+
+
+def with_directory(holder):
+    holder.files = tempfile.TemporaryDirectory()
+
+
+def with_view(holder):
+    import numpy as np
+
+    holder.all = np.zeros(10)
+    holder.head = holder.all[:5]
+
+
+def with_harmless_things(holder):
+    import numpy as np
+
+    table = np.zeros((4, 2))
+    holder.x, holder.y = table[:, 0], table[:, 1]
+    holder.alias = holder.x
+    with_directory(holder)
+    holder.files.cleanup()
+    loop = asyncio.get_running_loop()
+    loop.call_later(600, holder.ring).cancel()
+    loop.call_later(600, threading.Event.is_set, threading.Event())
+
+
+@pytest.fixture
+def clean_directories(monkeypatch):
+    """Clean up the temporary directories of simulated sandboxes, which have no OS process to exit with."""
+    create, created = tempfile.TemporaryDirectory.__init__, []
+
+    def record(self, *args, **kwargs):
+        create(self, *args, **kwargs)
+        created.append(self)
+
+    monkeypatch.setattr(tempfile.TemporaryDirectory, "__init__", record)
+    yield
+    for directory in created:
+        directory.cleanup()
+
+
+@pytest.mark.usefixtures("clean_directories")
+@pytest.mark.parametrize("fault", ["migration", "kill"])
+@pytest.mark.parametrize(
+    ("change", "lost"),
+    [
+        (with_timer, "timer ring"),
+        (with_directory, "temporary directory self.files"),
+        (with_view, "shared memory between self.all and self.head"),
+        (with_harmless_things, None),
+    ],
+)
+def test_what_an_actor_is_restored_without_is_named(cluster, fault, change, lost):
+    cluster.actor(Holder, name="holder", durable=True).set_up(change).result()
+    cluster.sleep(3)
+    assert not alerts(cluster)
+    if fault == "kill":
+        cluster.chaos.kill_sandbox("holder")
+    else:
+        cluster.migrate_sandbox("holder")
+    cluster.sleep(3)
+    assert f"restored without its {lost}." in alerts(cluster) if lost else not alerts(cluster)
+
+
+def notebook_class(statement, step=1):
+    """Define a class as a notebook's cell does, so that it is pickled by value with its globals."""
+    source = f"ROWS = []\nclass Log:\n rows, n, step = [], 0, {step}\n def add(self): {statement}"
+    exec(source, scope := {"__name__": "__main__"})
+    return scope["Log"]
+
+
+@pytest.mark.slow
+def test_class_attributes_and_globals_that_a_reload_resets_are_named():
+    """With real processes: a simulated sandbox shares its class with the client."""
+    statements = {
+        "harmless": "self.n += self.step + len(ROWS)",
+        "rows": "self.rows.append(1)",
+        "n": "type(self).n += 1",
+        "ROWS": "ROWS.append(1)",
+    }
+    with sl.LocalSandboxManager() as manager:
+        for name, statement in statements.items():
+            manager.actor(notebook_class(statement), name=name).add().result(60)
+            manager.sandbox(name).reload(notebook_class(statement, step=2))
+        deadline = time.monotonic() + 60
+        while len(events := manager.events(kind="state_lost")) < 3 and time.monotonic() < deadline:
+            time.sleep(0.05)
+    assert {
+        event.sandbox: event.reason.partition("reloaded without its changes to ")[2] for event in events
+    } == {
+        "rows": "the class attribute rows",
+        "n": "the class attribute n",
+        "ROWS": "the global ROWS",
+    }
+
+
+def test_a_checkpoint_that_does_not_load_names_the_ways_out(cluster):
+    shop = cluster.create_sandbox("shop", child(Unrestorable, name="hall"), checkpoint=REPLY)
+    shop.call("hall", "sell")
+    cluster.chaos.kill_sandbox("shop")
+    cluster.sleep(120)
+    with pytest.raises(SandboxFailed, match=r"restore\(epoch, seq\).*reset\(\)"):
+        shop.call("hall", "count")
+    shop.reset()
+    assert shop.call("hall", "count") == 0
+
+
+def test_a_value_that_would_not_load_gets_advice_that_works(cluster):
+    class Refused(Exception):
+        def __init__(self, text, *, status):
+            super().__init__(text)
+
+    shop = cluster.create_sandbox("shop", app(), checkpoint=REPLY)
+    shop.call("hall", "sell")
+    for request in (lambda: Refused("busy", status=503), "count"):
+        with pytest.raises(NotDurable, match=r"including reads.*restart the sandbox.*plain data") as raised:
+            shop.call("hall", request)
+    assert "Locks" not in str(raised.value)
+    assert "plain data" in risk_of(cluster.events(kind="checkpoint_incomplete")[-1]).advice
+    shop.restart()
+    assert shop.call("hall", "count") == 1
+
+
+@pytest.mark.parametrize(("code", "advice"), [(errno.ENOSPC, "space"), (errno.ENOENT, "directory exists")])
+def test_the_advice_for_a_failed_write_depends_on_its_cause(code, advice):
+    error = NotDurable("shop", f"it could not be written to /state: {OSError(code, os.strerror(code))}")
+    assert advice in error.advice
 
 
 class Watcher(GenServer):

@@ -45,7 +45,7 @@ from superlearner.core.scheduling.rebalance import Suggestion
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.spec import GroupSpec, Resources, SandboxSpec, validate_id
 from superlearner.core.timeouts import seconds
-from superlearner.errors import LEAVE_OUT, InvalidSpec, NotDurable, SandboxExists, SuperlearnerError
+from superlearner.errors import InvalidSpec, NotDurable, SandboxExists, SuperlearnerError, unsaved_advice
 from superlearner.otp import as_application
 from superlearner.otp.application import to_send
 from superlearner.sandbox.host.actor import ActorClass, Describe, actor_application, described_by
@@ -592,7 +592,7 @@ class Manager(HasMode[Mode]):
         except BaseException as error:
             await asyncio.shield(self._session.transport.ask("destroy", sandbox=new.id))
             if isinstance(error, NotDurable):
-                error.definite, error.advice = True, f"Nothing was created. {LEAVE_OUT}"
+                error.definite, error.advice = True, f"Nothing was created. {unsaved_advice(error.reason)}"
             raise
 
     async def _find_actor(self, name: str) -> Actor:

@@ -300,7 +300,11 @@ class Sandbox(HasMode[Mode]):
 
         For an actor, pass the new class; the object keeps its attributes.
 
-        Processes missing from the new version are stopped; `roll_back` restarts them with their states.
+        A bare GenServer class stands for one child with default options. `ReloadFailed` is raised if that would drop a
+        child's ``recover=True`` or rename a running child; pass the full ``child(...)`` instead.
+
+        Processes missing from the new version are stopped, with an alert if they had a state; `roll_back` restarts them
+        with their states.
         """
         return self._session.run(self._reload(new_app))
 

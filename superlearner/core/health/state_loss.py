@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from superlearner.core.history import Event
-from superlearner.errors import LEAVE_OUT
+from superlearner.errors import unsaved_advice
 
 
 class Risk(NamedTuple):
@@ -34,7 +34,7 @@ def risk_of(event: Event) -> Risk | None:
             return Risk(sandbox, detail.get("risk", ""), str(event.reason), advice, until_restart)
         case "checkpoint_incomplete" if detail.get("skipped"):
             reason = "; ".join(f"{path}: {why}" for path, why in detail["skipped"].items())
-            return Risk(sandbox, "checkpoint", reason, LEAVE_OUT)
+            return Risk(sandbox, "checkpoint", reason, unsaved_advice(reason))
         case "checkpoint_failed" if "in" in detail:  # otherwise the previous checkpoint still counts
             reason = f"its latest checkpoint is not safely in the state directory ({event.reason})"
             return Risk(sandbox, "disk", reason, until_restart=True)

@@ -19,7 +19,7 @@ from superlearner.core.control.instructions import Addresses, StartInstance
 from superlearner.core.durability.checkpoints import ANY_VERSION, CheckpointVersion, TornCheckpoint, choose
 from superlearner.core.instance.checkpoints import Checkpoints
 from superlearner.core.instance.decisions import FetchVersions, ReadVersions, RecordEvent, Steps
-from superlearner.errors import STATE_LOST, StartFailed, in_words
+from superlearner.errors import NOT_RESTORED, STATE_LOST, StartFailed, in_words
 
 
 class Candidates:
@@ -163,7 +163,7 @@ def damage(version: CheckpointVersion) -> str:
 
 def does_not_load(version: tuple[int, int], reason: Any) -> str:
     """Return the reason for a failed start from a checkpoint."""
-    return f"{_name(version)} could not be restored: {in_words(reason)}"
+    return f"{_name(version)} {NOT_RESTORED}: {in_words(reason)}"
 
 
 def _what_is_left(versions: Sequence[CheckpointVersion]) -> str:

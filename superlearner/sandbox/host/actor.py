@@ -130,10 +130,12 @@ class ActorServer(ClassHost):
         #: Never set in a simulated cluster, which runs everything in one thread.
         self._has_thread = threading.Event()
         self._thread = ThreadPoolExecutor(1, thread_name_prefix="actor", initializer=self._has_thread.set)
+        self._class_data = background_work.ClassData()
 
     def init(self, cls: type, *_: Any) -> Any:
         """Leave ``__init__`` to `handle_continue`, so that it may take any time before the first call."""
         this_process("init").behaviour = cls.__name__
+        self._class_data.watch(cls)
         return NoReply(_Unmade(), continue_="__init__")
 
     async def handle_continue(self, value: Any, state: Any) -> Any:
@@ -176,6 +178,7 @@ class ActorServer(ClassHost):
         """Return a copy of the object as one of the new class, as if that was restored from a checkpoint."""
         if isinstance(state, _Unmade):
             return state
+        self._class_data.watch(cls)
         converted = await self._rebuild(copy.copy, _AsOther(state, cls))
         if type(converted) is not cls:  # its own __reduce__ has named a class
             converted.__class__ = cls
@@ -191,11 +194,19 @@ class ActorServer(ClassHost):
             this_process("__setstate__").current = None
 
     def background_work(self, state: Any) -> list[str]:
-        """Describe the object's threads, tasks and log handlers."""
+        """Describe what the object has outside its state."""
         if isinstance(state, _Unmade):
             return []
-        threads = background_work.threads(type(state)) if self._has_thread.is_set() else ()
-        return sorted({*threads, *background_work.tasks(type(state)), *background_work.log_handlers(state)})
+        cls = type(state)
+        return sorted(
+            {
+                *(background_work.threads(cls) if self._has_thread.is_set() else ()),
+                *background_work.tasks(cls),
+                *background_work.timers(cls),
+                *background_work.attributes(state),
+                *self._class_data.changes(cls),
+            }
+        )
 
     async def handle_call(self, request: Any, sender: Any, state: Any) -> Any:
         """Reply with a `MethodResult`."""

@@ -1,22 +1,53 @@
-"""Finds what an actor has set up outside its state: threads, asyncio tasks and log handlers.
+"""Finds what an actor has outside its pickled state.
 
-A checkpoint lists them, so that the restored actor can report those that it has not recreated. Threads and tasks that
-run only library code, such as an idle pool, are ignored: libraries start those on demand.
+That is running work (threads, tasks and timers) and passive data (log handlers, temporary directories, memory shared by
+arrays, and changes to class attributes and globals). A checkpoint lists them, so that the restored actor can report
+those that it has not recreated. Work that runs only library code, such as an idle pool, is ignored: libraries start it
+on demand.
 """
 
 from __future__ import annotations
 
 import asyncio
+import functools
+import itertools
 import logging
+import math
 import sys
 import threading
 import traceback
+from collections import defaultdict, deque
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
-from types import FrameType
+from types import CodeType, FrameType, FunctionType, MethodType
 from typing import Any
 
 from superlearner.sandbox.pickling.payload import is_library_file
+
+_RECREATE = (
+    "A restore does not run __init__: recreate them in __setstate__, or in a method that you call again."
+)
+#: The advice for passive data, by the first word of its description.
+_PASSIVE = {
+    "log": _RECREATE,
+    "temporary": "A temporary directory is deleted with its OS process: keep the data on self or on shared storage.",
+    "shared": "Arrays are restored as separate copies: recreate the view in __setstate__, or store a copy().",
+    "changes": "Class attributes and globals are not part of the state: keep the data on self.",
+}
+#: Containers whose changes are detected by their length.
+_CONTAINERS = (list, dict, set, deque, bytearray)
+#: Maximum number of arrays on one buffer that are compared, and NumPy's maximum effort for each pair.
+_MAX_VIEWS, _MAX_WORK = 16, 100
+
+
+def passive(found: Iterable[str]) -> list[str]:
+    """Return the descriptions of data, without those of running work."""
+    return [item for item in found if item.partition(" ")[0] in _PASSIVE]
+
+
+def advice_for(lost: Iterable[str]) -> str:
+    """Return what to do about the loss of the things described."""
+    return " ".join(dict.fromkeys(_PASSIVE.get(item.partition(" ")[0], _RECREATE) for item in lost))
 
 
 def threads(cls: type) -> Iterator[str]:
@@ -39,12 +70,103 @@ def tasks(cls: type) -> Iterator[str]:
             yield f"task {name}"
 
 
-def log_handlers(actor: Any) -> Iterator[str]:
-    """Describe the attributes that are loggers with handlers: a logger is pickled as its name alone."""
-    with suppress(AttributeError):  # it has only slots
-        for name, value in list(object.__getattribute__(actor, "__dict__").items()):
-            if issubclass(type(value), logging.Logger) and value.handlers:
-                yield f"log handlers of self.{name}"
+def timers(cls: type) -> Iterator[str]:
+    """Describe the pending ``call_later`` and ``call_at`` timers of this event loop that call application code."""
+    # asyncio has no public way to list timers.
+    for timer in getattr(asyncio.get_running_loop(), "_scheduled", ()):
+        callback = getattr(timer, "_callback", None)  # None once it is cancelled
+        while isinstance(callback, functools.partial):
+            callback = callback.func
+        if isinstance(callback, MethodType):
+            callback = callback.__func__
+        if isinstance(callback, FunctionType) and _is_application(
+            callback.__code__, callback.__globals__, cls
+        ):
+            yield f"timer {callback.__name__}"
+
+
+def attributes(actor: Any) -> Iterator[str]:
+    """Describe the attributes that pickle without an error, but lose something."""
+    try:
+        found = object.__getattribute__(actor, "__dict__").copy()
+    except AttributeError:  # it has only slots
+        return
+    for name, value in found.items():
+        if issubclass(type(value), logging.Logger) and value.handlers:  # pickled as its name alone
+            yield f"log handlers of self.{name}"
+        elif issubclass(type(value), _loaded_class("tempfile", "TemporaryDirectory")) and _owns_files(value):
+            yield f"temporary directory self.{name}"
+    ndarray = _loaded_class("numpy", "ndarray")
+    yield from _shared_memory(
+        {name: value for name, value in found.items() if issubclass(type(value), ndarray)}
+    )
+
+
+def _loaded_class(module: str, name: str) -> Any:
+    """Return a class for `issubclass` without importing its module; no class matches if it is not imported."""
+    return getattr(sys.modules.get(module), name, ())
+
+
+def _owns_files(directory: Any) -> bool:
+    """Return whether a ``TemporaryDirectory`` was created by this process and not cleaned up."""
+    return bool(getattr(getattr(directory, "_finalizer", None), "alive", False))
+
+
+def _shared_memory(arrays: dict[str, Any]) -> Iterator[str]:
+    """Describe the pairs of NumPy arrays in which a write to one changes the other."""
+    by_buffer: defaultdict[int, list[str]] = defaultdict(list)
+    for name, array in sorted(arrays.items()):
+        by_buffer[id(array if array.base is None else array.base)].append(name)
+        if array.base is not None:
+            by_buffer[id(array)].append(name)  # a restored array has a base, but its views refer to the array
+    for names in by_buffer.values():
+        for one, other in itertools.combinations(names[:_MAX_VIEWS], 2):
+            a, b = arrays[one], arrays[other]
+            with suppress(RuntimeError):  # too hard to decide
+                writable = a.flags.writeable or b.flags.writeable
+                if a is not b and writable and sys.modules["numpy"].shares_memory(a, b, _MAX_WORK):
+                    yield f"shared memory between self.{one} and self.{other}"
+
+
+class ClassData:
+    """Detects changes to the attributes of an actor's class, and to the globals that its methods use.
+
+    Only numbers and the lengths of built-in containers are compared.
+    """
+
+    def __init__(self) -> None:
+        self._initial: dict[type, dict[str, Any]] = {}
+
+    def watch(self, cls: type) -> None:
+        """Record the initial values of a class, before a checkpoint or a method changes them."""
+        self._initial.setdefault(cls, _summarise(cls))
+
+    def changes(self, cls: type) -> Iterator[str]:
+        """Describe the values that differ from the initial ones."""
+        if initial := self._initial.get(cls):
+            for name, value in _summarise(cls).items():
+                if initial.get(name, value) != value:
+                    yield f"changes to {name}"
+
+
+def _summarise(cls: type) -> dict[str, Any]:
+    values: dict[str, Any] = {}
+    for base in reversed(cls.__mro__[:-1]):
+        for name, member in vars(base).copy().items():
+            function = member.__func__ if type(member) in (classmethod, staticmethod) else member
+            if type(function) is not FunctionType:
+                if not name.startswith("__"):
+                    values[f"the class attribute {name}"] = member
+            elif _is_application(function.__code__, scope := function.__globals__, cls):
+                values |= {
+                    f"the global {used}": scope[used] for used in function.__code__.co_names if used in scope
+                }
+    lengths = {name: len(value) for name, value in values.items() if issubclass(type(value), _CONTAINERS)}
+    return lengths | {name: value for name, value in values.items() if _is_number(value)}
+
+
+def _is_number(value: Any) -> bool:
+    return type(value) is int or (type(value) is float and not math.isnan(value))
 
 
 def _awaited_frames(coroutine: Any) -> Iterator[FrameType]:
@@ -57,7 +179,10 @@ def _entry_point(frames: Iterable[FrameType], cls: type) -> str | None:
     """Return the name of the first function that belongs to the application, which may be an installed package."""
     for frame in frames:
         code = frame.f_code
-        own = frame.f_globals.get("__name__") == cls.__module__ or not is_library_file(code.co_filename)
-        if own or code.co_name == "serve_forever":
+        if _is_application(code, frame.f_globals, cls) or code.co_name == "serve_forever":
             return code.co_name
     return None
+
+
+def _is_application(code: CodeType, scope: dict[str, Any], cls: type) -> bool:
+    return scope.get("__name__") == cls.__module__ or not is_library_file(code.co_filename)

@@ -36,6 +36,9 @@ class CheckpointedResponses:
         self._loop = loop
         self._write, self._save = write, save
         self._commit = GroupCommit()
+        #: Callbacks that wait for the next checkpoint, and for the one that is being stored.
+        self._after_next: list[Callable[[], None]] = []
+        self._after_current: list[Callable[[], None]] = []
 
     def write(self, frame: list[Any]) -> None:
         """Send a response; a checkpoint follows."""
@@ -45,14 +48,27 @@ class CheckpointedResponses:
             self._loop.call_soon(self._take)
         self._write(["durable", *frame])
 
+    def save_then(self, then: Callable[[], None]) -> None:
+        """Take a checkpoint; call `then` when the instance has released the responses that it covers."""
+        self._after_next.append(then)
+        if self._commit.answered():
+            self._loop.call_soon(self._take)
+        self._write(["confirm"])
+
     def stored(self) -> None:
         """Handle the confirmation that the last checkpoint is stored, or has failed."""
+        while self._after_current:
+            self._loop.call_soon(self._after_current.pop())
         if self._commit.ended():
             self._take()
 
     def _take(self) -> None:
         self._commit.taken()
         self._save()
+        if self._after_next:
+            self._after_current += self._after_next
+            self._after_next = []
+            self._write(["confirm"])
 
 
 def running_handler() -> asyncio.Task[None] | None:

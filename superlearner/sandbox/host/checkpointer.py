@@ -13,6 +13,7 @@ from superlearner.core.durability.checkpoints import LARGE
 from superlearner.otp import _snapshot
 from superlearner.otp._kernel import Kernel
 from superlearner.otp._server import ServerProcess
+from superlearner.sandbox.host.background_work import passive
 from superlearner.sandbox.host.deduplication import OnceCalls
 from superlearner.sandbox.host.forked_task import ForkedTask
 from superlearner.sandbox.host.held_actors import held_actors
@@ -78,9 +79,11 @@ class Checkpointer:
         self._data_before = 0
         #: When the periodic checkpoints were paused; None: they are not.
         self._idle_since: float | None = None
-        #: The actor's threads, tasks and log handlers, and the message count when they were listed.
+        #: What the actor has outside its state, and the message count when that was listed.
         self._background: list[str] = []
         self._listed_at = -1
+        #: Whether that includes threads, tasks or timers, which change the actor without a message.
+        self._has_running_work = False
 
     def start(self, restored: Mapping[str, Any] | None, data_before: int) -> None:
         """Start following the policy; `data_before` is the private memory in bytes before the application started."""
@@ -119,10 +122,7 @@ class Checkpointer:
 
     @property
     def _dirty(self) -> bool:
-        # Threads and tasks change an actor without a message.
-        return self._kernel.handled != self._saved_at or any(
-            not work.startswith("log ") for work in self._background
-        )
+        return self._kernel.handled != self._saved_at or self._has_running_work
 
     def _mark_dirty(self, _: object) -> None:
         self._saved_at = -1
@@ -133,6 +133,7 @@ class Checkpointer:
 
     def _list_background(self) -> None:
         self._background, self._listed_at = background_work(self._kernel), self._kernel.handled
+        self._has_running_work = passive(self._background) != self._background
 
     def _on_time(self) -> None:
         if not self._dirty and self._config["every"] >= _PING_INTERVAL:
@@ -145,7 +146,10 @@ class Checkpointer:
     def resume(self) -> None:
         """Resume the periodic checkpoints if there is new state since they were paused."""
         if self._listed_at != self._kernel.handled and not self._kernel.in_place:
+            before = self._background
             self._list_background()
+            if self._background != before:  # the last checkpoint has the old list
+                self._saved_at = -1
         if self._idle_since is not None and self._dirty:
             due, self._idle_since = self._idle_since + self._config["every"], None
             self._loop.call_at(due, self._on_time)
@@ -166,6 +170,12 @@ class Checkpointer:
         Wait while supervisors are handling exits: the whole tree may be about to end.
         """
         self._save_settled(number, self._loop.time() + settle)
+
+    def save_then(self, then: Callable[[], None]) -> None:
+        """Take a checkpoint, unless a part of the tree is exiting, and call `then`."""
+        if not self._falling:
+            self._save(0)
+        then()
 
     def _save_settled(self, number: int, deadline: float) -> None:
         if self._falling or (self._loop.time() < deadline and self._has_work()):
@@ -230,7 +240,7 @@ class Checkpointer:
                 process.task.remove_done_callback(self._mark_dirty)
                 process.task.add_done_callback(self._mark_dirty)
         # Too slow for every durable reply; there, `resume` notices new background work.
-        if number or self._background or not self._saves or not self._config["durable"]:
+        if number or self._has_running_work or not self._saves or not self._config["durable"]:
             self._list_background()
         self._saves += 1
         held_actors.before_checkpoint()

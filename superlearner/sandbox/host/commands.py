@@ -8,8 +8,10 @@ from typing import Any
 
 from superlearner.errors import Unsupported
 from superlearner.otp import Runtime
+from superlearner.sandbox.host.background_work import passive
 from superlearner.sandbox.host.held_actors import held_actors
 from superlearner.sandbox.host.response_encoder import ResponseEncoder, Write
+from superlearner.sandbox.host.state_losses import background_work, check_background
 from superlearner.sandbox.pickling.payload import loads
 
 #: The commands that clients may send; call, cast and send have frames of their own.
@@ -56,10 +58,13 @@ class CommandRunner:
         write = self._write if verb in UNSAVED_COMMANDS else self._write_durable
         try:
             method = self._method(verb)
+            # Before the request is unpickled: that may already reset the attributes of a class.
+            before = passive(background_work(self._rt.kernel)) if verb == "reload" else ()
             arguments, keywords = loads(payload, "the request")
             value = method(*arguments, **keywords)
             if inspect.isawaitable(value):
                 value = await value
+            check_background(self._rt.kernel, before, "reloaded")
         except BaseException as error:
             self._encoder.fail(write, number, error)
         else:

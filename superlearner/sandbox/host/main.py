@@ -24,6 +24,7 @@ The host also sends, without a request:
 - ``["saved", 0, ...]``, by its checkpoint policy; the payload of a large one is ``[file, size, checksum]``;
 - ``["ended", reason]``, when its root supervisor ends by itself;
 - ``["durable", number, status, payload]``, a response with ``durability="reply"``; a checkpoint with its effect follows
+- ``["confirm"]``: send ``stored`` as soon as it is true, instead of with the next request;
 - ``["out", verb, number, sandbox, target, payload, timeout]``, a message to another sandbox. The verb is ``ask``,
   ``once``, ``cast``, ``send``, ``watch``, ``command``, or ``drop``, which cancels the request with that number.
 
@@ -72,7 +73,7 @@ from superlearner.sandbox.host.held_actors import held_actors
 from superlearner.sandbox.host.lease_guard import LeaseGuard
 from superlearner.sandbox.host.message_reporter import MessageReporter
 from superlearner.sandbox.host.response_encoder import ResponseEncoder
-from superlearner.sandbox.host.state_losses import check_restore, report_reset
+from superlearner.sandbox.host.state_losses import check_restore, report_dropped, report_reset
 from superlearner.sandbox.host.tree_reports import TreeReports
 from superlearner.sandbox.pickling.payload import cut, loads
 from superlearner.sandbox.protocol.frames import FrameStream
@@ -401,10 +402,12 @@ class Host:
         self._answers.after_handlers = self._checkpointer.save_if_due
         self._trees = TreeReports(lambda: self._rt.tree_now, lambda: len(kernel.processes), self.report_tree)
         kernel.on_change = self._trees.schedule
+        kernel.on_dropped, kernel.save_then = report_dropped, self._checkpointer.save_then
         write_durable = self.write
         if config["durable"]:
             self._checkpointed = CheckpointedResponses(self._loop, self.write, self._checkpointer.save_soon)
             write_durable, kernel.on_reset = self._checkpointed.write, report_reset
+            kernel.save_then = self._checkpointed.save_then
         self._commands = CommandRunner(self._rt, encoder, self.write, write_durable)
         self._calls = CallDispatcher(
             kernel,

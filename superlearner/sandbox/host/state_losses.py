@@ -1,16 +1,17 @@
-"""Reports state that a host has lost: at a restore, or when a supervisor restarts a process from ``init``."""
+"""Reports state that a host has lost: at a restore or reload, or when a supervisor restarts a process from ``init``."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any
 
-from superlearner.errors import LEAVE_OUT, StartFailed, in_words
+from superlearner.errors import StartFailed, in_words, unsaved_advice
 from superlearner.otp import _snapshot
 from superlearner.otp._class_host import ClassHost
 from superlearner.otp._kernel import Kernel, label
 from superlearner.otp._process import Process
 from superlearner.otp._server import ServerProcess
+from superlearner.sandbox.host.background_work import advice_for
 from superlearner.sandbox.host.unsaved_states import path_name
 
 #: Seconds that a restored actor has to restart its background work.
@@ -30,6 +31,15 @@ def report_reset(process: Process) -> None:
     _report(process.kernel, reason, "Start it with child(..., recover=True) to keep its state.")
 
 
+def report_dropped(servers: list[Process]) -> None:
+    """Report that a reload has stopped these servers, which had states."""
+    names = ", ".join(repr(path_name(server.path or ())) for server in servers)
+    advice = (
+        "If this was not intended, roll_back() restores the state; keep the child ids in the new version."
+    )
+    _report(servers[0].kernel, f"a reload stopped {names}, which the new version does not contain", advice)
+
+
 def check_restore(kernel: Kernel, snapshot: Mapping[str, Any], *, strict: bool) -> None:
     """Report what was not restored from `snapshot`; with `strict`, raise `StartFailed` for a dropped child."""
     for path, error in kernel.dropped_children.items():
@@ -40,25 +50,24 @@ def check_restore(kernel: Kernel, snapshot: Mapping[str, Any], *, strict: bool) 
     for path, why in snapshot["skipped"].items():
         origin = "an older state" if path in snapshot["states"] else "its initial state"
         reason = f"process {path_name(path)!r} restarted from {origin}, as it could not be saved: {why}"
-        _report(kernel, reason, LEAVE_OUT)
+        _report(kernel, reason, unsaved_advice(why))
     if expected := snapshot.get("background"):
-        kernel.loop.call_later(
-            _GRACE, _check_background, kernel, set(expected) - set(background_work(kernel))
-        )
+        missing = set(expected).difference(background_work(kernel))
+        kernel.loop.call_later(_GRACE, check_background, kernel, missing, "restored")
 
 
 def background_work(kernel: Kernel) -> list[str]:
-    """Describe the threads, tasks and log handlers of the sandbox's actor, if it runs one."""
+    """Describe what the sandbox's actor, if it runs one, has outside its state."""
     for process in kernel.processes.values():
         if isinstance(process, ServerProcess) and isinstance(process.server, ClassHost):
             return process.server.background_work(process.state)
     return []
 
 
-def _check_background(kernel: Kernel, expected: set[str]) -> None:
-    if lost := sorted(expected.difference(background_work(kernel))):
-        advice = "A restore does not run __init__: recreate them in __setstate__, or in a method that you call again."
-        _report(kernel, f"the actor was restored without its {', '.join(lost)}", advice)
+def check_background(kernel: Kernel, expected: Collection[str], how: str) -> None:
+    """Report the `background_work` that an actor lacks after it was "restored" or "reloaded"."""
+    if expected and (lost := sorted(set(expected).difference(background_work(kernel)))):
+        _report(kernel, f"the actor was {how} without its {', '.join(lost)}", advice_for(lost))
 
 
 def _report(kernel: Kernel, reason: str, advice: str) -> None:

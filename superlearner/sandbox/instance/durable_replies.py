@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
 from typing import Any
 
 from superlearner.core.durability.replies import ReplyGate
@@ -27,6 +26,8 @@ class DurableRequestQueue(RequestQueue):
         self._gate: ReplyGate[tuple[int, int, bytes]] = ReplyGate()
         #: Whether the next frame to the host must be preceded by ``stored``, which allows its next checkpoint.
         self._confirm_pending = False
+        #: Whether the host is waiting for ``stored``.
+        self._confirm_wanted = False
 
     def hold_response(self, host: HostConnection, number: int, status: int, payload: bytes) -> None:
         """Hold a response of the host."""
@@ -54,13 +55,19 @@ class DurableRequestQueue(RequestQueue):
 
     def allow_checkpoint(self, host: HostConnection) -> None:
         """Allow the host's next checkpoint: now if responses wait for it, else with the next request."""
-        if self._gate.wants_more:
+        if self._gate.wants_more or self._confirm_wanted:
             self._confirm(host)
         else:
             self._confirm_pending = True
 
+    def confirm_promptly(self, host: HostConnection) -> None:
+        """Send the next ``stored`` without waiting for a request."""
+        self._confirm_wanted = True
+        if self._confirm_pending:
+            self._confirm(host)
+
     def _confirm(self, host: HostConnection) -> None:
-        self._confirm_pending = False
+        self._confirm_pending = self._confirm_wanted = False
         host.write(["stored"])
 
     def _send(self, host: HostConnection, frame: list[Any], answer: ResponseCallback, came: float) -> None:
@@ -82,9 +89,7 @@ class DurableRequestQueue(RequestQueue):
         self._gate.thaw()
         self._release()
 
-    def fail(self, reason: Any, handled: Collection[int] = ()) -> None:
-        """Respond to all requests in flight, and to those with a held response, that the host has died."""
-        # An error may tell that the process itself has ended, and its host with it.
-        held = {number for number, status, _ in self._gate.lost(self._gate.mark()) if status == OK}
+    def _withdraw_held(self) -> list[tuple[int, int, Any]]:
+        held = self._gate.lost(self._gate.mark())
         self._gate.clear()
-        super().fail(reason, held.union(handled))
+        return held

@@ -50,6 +50,9 @@ class HostCallbacks(Protocol):
     def on_durable_response(self, number: int, status: int, payload: bytes) -> None:
         """Handle a response that must be held until a later checkpoint is stored."""
 
+    def on_confirmation_wanted(self) -> None:
+        """Handle the host's request to be notified as soon as its last checkpoint is stored."""
+
     def on_ending(self) -> None:
         """Send the host nothing more: its application has ended, and it ends, too."""
 
@@ -324,6 +327,8 @@ class HostConnection:
                 self._on_saved(number, Saved(state, next_serial, missing, self._owner.on_checkpoint_taken()))
             case ["not_saved", number, reason]:
                 self._on_not_saved(number, reason)
+            case ["confirm"]:
+                self._owner.on_confirmation_wanted()
             case ["ready"]:
                 self._watchdog.health()
                 self._set_started(None)

@@ -342,6 +342,11 @@ class Instance:
         if self._durable_requests is not None and self._host is not None:
             self._durable_requests.hold_response(self._host, number, status, payload)
 
+    def on_confirmation_wanted(self) -> None:
+        """Notify the host as soon as its last checkpoint is stored."""
+        if self._durable_requests is not None and self._host is not None:
+            self._durable_requests.confirm_promptly(self._host)
+
     def take_state(self, written: list[Any]) -> LargeState:
         """Take over the file in which the host has written a large state."""
         states = self._node_services().states

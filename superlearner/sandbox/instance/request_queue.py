@@ -8,7 +8,7 @@ import itertools
 import logging
 import time
 from collections import deque
-from collections.abc import Callable, Collection
+from collections.abc import Callable
 from typing import Any
 
 from superlearner.core.health.latency import LatencyHistogram
@@ -95,22 +95,38 @@ class RequestQueue:
         for entry in waiting:
             self._refuse(entry.release(), entry.respond, self._stale_refusal(entry.frame, word))
 
-    def fail(self, reason: Any, handled: Collection[int] = ()) -> None:
+    def fail(self, reason: Any) -> None:
         """Respond to all requests in flight, and to all monitors, that the host has died.
 
-        A process handles its calls in order. So of those for one target it has died at most under the first that is not
-        among the `handled` ones.
+        Calls that cannot have caused this are marked as bystanders, so that their retries are not limited.
         """
-        first: dict[str, int] = {}
-        for number, (_, _, target, came) in self._inflight.items():
-            if came and number not in handled:
-                first.setdefault(str(target), number)
+        held = self._withdraw_held()
+        errors = {number: payload for number, status, payload in held if status == ERROR}
+        suspects = self._suspects([number for number, status, _ in held if status == OK])
         unanswered, self._inflight, self._watches = {**self._inflight, **self._watches}, {}, {}
         for number, (call_id, respond, target, came) in unanswered.items():
-            bystander = bool(came) and first.get(str(target)) != number
-            _deliver(respond, [call_id, REFUSED, statuses.process_died(reason, target, bystander=bystander)])
+            bystander = bool(came) and number not in suspects
+            why = statuses.process_died(reason, target, bystander=bystander, error=errors.get(number))
+            _deliver(respond, [call_id, REFUSED, why])
         if self._idle is not None:
             self._idle.set()
+
+    def _withdraw_held(self) -> list[tuple[int, int, Any]]:
+        """Remove and return the responses that wait for a checkpoint."""
+        return []
+
+    def _suspects(self, handled: list[int]) -> set[int]:
+        """Return the calls that may have killed the host; `handled` are those that it replied to, in order.
+
+        A process handles its calls in order, so these are the first unhandled call to each target. If there is none, it
+        is the last handled call: a process can crash after its reply, for example in ``handle_continue``.
+        """
+        first: dict[str, int] = {}
+        replied = set(handled)
+        for number, (_, _, target, came) in self._inflight.items():
+            if came and number not in replied:
+                first.setdefault(str(target), number)
+        return set(first.values() or handled[-1:])
 
     def freeze(self) -> None:
         """Hold all responses: another instance may start from a checkpoint that lacks their effect."""

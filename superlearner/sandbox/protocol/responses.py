@@ -25,6 +25,8 @@ def unpack(status: int, body: Any, target: str | None = None) -> Any:
     if status == ERROR:
         raise payload.loads(body, "the error")
     match body:
+        case ("process_died", _, reason, _, bytes(held)):
+            raise ProcessDied(reason, target) from _cause_of_exit(held)
         case ("process_died", _, reason, *_):
             raise ProcessDied(reason, target)
         case ("no_connection", _, reason, *_):
@@ -43,6 +45,15 @@ def unpack(status: int, body: Any, target: str | None = None) -> Any:
         f"The node refused the request for a reason that this version does not recognise: {body!r}. "
         "Run the same version of superlearner on the client and the cluster."
     )
+
+
+def _cause_of_exit(pickled: bytes) -> BaseException | None:
+    """Return the exception that the called process crashed with, if this error response has it."""
+    try:
+        error = payload.loads(pickled, "the error")
+    except NotSerializable:
+        return None
+    return error.__cause__ if isinstance(error, ProcessDied) else None
 
 
 def outcome(status: int, body: Any) -> AttemptFailure:

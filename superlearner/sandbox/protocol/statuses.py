@@ -44,9 +44,10 @@ def stale_epoch(why: str, *instance: str | int) -> list[Any]:
     return ["stale_epoch", True, why, *instance]
 
 
-def process_died(reason: Any, target: Any, *, bystander: bool) -> list[Any]:
-    """The host died while the request was in flight."""
-    return ["process_died", False, reason, target, *([BYSTANDER] if bystander else [])]
+def process_died(reason: Any, target: Any, *, bystander: bool, error: bytes | None = None) -> list[Any]:
+    """The host died while the request was in flight; `error` is the pickled error with which it had responded."""
+    last = BYSTANDER if bystander else error
+    return ["process_died", False, reason, target, *([] if last is None else [last])]
 
 
 def no_connection(reason: str) -> list[Any]:
