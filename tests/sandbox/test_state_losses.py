@@ -7,7 +7,6 @@ import errno
 import os
 import tempfile
 import threading
-import time
 from contextlib import suppress
 
 import pytest
@@ -16,6 +15,7 @@ import superlearner as sl
 from superlearner.core.health.state_loss import risk_of
 from superlearner.errors import InvalidSpec, MoveFailed, NotDurable, ProcessDied, ReloadFailed, SandboxFailed
 from superlearner.otp import Exit, GenServer, Reply, Runtime, Stop, child, monitor, supervisor
+from superlearner.sandbox.host import background_work
 from superlearner.testing import VirtualCluster
 
 REPLY = sl.Checkpoint(durability="reply")
@@ -386,29 +386,28 @@ def notebook_class(statement, step=1):
     return scope["Log"]
 
 
-@pytest.mark.slow
-def test_class_attributes_and_globals_that_a_reload_resets_are_named():
-    """With real processes: a simulated sandbox shares its class with the client."""
-    statements = {
-        "harmless": "self.n += self.step + len(ROWS)",
-        "rows": "self.rows.append(1)",
-        "n": "type(self).n += 1",
-        "ROWS": "ROWS.append(1)",
-    }
-    with sl.LocalSandboxManager() as manager:
-        for name, statement in statements.items():
-            manager.actor(notebook_class(statement), name=name).add().result(60)
-            manager.sandbox(name).reload(notebook_class(statement, step=2))
-        deadline = time.monotonic() + 60
-        while len(events := manager.events(kind="state_lost")) < 3 and time.monotonic() < deadline:
-            time.sleep(0.05)
-    assert {
-        event.sandbox: event.reason.partition("reloaded without its changes to ")[2] for event in events
-    } == {
-        "rows": "the class attribute rows",
-        "n": "the class attribute n",
-        "ROWS": "the global ROWS",
-    }
+@pytest.mark.parametrize(
+    ("statement", "lost"),
+    [
+        ("self.rows.append(1)", "the class attribute rows"),
+        ("type(self).n += 1", "the class attribute n"),
+        ("ROWS.append(1)", "the global ROWS"),
+        ("self.n += self.step + len(ROWS)", None),
+    ],
+)
+def test_class_attributes_and_globals_that_a_reload_resets_are_named(cluster, statement, lost):
+    cluster.actor(notebook_class(statement), name="log").add().result()
+    cluster.sandbox("log").reload(notebook_class(statement, step=2))
+    cluster.sleep(3)
+    assert f"reloaded without its changes to {lost}." in alerts(cluster) if lost else not alerts(cluster)
+
+
+def test_timers_are_found_on_a_real_event_loop():
+    async def find():
+        with_timer(Holder())
+        return list(background_work.timers(Holder))
+
+    assert asyncio.run(find()) == ["timer ring"]
 
 
 def test_a_checkpoint_that_does_not_load_names_the_ways_out(cluster):

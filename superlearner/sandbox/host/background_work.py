@@ -72,9 +72,8 @@ def tasks(cls: type) -> Iterator[str]:
 
 def timers(cls: type) -> Iterator[str]:
     """Describe the pending ``call_later`` and ``call_at`` timers of this event loop that call application code."""
-    # asyncio has no public way to list timers.
-    for timer in getattr(asyncio.get_running_loop(), "_scheduled", ()):
-        callback = getattr(timer, "_callback", None)  # None once it is cancelled
+    for pending in _timer_callbacks(asyncio.get_running_loop()):
+        callback = pending
         while isinstance(callback, functools.partial):
             callback = callback.func
         if isinstance(callback, MethodType):
@@ -83,6 +82,13 @@ def timers(cls: type) -> Iterator[str]:
             callback.__code__, callback.__globals__, cls
         ):
             yield f"timer {callback.__name__}"
+
+
+def _timer_callbacks(loop: Any) -> Iterable[Any]:
+    if hasattr(loop, "timer_callbacks"):  # a simulated loop
+        return list(loop.timer_callbacks())
+    # asyncio has no public way to list timers. The callback of a cancelled one is None.
+    return [getattr(timer, "_callback", None) for timer in getattr(loop, "_scheduled", ())]
 
 
 def attributes(actor: Any) -> Iterator[str]:

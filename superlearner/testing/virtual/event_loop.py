@@ -130,6 +130,10 @@ class HostedLoop(asyncio.BaseEventLoop):
         """Call a function after some seconds."""
         return self.call_at(self.time() + delay, callback, *args, context=context)
 
+    def timer_callbacks(self) -> list[Any]:
+        """Return the callback of each pending timer; None for a cancelled one."""
+        return [call.callback for _, _, call in self._timers]
+
     def create_task(self, coro: Coroutine[Any, Any, T], **options: Any) -> asyncio.Task[T]:  # type: ignore[override]
         """Make a task that may be forgotten before it is done, as a killed process forgets its own."""
         task = asyncio.Task(coro, loop=self, **options)
