@@ -1,22 +1,25 @@
 """The questions of lesson 12: pure functions of what was recorded."""
 
+import random
+from itertools import product
+
 from superlearner.teaching import ChartQuestion, Exercise, Mistake, Prediction, Recall
 from superlearner.teaching.check import Raised
 from superlearner.teaching.schedules import Fault, schedule
 
 HALF = Recall(
     id="half",
-    question="Lesson 11: four nodes, and a cut leaves two on each side. Where may a hall be opened?",
+    question="Lesson 11: a partition splits four nodes two and two. Where may a new hall start?",
     choices={"one": "On one side.", "both": "On both sides.", "none": "On neither."},
     right="none",
-    why="Two of four is not more than half.",
+    why="Two of four is not a majority.",
 )
 STORED = Recall(
     id="stored",
     question="Lesson 6: when must a sale be stored, so that nothing paid is lost?",
     choices={"before": "Before it is confirmed.", "after": "Soon after.", "end": "When the hall stops."},
     right="before",
-    why="A process may die right after its answer.",
+    why="A process can crash right after it replies.",
 )
 
 
@@ -37,21 +40,48 @@ def after_two_losses(seen):
 
 ANN = Prediction(
     id="ann",
-    question="The hall freezes after Ann has paid. She is asked to try again, and does. How often has she paid?",
+    question="The hall freezes after Ann has paid. She is asked to try again, and does. How often is she charged?",
     choices={"never": "Not at all.", "once": "Once.", "twice": "Twice."},
     happened=paid,
-    why="The fault was in the hall, and the damage is at the payments.",
+    why="The fault was in the hall, but the damage is in the payment service.",
 )
 REPAIR = Prediction(
     id="repair",
-    question="The hall has sold one seat. Its node dies, and at once the next node that it is on. What is sold next?",
-    choices={"one": "Seat 1: the copy is used up.", "none": "Nothing: two are too many.", "two": "Seat 2."},
+    question="The hall has sold one seat. Its node dies, and so does the node that it fails over to. What is "
+    "sold next?",
+    choices={
+        "one": "Seat 1: no replica is left.",
+        "none": "Nothing: it stays down.",
+        "two": "Seat 2: the sale survived.",
+    },
     happened=after_two_losses,
-    why="There was one more copy, and killed nodes come back.",
+    why="Another replica of the checkpoint was left, and killed nodes restart.",
     process="Hall",
 )
 
 ORDERS = tuple(f"order {number}" for number in range(1, 9))
+AGAIN = " again"
+PROCESSES = {"hall": "Hall", "payments": "Payments", "kiosk": "kiosk"}
+#: Every way to lose a part of the shop while an order waits at a service, and what `schedule` never draws.
+HARD_FAULTS = (
+    *(Fault("crash", sandbox, process=process) for sandbox, process in PROCESSES.items()),
+    *(Fault(kind, "kiosk") for kind in ("kill", "kill_node", "freeze")),
+    *(
+        Fault(kind, sandbox, process=PROCESSES[sandbox], during=(service, PROCESSES[service]))
+        for kind, sandbox, service in product(("crash", "kill", "kill_node"), PROCESSES, ("hall", "payments"))
+    ),
+)
+
+
+def hard_night(seed, faults):
+    """Return shuffled orders with these faults among them. One order is repeated immediately, and two at the end."""
+    first, *others, last = random.Random(seed).sample(ORDERS, len(faults) + 2)
+    middle = [step for pair in zip(faults, others, strict=True) for step in pair]
+    return (first, *middle, last, last + AGAIN, first + AGAIN, others[1] + AGAIN)
+
+
+NIGHTS = {seed: schedule(seed, ORDERS, ("hall", "payments"), "kiosk") for seed in range(1, 11)}
+NIGHTS |= {seed: hard_night(seed, HARD_FAULTS[seed - 11 :: 6]) for seed in range(11, 17)}
 
 
 def sale_night(trial, steps):
@@ -62,13 +92,30 @@ def sale_night(trial, steps):
             step.strike(trial)
             patience = 60
             continue
-        for _ in range(5):  # after an error the customer comes again, with the same order number
-            if not isinstance(trial.call("kiosk/kiosk", step, step, timeout=patience), Raised):
+        order = step.removesuffix(AGAIN)
+        for _ in range(5):  # after an error the customer retries, with the same order number
+            if not isinstance(trial.call("kiosk/kiosk", order, step, timeout=patience), Raised):
                 break
             trial.until(lambda: not trial.cluster.chaos.faults(), timeout=10)
     trial.until(lambda: not trial.cluster.chaos.faults(), timeout=10)
     trial.call("hall/Hall", "buy", "hall", timeout=30, request_id="the last one")
     trial.call("payments/Payments", "pay", "payments", timeout=30, request_id="the last one")
+
+
+def replies(seen):
+    """Return each order with the reply that its customer finally got; a repeated order appears twice."""
+    return [(step.removesuffix(AGAIN), seen.answers[step]) for step in seen.steps if isinstance(step, str)]
+
+
+def promises_kept(orders, tickets, seats, payments):
+    """The invariants: each order has one seat of its own, which the hall sold, and was charged once."""
+    sold = [f"seat {number}" for number in range(1, seats + 1)]
+    return sorted(tickets) == sorted(sold) and orders == seats == payments
+
+
+def all_served(seen):
+    unserved = any(isinstance(reply, Raised) for _, reply in replies(seen))
+    return None if unserved else night(promises_kept)(seen)
 
 
 def night(condition, sandbox=None, *, forgot=None):
@@ -79,8 +126,9 @@ def night(condition, sandbox=None, *, forgot=None):
     """
 
     def found(seen):
-        orders = [step for step in seen.steps if step in ORDERS]
-        tickets = [seen.answers[order] for order in orders if not isinstance(seen.answers[order], Raised)]
+        orders = {order for order, _ in replies(seen)}
+        held = dict.fromkeys((order, str(got)) for order, got in replies(seen) if not isinstance(got, Raised))
+        tickets = [ticket for _, ticket in held]
         seats, payments = (int(seen.answers[name].split()[-1]) - 1 for name in ("hall", "payments"))
         again = [event for event in seen.of("sandbox_restarted") if event.sandbox == sandbox]
         if not condition(len(orders), tickets, seats, payments) or forgot not in (None, bool(again)):
@@ -88,7 +136,8 @@ def night(condition, sandbox=None, *, forgot=None):
         sales = [call for call in seen.calls if call.subject == "kiosk/kiosk"]
         twice = next((ticket for ticket in tickets if tickets.count(ticket) > 1), None)
         if twice is not None:  # what lies between the two buyers is enough
-            first, second = [call for call in sales if call.value == twice][:2]
+            first, *later = [call for call in sales if call.value == twice]
+            second = next(call for call in later if call.argument != first.argument)
             events = [*seen.of("fault_injected"), *again]
             return [
                 first,
@@ -99,6 +148,18 @@ def night(condition, sandbox=None, *, forgot=None):
         return [*seen.of("fault_injected"), *again, *sales, *last]
 
     return found
+
+
+def reset_by_a_crash(seen):
+    """Find a service that its supervisor restarted from `init`, in a night that broke a promise."""
+    resets = [event for event in seen.of("restart_scheduled") if event.name in ("Hall", "Payments")]
+    if not resets or all_served(seen) is not None:
+        return None
+    crashes = [event for event in seen.of("process_exited", resets[0].name) if event.at <= resets[0].at]
+    sales = [call for call in seen.calls if call.subject == "kiosk/kiosk" and call.outcome == "ok"]
+    before = [call for call in sales if call.completed <= resets[0].at]
+    count = [call for call in seen.calls[-2:] if call.subject.startswith(f"{resets[0].sandbox}/")]
+    return [*before[-1:], *crashes[-1:], resets[0], *sales[len(before) :][:1], *count]
 
 
 def without_a_seat(seen):
@@ -114,17 +175,17 @@ SHOP = Exercise(
     title="Sale night",
     script=sale_night,
     schedule=ORDERS,
-    schedules={seed: schedule(seed, ORDERS, ("hall", "payments"), "kiosk") for seed in range(1, 11)},
+    schedules=NIGHTS,
     needs_cluster=True,
     defines="open_shop",
-    passed=night(lambda orders, tickets, *sold: len(set(tickets)) == orders == sold[0] == sold[1]),
-    praise="All three promises were kept, in each of these nights.",
+    passed=all_served,
+    praise="All three promises held in every one of these nights.",
     mistakes=(
         Mistake(
             "no-seat",
             without_a_seat,
-            "A customer got neither a seat nor an error, and went home. Whoever has paid by then has lost the money.",
-            "Customers come again after an error, and after no other answer. What does your kiosk do with an error?",
+            "A customer got neither a seat nor an error, and went home. If they had paid, their money is lost.",
+            "Customers retry only after an error. What does your kiosk do with an error?",
             {
                 '        ticket = await call(shop["hall"], "buy", timeout=20, request_id=order)\n': """\
         try:
@@ -135,53 +196,74 @@ SHOP = Exercise(
             },
         ),
         Mistake(
+            "reset",
+            reset_by_a_crash,
+            "The second promise is broken: a service crashed, and forgot sales that it had confirmed.",
+            "Its supervisor restarted it from `init`, and the next checkpoint overwrote the good one. Which option of "
+            "`child` restarts it from its checkpoint instead?",
+            {'name="Hall", recover=True': 'name="Hall"'},
+        ),
+        Mistake(
             "same-seat",
             night(lambda _orders, tickets, *_: len(set(tickets)) < len(tickets), "hall", forgot=False),
             "The first promise is broken: two customers have the same seat.",
-            "The hall was never started again, so it has forgotten nothing. Does each order reach it, with a number of "
-            "its own?",
+            "The hall never restarted, so it has forgotten nothing. Does each order reach it with its own "
+            "request id, and does the kiosk pass on the hall's reply?",
             {'"buy", timeout=20, request_id=order': '"buy", timeout=20, request_id="buy"'},
         ),
         Mistake(
             "two-buyers",
             night(lambda _orders, tickets, *_: len(set(tickets)) < len(tickets), "hall", forgot=True),
             "The first promise is broken: two customers have the same seat.",
-            "After its restart the hall did not know all that it had sold. What must be stored before it answers?",
+            "After its restart, the hall did not know about all its sales. What must be stored before it replies?",
             {'"hall", checkpoint=stored': '"hall"'},
         ),
         Mistake(
             "not-charged",
             night(lambda orders, _tickets, _seats, payments: payments < orders, "payments", forgot=False),
             "There are fewer payments than orders.",
-            "The payments were never started again, so they have forgotten nothing. Does each order reach them, with a "
-            "number of its own?",
+            "The payment service never restarted, so it has forgotten nothing. Does each order reach it with "
+            "its own request id?",
             {'"pay", timeout=20, request_id=order': '"pay", timeout=20, request_id="pay"'},
         ),
         Mistake(
             "forgotten",
             night(lambda orders, _tickets, _seats, payments: payments < orders, "payments", forgot=True),
-            "The second promise is broken: a customer has paid, and the payments know nothing of it.",
-            "They have told a receipt number, and then forgotten it. What did you do for the hall?",
+            "The second promise is broken: a customer has paid, and the payment service has no record of it.",
+            "It issued a receipt and then forgot it. How did you make the hall durable?",
             {'"payments", checkpoint=stored': '"payments"'},
         ),
         Mistake(
             "charged-twice",
             night(lambda orders, _tickets, _seats, payments: payments > orders, "payments"),
             "The third promise is broken: there are more payments than orders.",
-            "An order came twice, since its first answer was lost. How can the payments recognise it?",
+            "An order arrived twice. How can the payment service recognise a retry, even after the kiosk has "
+            "restarted?",
             {'"pay", timeout=20, request_id=order': '"pay", timeout=20'},
         ),
         Mistake(
             "empty-seat",
             night(lambda orders, _tickets, seats, _payments: seats > orders, "hall"),
             "More seats were sold than there were orders: one stays empty, and nobody else can buy it.",
-            "The payments recognise an order that comes again. Does the hall?",
+            "The payment service recognises a repeated order. Does the hall?",
             {'"buy", timeout=20, request_id=order': '"buy", timeout=20'},
+        ),
+        Mistake(
+            "wrong-seat",
+            night(
+                lambda orders, tickets, *sold: (
+                    len(tickets) >= orders and not promises_kept(orders, tickets, *sold)
+                ),
+                "hall",
+            ),
+            "The first promise is broken: the customers' tickets are not the seats that the hall sold.",
+            "Only the hall knows which seat an order has. Does the kiosk always pass on its reply?",
+            {"Reply(ticket,": 'Reply(order.replace("order", "seat"),'},
         ),
     ),
     hints=(
-        "Lesson 6: store before you answer.",
-        "Lesson 7: a `call` that has the number of the order as its `request_id` can be sent again.",
+        "Lesson 6: store before you reply, and use `recover=True` to keep the state when a process crashes.",
+        "Lesson 7: a `call` with the order number as its `request_id` is safe to retry.",
     ),
 )
 

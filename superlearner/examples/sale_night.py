@@ -1,7 +1,7 @@
 """Stage 12: the whole shop. One seat, one buyer; paid means kept; one order, one charge.
 
-Both services store their state before they reply, and deduplicate orders. So the customer, the kiosk and the cluster
-can all safely retry an order after any failure.
+Both services store their state before they reply, recover it after a crash, and deduplicate orders. So the customer,
+the kiosk and the cluster can all safely retry an order after any failure.
 
 >>> from superlearner.examples import on
 >>> from superlearner.testing import VirtualCluster
@@ -9,11 +9,12 @@ can all safely retry an order after any failure.
 ...     kiosk = open_shop(on(cluster))
 ...     for number, broken in enumerate(("hall", "payments", "kiosk"), 1):
 ...         cluster.chaos.kill_sandbox(broken) > 0, kiosk.call("kiosk", f"order {number}", timeout=60)
-...     kiosk.call("kiosk", "order 3"), cluster.call("payments/Payments", "pay")
+...     cluster.sandbox("hall").kill("Hall")
+...     kiosk.call("kiosk", "order 3"), kiosk.call("kiosk", "order 4"), cluster.call("payments/Payments", "pay")
 (True, 'seat 1')
 (True, 'seat 2')
 (True, 'seat 3')
-('seat 3', 'receipt 4')
+('seat 3', 'seat 4', 'receipt 5')
 """
 
 from __future__ import annotations
@@ -42,8 +43,8 @@ class Kiosk(GenServer):
 def open_shop(start: Start) -> Any:
     """Open the hall, the payments and the kiosk, each in its own sandbox; return the kiosk."""
     stored = sl.Checkpoint(durability="reply")
-    hall = start(Hall, "hall", checkpoint=stored)
-    payments = start(Payments, "payments", checkpoint=stored)
+    hall = start(child(Hall, name="Hall", recover=True), "hall", checkpoint=stored)
+    payments = start(child(Payments, name="Payments", recover=True), "payments", checkpoint=stored)
     return start(
         child(Kiosk, f"{hall.id}/Hall", f"{payments.id}/Payments", id="kiosk", name="kiosk"), "kiosk"
     )

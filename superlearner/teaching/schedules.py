@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import random
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from itertools import pairwise
 from typing import Any
 
 from superlearner._util.immutable import immutable
+from superlearner.errors import SuperlearnerError
 from superlearner.teaching.check import Exercise, Observation, judge
 from superlearner.teaching.finders import owner_at
 from superlearner.teaching.grading.missing_await import line_without_await, without_warnings
@@ -22,6 +24,10 @@ FAULTS = {
     "freeze": "the node of the {} freezes for 6 s",
     "lose": "replies from the {} to other nodes are lost for half a second",
 }
+#: A further fault, which needs the name of a process.
+_CRASH = "the process of the {} crashes"
+#: Seconds for which a request is held before the fault that interrupts it.
+_HELD = 0.5
 #: Those that strike all that a node carries.
 _OF_NODES = ("kill_node", "freeze")
 
@@ -32,6 +38,8 @@ class Fault:
 
     >>> print(Fault("kill", "hall"))
     the OS process of the hall is killed
+    >>> print(Fault("crash", "kiosk", process="kiosk", during=("hall", "Hall")))
+    the process of the kiosk crashes while the next request waits at the hall
     """
 
     kind: str
@@ -39,9 +47,15 @@ class Fault:
     sandbox: str = ""
     #: The sandbox that calls this one; None: the notebook does.
     caller: str | None = None
+    #: The process that a ``"crash"`` kills.
+    process: str = ""
+    #: A sandbox and a process at which the next request is held until the fault strikes; None: it strikes between
+    #: requests. For ``"crash"``, ``"kill"`` and ``"kill_node"``.
+    during: tuple[str, str] | None = None
 
     def __str__(self) -> str:
-        return FAULTS[self.kind].format(self.sandbox or "sandbox")
+        what = (_CRASH if self.kind == "crash" else FAULTS[self.kind]).format(self.sandbox or "sandbox")
+        return f"{what} while the next request waits at the {self.during[0]}" if self.during else what
 
     def strike(self, trial: Trial) -> None:
         """Inject the fault, as soon as the sandbox runs where no earlier fault holds it."""
@@ -55,7 +69,12 @@ class Fault:
 
         trial.until(runs, timeout=30)
         struck = sandbox.info()
+        if self.during:
+            self._interrupt(trial, struck, *self.during)
+            return
         match self.kind:
+            case "crash":
+                sandbox.kill(self.process)
             case "kill":
                 chaos.kill_sandbox(struck.id)
             case "kill_node":
@@ -64,6 +83,24 @@ class Fault:
                 chaos.pause_node(struck.node, seconds=6)
             case "lose" if self.caller is None or struck.node != trial.sandbox(self.caller).info().node:
                 trial.lose_answers(0.5, of=self.sandbox, to=self.caller)
+
+    def _interrupt(self, trial: Trial, struck: Any, holder: str, process: str) -> None:
+        """Suspend a process, so that the next request is still in flight when the fault strikes."""
+        held = trial.sandbox(holder)
+        held.suspend(process)
+
+        async def strike(cluster: Any) -> None:
+            match self.kind:
+                case "crash":
+                    await cluster.sandbox(struck.id).kill(self.process)
+                case "kill":
+                    await cluster.chaos.kill_sandbox(struck.id)
+                case "kill_node":
+                    await cluster.chaos.kill_node(struck.node)
+            with suppress(SuperlearnerError):  # the fault may have killed it too
+                await cluster.sandbox(held.id).resume(process)
+
+        trial.later(_HELD, strike)
 
 
 def schedule(seed: int, orders: Sequence[Any], sandboxes: Sequence[str], caller: str) -> tuple[Any, ...]:
@@ -109,7 +146,7 @@ def brief_parts(schedules: Mapping[int, Sequence[Any]]) -> Iterator[tuple[int, t
 
 def in_words(seen: Observation) -> str:
     """Return the steps under which something was recorded; a fault of a node names all that it struck there."""
-    struck = iter([event for event in seen.of("fault_injected") if event.node])
+    struck = iter([event for event in seen.of("fault_injected") if event.node and not event.sandbox])
     said = []
     for step in seen.steps:
         event = next(struck, None) if isinstance(step, Fault) and step.kind in _OF_NODES else None

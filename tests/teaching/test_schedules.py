@@ -54,10 +54,15 @@ BROKEN = [
         (
             ('"pay", timeout=20, request_id=order', '"pay", timeout=20'),
             "third promise",
-            "the payments answers",
+            "replies from the payments",
         ),
-        (('"buy", timeout=20, request_id=order', '"buy", timeout=20'), "one stays empty", "the hall answers"),
+        (
+            ('"buy", timeout=20, request_id=order', '"buy", timeout=20'),
+            "one stays empty",
+            "replies from the hall",
+        ),
         ((", request_id=order", ""), "more payments than orders", "to other nodes are lost"),
+        (('"Hall", recover=True', '"Hall"'), "forgot sales", "the process of the hall crashes"),
     )
 ]
 
@@ -91,6 +96,48 @@ RESCUED = """\
             ticket = await call(shop["hall"], "buy")
         except Exception:
             """
+
+
+REMEMBERED = """\
+        if order not in shop:
+            await call(shop["payments"], "pay", timeout=20, request_id=str(uuid.uuid4()))
+            shop = shop | {order: await call(shop["hall"], "buy", timeout=20, request_id=str(uuid.uuid4()))}
+        ticket = shop[order]
+"""
+UUID = ("class Kiosk", "import uuid\nclass Kiosk")
+DURABLE_KIOSK = ('name="kiosk"), "kiosk"', 'name="kiosk", recover=True), "kiosk", checkpoint=stored')
+ESCALATING = [
+    (
+        f'child({name}, name="{name}", recover=True)',
+        f'supervisor([child({name}, name="{name}")], max_restarts=0)',
+    )
+    for name in ("Hall", "Payments")
+]
+SHOPS = {
+    "seat first": ([(BOTH, "".join(reversed(BOTH.splitlines(keepends=True))))], "passed", None),
+    "escalation": (
+        [("class Kiosk", "from superlearner.otp import supervisor\nclass Kiosk"), *ESCALATING],
+        "passed",
+        None,
+    ),
+    "durable kiosk": ([DURABLE_KIOSK, ("request_id=order", 'request_id=f"kiosk {order}"')], "passed", None),
+    "new id for each attempt": (
+        [UUID, ("request_id=order", "request_id=str(uuid.uuid4())")],
+        "wrong",
+        "charged-twice",
+    ),
+    "only the kiosk deduplicates": ([UUID, DURABLE_KIOSK, (BOTH, REMEMBERED)], "wrong", "charged-twice"),
+    "payments do not recover": ([('"Payments", recover=True', '"Payments"')], "wrong", "reset"),
+    "invented seats": ([("Reply(ticket,", 'Reply(order.replace("order", "seat"),')], "wrong", "wrong-seat"),
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("replaced", "outcome", "mistake"), SHOPS.values(), ids=SHOPS)
+def test_a_shop_is_judged_by_its_promises_however_it_is_built(replaced, outcome, mistake):
+    with VirtualCluster() as cluster:
+        verdict = judge(SHOP, try_work(SHOP, shop(*replaced), cluster))
+    assert (verdict.outcome, verdict.mistake) == (outcome, mistake), verdict
 
 
 def test_a_story_shows_both_buyers_of_a_seat_and_the_fault_between_them(q):
