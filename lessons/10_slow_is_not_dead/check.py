@@ -5,17 +5,25 @@ from superlearner.teaching.shop import Hall
 
 REFUSED = Recall(
     id="refused",
-    question="Lesson 9: a hall is to move, and half-way that turns out to be impossible. Where is it?",
-    choices={"gone": "Nowhere.", "there": "On the new node, without its state.", "here": "Where it was."},
+    question="Lesson 9: a hall's migration fails halfway. Where is the hall now?",
+    choices={
+        "gone": "Nowhere: it is lost.",
+        "there": "On the new node, empty.",
+        "here": "On the old node, intact.",
+    },
     right="here",
-    why="A move can be called off until the state has arrived.",
+    why="A migration can be rolled back until the state has arrived.",
 )
 EPOCH = Recall(
     id="epoch",
-    question="Lesson 7: what does the epoch of a hall count?",
-    choices={"seats": "Its seats.", "seconds": "How long it has been open.", "editions": "Its editions."},
+    question="Lesson 7: what makes the epoch of a hall increase?",
+    choices={
+        "seats": "Each seat that it sells.",
+        "seconds": "Each second that it runs.",
+        "editions": "Each placement on a node.",
+    },
     right="editions",
-    why="It grows whenever the cluster gives the hall a place.",
+    why="It increases whenever the cluster places the hall on a node, as in a failover.",
 )
 
 
@@ -46,30 +54,35 @@ def on_the_board(seen):
 
 SHORT = Prediction(
     id="short",
-    question="The hall's node says nothing for two seconds. What does the cluster do?",
+    question="The hall's node misses its heartbeats for two seconds. What does the cluster do?",
     choices={
-        "replaced": "It opens the hall on another node.",
-        "second": "It opens a second hall, just in case.",
-        "waits": "It suspects the node, and waits.",
+        "replaced": "It moves the hall to another node.",
+        "second": "It starts a second hall as well.",
+        "waits": "It suspects the node, but waits.",
     },
     happened=silence,
-    why="Two seconds were not enough to tell slow from dead.",
+    why="Two seconds are not enough to tell a slow node from a dead one.",
     process="Hall",
 )
 LONG = Prediction(
     id="long",
-    question="The node freezes for longer than its lease, and then wakes up. Which hall may sell?",
-    choices={"old": "The old one: it was first.", "both": "Both.", "new": "The new one.", "none": "None."},
+    question="The whole machine freezes for longer than its lease, and then wakes up. Which hall may sell?",
+    choices={
+        "old": "Only the old one.",
+        "both": "Both of them.",
+        "new": "Only the new one.",
+        "none": "Neither of them.",
+    },
     happened=who_sells,
-    why="With the lease the right to sell had ended, on both sides.",
+    why="The lease expired, the failover raised the epoch, and the old hall was fenced.",
     process="Hall",
 )
 LATE = Prediction(
     id="late",
     question="The new hall's note is on the board. Then the old hall's note arrives. What does the board show?",
-    choices={"new": "The new hall's: the old hall has no say any more.", "old": "The old hall's note."},
+    choices={"new": "The new hall's note.", "old": "The old hall's note."},
     happened=on_the_board,
-    why="The old hall is fenced, and its letter is not. The board shows what comes last.",
+    why="The old hall is fenced, but its note is not. The board shows whatever arrives last.",
 )
 
 
@@ -90,7 +103,12 @@ def notes(trial):
         hall.call("Hall", "buy", timeout=30, idempotent=True)
     show("new hall", "91 free", epoch(), 700)  # a ticket came back, and the clock of this node is slow
     show("late note", "88 free", old, 1002)
+    show("next late note", "87 free", old, 1003)
     show("last", "90 free", epoch(), 701)
+    show("third hall", "70 free", epoch() + 10, 2000)
+    show("late again", "85 free", epoch(), 702)
+    show("oldest", "86 free", old, 1004)
+    show("final", "69 free", epoch() + 10, 2001)
 
 
 def shown(**wanted):
@@ -110,45 +128,64 @@ def shown(**wanted):
 
 BOARD = Exercise(
     id="board",
-    title="A board that does not fall for old notes",
+    title="A board that rejects stale notes",
     script=notes,
     needs_cluster=True,
     defines="Board",
-    passed=shown(first="90 free", second="89 free", new_hall="91 free", late_note="91 free", last="90 free"),
-    praise="The late note was refused, and all others were shown. Between two halls the epoch decides, no clock.",
+    passed=shown(
+        first="90 free",
+        second="89 free",
+        new_hall="91 free",
+        late_note="91 free",
+        next_late_note="91 free",
+        last="90 free",
+        third_hall="70 free",
+        late_again="70 free",
+        oldest="70 free",
+        final="69 free",
+    ),
+    praise="The late notes were rejected and all others were shown. Between two halls the epoch decides, not "
+    "the clock.",
     mistakes=(
         Mistake(
             "nothing-shown",
             shown(first="welcome"),
             "Your board still said “welcome” after the first note.",
-            "At the start its epoch is 0, and each hall has a larger one. Which notes does your condition refuse?",
+            "Its epoch starts at 0, and every hall has a higher one. Which notes does your condition reject?",
             {'note["epoch"] < shown["epoch"]': 'note["epoch"] != shown["epoch"]'},
         ),
         Mistake(
             "once-only",
             shown(first="90 free", second="90 free"),
-            "The second note of the same hall was refused.",
-            "A hall writes many notes, all with its epoch. Which ones are too old?",
+            "The second note from the same hall was rejected.",
+            "A hall writes many notes, all with the same epoch. Which notes are really stale?",
             {'note["epoch"] < shown["epoch"]': 'note["epoch"] <= shown["epoch"]'},
         ),
         Mistake(
             "clock",
             shown(second="89 free", new_hall="89 free"),
-            "The new hall wrote, and your board refused it.",
+            "Your board rejected a note from the new hall.",
             "Its clock was five minutes slow. Whose clock is right? Is there a number that needs no clock?",
             {'note["epoch"] < shown["epoch"]': 'note["clock"] < shown["clock"]'},
         ),
         Mistake(
             "late",
             shown(new_hall="91 free", late_note="88 free"),
-            "The late note of the old hall is on the board.",
-            "What does that note have that is smaller than in the one before it?",
+            "The old hall's late note is on the board.",
+            "Which field of that note is lower than in the note before it?",
             {'note["epoch"] < shown["epoch"]': "not note"},
+        ),
+        Mistake(
+            "lowered",
+            shown(late_note="91 free", next_late_note="87 free"),
+            "Your board rejected the old hall's first late note, but accepted its second.",
+            "Which epoch does the board remember after it has rejected a note?",
+            {'Reply(shown["text"], shown)': 'Reply(shown["text"], note | {"text": shown["text"]})'},
         ),
     ),
     hints=(
-        "The condition compares two numbers: one of the note, one of what is shown.",
-        "Lesson 7: epochs only grow.",
+        "The condition compares two numbers: one from the new note, and one from the note on display.",
+        "Lesson 7: epochs only increase.",
     ),
 )
 

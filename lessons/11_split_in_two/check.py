@@ -11,16 +11,20 @@ from superlearner.teaching.shop import PROGRAMME, Hall
 WOKEN = Recall(
     id="woken",
     question="Lesson 10: a node freezes for longer than its lease, and wakes up. May its hall sell?",
-    choices={"yes": "Yes, it was first.", "asks": "Yes, until the new hall objects.", "no": "No."},
+    choices={
+        "yes": "Yes, it was there first.",
+        "asks": "Yes, until told to stop.",
+        "no": "No, it has been replaced.",
+    },
     right="no",
-    why="Its right to sell ended with the lease, and the hall with it.",
+    why="Its right to sell expired with the lease, and fencing enforces that.",
 )
 LATE = Recall(
     id="late",
-    question="Lesson 7: a message of a hall's third edition arrives after the fourth has opened. What happens to it?",
-    choices={"refused": "It is refused.", "done": "It is carried out.", "kept": "It waits."},
+    question="Lesson 7: a hall is at epoch 4 when a message from epoch 3 arrives. What happens to the message?",
+    choices={"refused": "It is rejected.", "done": "It is executed.", "kept": "It is queued."},
     right="refused",
-    why="Whoever acts for an older epoch is refused. The number only grows.",
+    why="The cluster rejects anything from an older epoch.",
 )
 
 
@@ -46,25 +50,39 @@ def without_majority(choice, nodes):
 
 CABLE = Prediction(
     id="cable",
-    question="The cable between alpha, with the hall, and the other two nodes is cut. Who sells?",
-    choices={"alpha": "Alpha: it has the hall.", "both": "Both, and merge later.", "two": "Beta and gamma."},
+    question="A partition cuts alpha, which has the hall, off from the other two nodes. Which side sells?",
+    choices={
+        "alpha": "Alpha, which has the hall.",
+        "both": "Both, and they merge later.",
+        "two": "Beta and gamma, after a wait.",
+    },
     happened=on_the_larger_side,
-    why="Two of three may decide. Alpha got no new lease, and closed.",
+    why="The control plane still reached a majority. Alpha could not renew its lease, so it stopped its hall.",
     process="Hall",
 )
 ALONE = Prediction(
     id="alone",
-    question="Alpha reaches neither beta nor gamma. It has a hall, and copies of beta's hall. What is sold there?",
-    choices={"all": "Seats of both halls.", "own": "Only seats of its own hall.", "nothing": "Nothing."},
+    question="Alpha reaches neither beta nor gamma. It has its own hall, and a replica of beta's. What can it "
+    "sell?",
+    choices={
+        "all": "Seats in both halls.",
+        "own": "Seats in its own hall.",
+        "nothing": "No seats in either hall.",
+    },
     happened=without_majority("own", 3),
-    why="One of three may not open a hall. The one that it had could be nowhere else.",
+    why="One node of three is no quorum, so nothing fails over. The hall that was already there kept its "
+    "lease.",
 )
 FOUR = Prediction(
     id="four",
-    question="Four nodes, two on each side of the cut. The far hall was on delta. Where is it opened again?",
-    choices={"here": "Beside the control plane.", "nowhere": "Nowhere for now.", "both": "On both sides."},
+    question="Four nodes are split two and two. The far hall was on delta. Where does it restart?",
+    choices={
+        "here": "On the scheduler's side.",
+        "nowhere": "Nowhere, until it heals.",
+        "both": "On both sides.",
+    },
     happened=without_majority("nowhere", 4),
-    why="Neither side has more than half.",
+    why="Neither side has a majority.",
 )
 
 
@@ -85,11 +103,11 @@ def a_cut(trial):
 
 
 def evening(condition):
-    """Find evenings whose answers, and the seconds that a ticket took during the cut, fulfil a condition."""
+    """Find evenings whose answers, and the longest wait in seconds during the cut, fulfil a condition."""
 
     def found(seen):
         asked = [call for call in seen.calls if call.subject.endswith("kiosk")]
-        waited = next((c.completed - c.invoked for c in asked[2:3] if c.completed), 0.0)
+        waited = longest_wait(asked[1:4])
         return [*seen.of("fault_injected"), *seen.calls[1:]] if condition(seen.answers, waited) else None
 
     return found
@@ -101,10 +119,16 @@ def invented(said):
     return seat is not None and int(seat[1]) >= int(said["at the hall"].split()[1])
 
 
+def longest_wait(calls):
+    return max((call.completed - call.invoked for call in calls if call.completed), default=0.0)
+
+
 def served(said, waited):
     """Return whether everybody got an answer in time, and no two the same seat."""
     pages = said["page"], said["page again"]
-    return pages == (PROGRAMME,) * 2 and said["ticket"] and len(set(said.values())) == 5 and waited <= 5
+    seats = [said[label] for label in ("first ticket", "at the hall", "last ticket")]
+    sold = all(str(seat).startswith("seat ") for seat in seats) and len(set(said.values())) == 5
+    return pages == (PROGRAMME,) * 2 and said["ticket"] and sold and waited <= 5
 
 
 KIOSK = Exercise(
@@ -114,40 +138,41 @@ KIOSK = Exercise(
     needs_cluster=True,
     defines="Kiosk",
     passed=evening(served),
-    praise="The programme could be read all the time, nobody waited in vain, and no seat was sold twice.",
+    praise="The programme stayed available, every customer got a prompt reply, and no seat was sold twice.",
     mistakes=(
         Mistake(
             "dark",
             evening(lambda said, _: said["first ticket"] == "seat 1" and said["page"] != PROGRAMME),
-            "The cable was cut, and nobody could read the programme.",
+            "During the partition, nobody could read the programme.",
             "Does the programme change tonight? Your kiosk has had it since it opened.",
             {'Reply(kiosk["programme"]': 'Reply(await call(kiosk["hall"], "programme", timeout=3)'},
         ),
         Mistake(
             "error",
             evening(lambda said, _: isinstance(said["ticket"], Raised)),
-            "The customer who wanted a ticket got an error, and your kiosk died of it.",
-            "To start anew it has to ask the hall, so the programme is gone, too. Which error can you expect here?",
+            "The customer who wanted a ticket got an error, and your kiosk crashed.",
+            "To restart, it has to call the hall, so the programme is gone too. Which error should you expect "
+            "here?",
             {"sl.NoQuorum": "KeyError"},
         ),
         Mistake(
             "sold-twice",
             evening(lambda said, _: invented(said)),
-            "Without the hall your kiosk has promised a seat. The hall sells the same one to somebody else.",
-            "Who knows which seats are free? If they cannot be asked, what can you honestly say?",
+            "Your kiosk promised a seat without asking the hall, which then sold it to someone else.",
+            "Only the hall knows which seats are free. If you cannot ask it, what can you honestly say?",
             {'"We cannot sell tickets now, and you have not paid. Please come back later."': '"seat 2"'},
         ),
         Mistake(
             "waits",
             evening(lambda _, waited: waited > 5),
-            "The customer stood at your kiosk for more than five seconds, and then heard that there is no ticket.",
-            "How long does `call` try to reach the hall? You can tell it.",
+            "A customer waited at your kiosk for more than five seconds.",
+            "How long does `call` keep trying to reach the hall? You can set that.",
             {"timeout=3": "timeout=8"},
         ),
     ),
     hints=(
-        "What is the same all evening needs no hall.",
-        "`except sl.NoQuorum:` lets you say something else.",
+        "Data that does not change can be served without the hall.",
+        "`except sl.NoQuorum:` lets you reply with an explanation instead.",
     ),
 )
 
