@@ -8,44 +8,57 @@ from superlearner.teaching.shop import Hall
 
 STORED = Recall(
     id="stored",
-    question="Lesson 6: the hall says “sold”, and then its OS process dies. Is the ticket still sold?",
-    choices={"yes": "Yes.", "no": "No.", "depends": "Only if that was stored before it was said."},
+    question="Lesson 6: the hall replies “sold”, and then its OS process dies. Is the ticket still sold?",
+    choices={
+        "yes": "Yes, because it has replied.",
+        "no": "No, a restart forgets it.",
+        "depends": "Only if it was stored first.",
+    },
     right="depends",
-    why="Answered is not stored, unless you ask for that.",
+    why="A reply does not mean that the state is stored, unless you ask for that.",
 )
 COMPANY = Recall(
     id="company",
-    question="Lesson 5: a supervisor gives up. What becomes of its healthy children?",
-    choices={"on": "They go on without it.", "stop": "They are stopped.", "anew": "They are started again."},
+    question="Lesson 5: a supervisor gives up. What happens to its healthy children?",
+    choices={"on": "They keep running.", "stop": "They are stopped.", "anew": "They are restarted."},
     right="stop",
-    why="It ends with all its children, and the level above decides.",
+    why="It stops all its children and exits, and the level above decides what happens next.",
 )
 NOTE = Prediction(
     id="note",
-    question="The hall was started anew. The kiosk calls the pid on its note. What does the customer get?",
+    question="The hall has restarted. The kiosk calls the pid that it stored. What does the customer get?",
     choices={
-        "ticket": "A ticket: the old pid leads to the new process.",
-        "error": "An error.",
-        "waits": "A ticket, after some waiting.",
+        "ticket": "A ticket, immediately.",
+        "error": "An error, immediately.",
+        "waits": "A ticket, after a wait.",
     },
     happened=lambda seen: finders.answer_after(seen, "process_exited", {"seat 2": "ticket"}, "error"),
-    why="A pid belongs to one process, and goes with it. Nobody will ever have it again.",
+    why="A pid belongs to one process and is never reused.",
     process="kiosk",
 )
 THANKS = Prediction(
     id="thanks",
-    question="Three guests order at the hotel, with the old pid. Then Dan buys at the hall. Which seat does he get?",
-    choices={"four": "Seat 4.", "none": "None: the kiosk fails at the first order.", "one": "Seat 1."},
+    question="The hotel kiosk casts three orders to the old pid. Then Dan buys at the hall. Which seat does he "
+    "get?",
+    choices={
+        "four": "Seat 4: three are sold.",
+        "none": "None: he gets an error.",
+        "one": "Seat 1: none is sold.",
+    },
     happened=lambda seen: finders.answer_after(seen, "process_exited", {"seat 4": "four", "seat 1": "one"}),
-    why="No order has arrived. A cast to somebody who is gone says nothing.",
+    why="None of the orders arrived. A cast to a dead process fails silently.",
     process="kiosk",
 )
 NODE = Prediction(
     id="node",
-    question="Seat 1 is sold, and the hall's node is killed. What comes of the next call to the hall's name?",
-    choices={"error": "An error.", "one": "Seat 1 once more.", "two": "Seat 2, a little late."},
+    question="Seat 1 is sold, and the hall's node is killed. What does the next call to the hall's name return?",
+    choices={
+        "error": "An error, immediately.",
+        "one": "Seat 1, for a second time.",
+        "two": "Seat 2, a little late.",
+    },
     happened=lambda seen: finders.answer_after(seen, "node_lost", {"seat 1": "one", "seat 2": "two"}),
-    why="The hall has come back on another node, with all that it had stored, and the name leads there.",
+    why="The hall failed over to another node with its stored state, and the name followed it.",
     process="Hall",
 )
 
@@ -80,6 +93,7 @@ def a_long_evening(trial, steps):
             trial.later(0.5, lambda cluster: cluster.chaos.kill_sandbox(hall.id))
         else:
             step.strike(trial)
+    trial.call("hall/Hall", "buy", "at the hall", timeout=30, request_id="at the hall")
 
 
 def tickets(condition):
@@ -88,10 +102,17 @@ def tickets(condition):
     def found(seen):
         got = {step: str(seen.answers.get(step)) for step in seen.steps if step in ORDERS}
         none = [order for order, ticket in got.items() if not ticket.startswith("seat ")]
-        proof = [*seen.of("fault_injected"), *seen.calls]
+        proof = [*seen.of("fault_injected"), *seen.calls[:-1]]
         return proof if seen.crash is None and condition(got, none) else None
 
     return found
+
+
+def one_seat_each(seen):
+    """The invariant: each order got the next seat, and the hall has sold those seats and no others."""
+    got = [seen.answers[step] for step in (*seen.steps, "at the hall") if step in (*ORDERS, "at the hall")]
+    kept = got == [f"seat {number}" for number in range(1, len(got) + 1)]
+    return [*seen.of("fault_injected"), *seen.calls[:-1]] if kept else None
 
 
 KIOSK = Exercise(
@@ -101,28 +122,28 @@ KIOSK = Exercise(
     schedule=STEPS,
     needs_cluster=True,
     defines="Kiosk",
-    passed=tickets(lambda got, _none: [*got.values()] == [f"seat {n}" for n in range(1, len(got) + 1)]),
-    praise="Eight orders, eight seats. The hall had four pids on two nodes, and the kiosk did not have to know.",
+    passed=one_seat_each,
+    praise="Eight orders, eight seats. The hall had four pids on two nodes, and the kiosk never needed to know.",
     mistakes=(
         Mistake(
             "asked-before",
             tickets(lambda got, none: "order 3" not in none and "no process" in got["order 5"]),
-            "An order failed. Your kiosk had just asked for the hall's pid, and then that process was killed.",
-            "Between looking up and calling, anything may happen. Who could do both for you?",
+            "An order failed. Your kiosk had just looked up the hall's pid when that process was killed.",
+            "Anything can happen between a lookup and a call. What could do both for you?",
             {"call(state, ": "call(await whereis(state), "},
         ),
         Mistake(
             "noted",
             tickets(lambda _got, none: none[:1] == ["order 3"]),
-            "The hall was back at once, and your kiosk called a process that no longer existed.",
-            "What it noted in the morning was right until the first restart. What stays right?",
+            "The hall had restarted, but your kiosk called a process that no longer existed.",
+            "What it stored at startup was valid only until the first restart. What stays valid?",
             {"return hall": "return await whereis(hall)"},
         ),
         Mistake(
             "sold-twice",
             tickets(lambda got, _none: int([*got.values()][-1].split()[-1]) > len(got)),
-            "The hall has sold more seats than there were orders. Somebody pays for two.",
-            "Your kiosk asked again after an answer was lost. How could the hall have recognised the order?",
+            "The hall sold more seats than there were orders, so a customer pays twice.",
+            "Your kiosk retried after a reply was lost. How could the hall have recognised the retry?",
             {
                 "ticket = await call(state": "for _ in range(9):\n            try:\n"
                 "                return Reply(await call(state",
@@ -132,9 +153,16 @@ KIOSK = Exercise(
         Mistake(
             "no-number",
             tickets(lambda _got, none: none[:1] == ["order 4"]),
-            "An answer was lost, and your kiosk does not know whether that seat was sold.",
-            "Each customer brings a number. With it, `call` could simply ask again: remember order 17 in lesson 6.",
+            "A reply was lost, and your kiosk does not know whether that seat was sold.",
+            "The order number is an idempotency key, like order 17 in lesson 6. With it, `call` can retry safely.",
             {", request_id=order": ""},
+        ),
+        Mistake(
+            "invented",
+            lambda seen: seen.calls[-2:] if [*seen.answers.values()].count("seat 1") > 1 else None,
+            "Your kiosk handed out seats that the hall never sold, so the hall sold seat 1 again.",
+            "Only the hall knows which seats are free. Where does your kiosk get its reply from?",
+            {'await call(state, "buy", timeout=30, request_id=order)': 'order.replace("order", "seat")'},
         ),
         Mistake(
             "no-answer",
@@ -142,13 +170,13 @@ KIOSK = Exercise(
                 lambda got, none: none and [*got] == none and not any("Died" in got[order] for order in none)
             ),
             "No customer got a seat number.",
-            "Does your kiosk wait for the hall's answer? `cast` has none, and `call` needs an `await`.",
+            "Does your kiosk wait for the hall's reply? `cast` has none, and `call` needs an `await`.",
             {"await call(state": "cast(state", ", timeout=30, request_id=order": ""},
         ),
     ),
     hints=(
-        "Keep what is still right when the hall is on another node, and call that.",
-        "One thing more: the fifth order. `call` takes a request_id.",
+        "Store something that stays valid when the hall is on another node, and call that.",
+        "For the fourth and fifth orders, `call` takes a `request_id`.",
     ),
 )
 

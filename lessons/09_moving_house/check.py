@@ -9,17 +9,17 @@ from superlearner.teaching import ChartQuestion, Exercise, Mistake, Prediction, 
 
 EMPTY = Recall(
     id="empty",
-    question="Lesson 8: a node joins, and is empty. The others are full. What moves to it by itself?",
-    choices={"share": "Its share.", "newest": "The newest sandboxes.", "nothing": "Nothing."},
+    question="Lesson 8: an empty node joins, and the others are full. What moves to it automatically?",
+    choices={"share": "Its fair share.", "newest": "The newest sandbox.", "nothing": "No sandbox at all."},
     right="nothing",
-    why="A place is chosen at the start. Moves happen when somebody asks for them.",
+    why="Placement is decided when a sandbox starts. It is rebalanced only if you ask.",
 )
 ORDER = Recall(
     id="order",
-    question="Lesson 6: order 17 is sent twice, with its number. What does the second one get?",
+    question="Lesson 6: order 17 is sent twice with the same request id. What does the second request get?",
     choices={"same": "The same ticket.", "next": "The next seat.", "error": "An error."},
     right="same",
-    why="The hall stores the number together with the sale.",
+    why="The hall stores the request id together with the sale.",
 )
 
 
@@ -52,38 +52,39 @@ def called_off(seen):
 
 HAND = Prediction(
     id="hand",
-    question="The hall is closed on alpha, and a new one is opened on beta at once. What do the customers notice?",
+    question="The hall is stopped on alpha, and a new one is started on beta immediately. What do the customers "
+    "notice?",
     choices={
-        "wait": "Nothing but a short wait.",
-        "errors": "Some get an error. Then the next seats are sold.",
-        "again": "Some get an error. Then seat 1 is sold once more.",
+        "wait": "A short wait, and then the next seats are sold.",
+        "errors": "Some errors, and then the next seats are sold.",
+        "again": "Some errors, and then seat 1 is sold again.",
     },
     happened=by_hand,
-    why="Between the two there was no hall, and the new one began with an empty book.",
+    why="For a moment there was no hall, and the new one started with an empty state.",
     process="Hall",
 )
 DRAIN = Prediction(
     id="drain",
-    question="Delta is drained, and the hall is on the move. What happens to those who order right now?",
+    question="Delta is drained, and the hall is migrating. What happens to customers who order right now?",
     choices={
-        "error": "They get an error, and have to come again.",
-        "old": "The old hall still serves them, and the new one does not know of it.",
-        "waits": "They wait a moment, and the new hall serves them.",
+        "error": "They get an error, and have to order again.",
+        "old": "The old hall serves them, and the sale is lost.",
+        "waits": "They wait briefly, and the new hall serves them.",
     },
     happened=drained,
-    why="The order waited at the door until the state had arrived.",
+    why="Their orders were queued until the state had arrived.",
     process="Hall",
 )
 FILE = Prediction(
     id="file",
-    question="Three seats are sold, and the state holds an open file. The hall is to move. What happens?",
+    question="Three seats are sold, and the state holds an open file. What happens when you migrate the hall?",
     choices={
-        "empty": "It arrives, and has forgotten the three seats.",
-        "lost": "It is lost on the way.",
+        "empty": "It arrives empty, and sells seat 1.",
+        "lost": "It is lost on the way, and sells nothing.",
         "stays": "It stays where it is, and sells seat 4.",
     },
     happened=called_off,
-    why="An open file cannot be copied. So the move was called off before anything was lost.",
+    why="An open file cannot be serialised, so the migration was rolled back before anything was lost.",
     process="Hall",
 )
 
@@ -127,13 +128,13 @@ TRAVEL = Exercise(
     needs_cluster=True,
     defines="TravellingHall",
     passed=tickets(lambda sold, paper: seats(sold) and sold == paper),
-    praise="Three moves, and each seat once: for the customers, and on the paper.",
+    praise="Three migrations, and every seat was sold once and printed once.",
     mistakes=(
         Mistake(
             "handle",
             lambda seen: seen.of("move_rolled_back") or None,
-            "Your hall could not move: there is something in its state that cannot be copied.",
-            "What would another machine do with a file that is open on this one? What could it open itself?",
+            "Your hall could not migrate: something in its state cannot be serialised.",
+            "Another machine cannot use a file that is open on this one. What would let it open the file itself?",
             {
                 '"paper": name': '"paper": open(name, "a")',
                 'with open(state["paper"], "a") as paper': 'if paper := state["paper"]',
@@ -142,19 +143,22 @@ TRAVEL = Exercise(
         Mistake(
             "erased",
             tickets(lambda sold, paper: seats(sold) and paper == sold[-1:] != sold),
-            "All seats were sold, and only the last one stands on the paper.",
-            "“w” begins an empty file each time it is opened. Which letter goes on at the end?",
+            "All the seats were sold, but only the last one is in the file.",
+            "Mode “w” empties the file each time it is opened. Which mode appends?",
             {'"a")': '"w")'},
         ),
         Mistake(
             "unprinted",
             tickets(lambda sold, paper: seats(sold) and sold and not paper),
-            "The seats were sold, and the paper is empty.",
-            "A file has its text when it is closed. Which file did you open, and when is it closed?",
+            "The seats were sold, but the file is empty.",
+            "Buffered text is written when the file is closed. Which file do you print to, and when is it closed?",
             {", file=paper": ""},
         ),
     ),
-    hints=("A name can travel, an open file cannot.", "Open the file when you print, and close it again."),
+    hints=(
+        "A file name can travel; an open file cannot.",
+        "Open the file when you print, and close it again.",
+    ),
 )
 
 CHART = ChartQuestion(
