@@ -10,6 +10,7 @@ from superlearner.teaching.grading.comparable import short
 from superlearner.teaching.progress import Entry, Progress
 from superlearner.teaching.ui.choices import SURE, arranged, choice_buttons, paged, stacked
 from superlearner.teaching.ui.feedback import Shown, show_note
+from superlearner.views.display import exportable
 
 #: The choice of whoever has no idea. It is no mistake, and tells more than a guess.
 UNKNOWN = {"unknown": "I do not know."}
@@ -189,7 +190,7 @@ class Quiz:
     def _repr_mimebundle_(self, **_: Any) -> dict[str, Any]:
         widget = paged([self._widget(question) for question in self._questions.values()])
         shown = {"text/plain": repr(self)}
-        return shown if widget is None else widget._repr_mimebundle_() | shown
+        return shown if widget is None else exportable(widget._repr_mimebundle_() | shown)
 
     def _widget(self, question: Recall) -> Any:
         given: dict[str, str | None] = {"choice": None, "sure": None}

@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from typing import Any
 
 from superlearner._util.install_command import install_command
 from superlearner.errors import SuperlearnerError
 
+WIDGET_VIEW = "application/vnd.jupyter.widget-view+json"
+
 
 def displayed(subject: Any) -> dict[str, Any]:
     """Return the live dashboard, with a still picture and a text; outside of a notebook only its ``repr``."""
-    shell = getattr(sys.modules.get("IPython"), "get_ipython", _nothing)()
-    if getattr(shell, "kernel", None) is None or getattr(subject, "asynchronous", False):
+    if kernel_shell() is None or getattr(subject, "asynchronous", False):
         return {"text/plain": repr(subject)}
     try:
         from superlearner.views.widgets import dashboard, sandbox_panel
@@ -25,6 +27,23 @@ def displayed(subject: Any) -> dict[str, Any]:
         return {"text/plain": f"{subject!r}\n{error}"}
     bundle = shown._repr_mimebundle_()
     return bundle[0] if isinstance(bundle, tuple) else bundle or {}
+
+
+def kernel_shell() -> Any:
+    """Return the IPython shell of a notebook's kernel; None anywhere else."""
+    shell = getattr(sys.modules.get("IPython"), "get_ipython", _nothing)()
+    return None if getattr(shell, "kernel", None) is None else shell
+
+
+def exportable(bundle: dict[str, Any]) -> dict[str, Any]:
+    """Return a MIME bundle, without its widget if a program such as ``nbconvert --execute`` is running the cell.
+
+    An export would prefer the widget to the text and images next to it, and load its scripts from a CDN.
+    """
+    request = getattr(kernel_shell(), "parent_header", None) or {}
+    # Such a program takes no input. Neither does Voilà, but it shows widgets.
+    batch = request.get("content", {}).get("allow_stdin") is False and "VOILA_BASE_URL" not in os.environ
+    return {kind: data for kind, data in bundle.items() if not (batch and kind == WIDGET_VIEW)}
 
 
 def _nothing() -> None:

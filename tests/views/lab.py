@@ -58,8 +58,8 @@ def marks() -> list[pytest.MarkDecorator]:
 
 
 @contextlib.contextmanager
-def jupyterlab(folder: Path) -> Iterator[str]:
-    """Serve `folder` with JupyterLab on a free port; yield the base URL."""
+def jupyterlab(folder: Path, module: str = "jupyterlab") -> Iterator[str]:
+    """Serve `folder` with JupyterLab, or with ``notebook``, on a free port; yield the base URL."""
     with socket.socket() as probe:
         probe.bind(("127.0.0.1", 0))
         port = probe.getsockname()[1]
@@ -72,13 +72,17 @@ def jupyterlab(folder: Path) -> Iterator[str]:
         "IPYTHONDIR": str(settings / "ipython"),
     }
     command = [
-        sys.executable, "-m", "jupyterlab", "--no-browser", "--allow-root", "--ServerApp.ip=127.0.0.1",
+        sys.executable, "-m", module, "--no-browser", "--allow-root", "--ServerApp.ip=127.0.0.1",
         f"--ServerApp.port={port}", "--ServerApp.port_retries=0", f"--IdentityProvider.token={TOKEN}",
         f"--ServerApp.root_dir={folder}", f"--LabApp.user_settings_dir={settings / 'user'}",
         f"--LabApp.workspaces_dir={settings / 'workspaces'}", "--LabApp.news_url=None",
         "--LabApp.expose_app_in_browser=True", "--ServerApp.jpserver_extensions=superlearner.arsenal.jupyter=True",
         f"--LabApp.extra_labextensions_path={SETTINGS / 'labextensions'}",
     ]  # fmt: skip
+    if module == "notebook":
+        command = [
+            word.replace("--LabApp.", "--JupyterNotebookApp.") for word in command if "news" not in word
+        ]
     settings.mkdir()
     for plugin, values in OVERRIDES.items():
         file = settings / "user" / f"{plugin.replace(':', '/')}.jupyterlab-settings"

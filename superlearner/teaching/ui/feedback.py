@@ -27,6 +27,7 @@ from superlearner.teaching.check import (
 )
 from superlearner.teaching.grading.comparable import short
 from superlearner.teaching.ui.choices import arranged
+from superlearner.views.display import exportable
 from superlearner.views.replay.storyboard import opened_state
 from superlearner.views.stage.layout import text
 from superlearner.views.stage.predictions import WORDS
@@ -76,7 +77,7 @@ class Shown:
     def _repr_mimebundle_(self, include: Any = None, exclude: Any = None) -> dict[str, str]:
         bundle = {"text/plain": self.text, "text/html": self.html}
         if self.widget is not None:
-            bundle = self.widget._repr_mimebundle_() | bundle
+            bundle = exportable(self.widget._repr_mimebundle_() | bundle)
         return bundle
 
 

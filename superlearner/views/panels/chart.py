@@ -24,7 +24,9 @@ from IPython import get_ipython
 
 from superlearner._util.install_command import install_command
 from superlearner.errors import Unsupported
+from superlearner.views.display import exportable
 from superlearner.views.panels.plot import Plot, Properties
+from superlearner.views.widgets.audience import WatchedWidget, with_heartbeat
 
 _STATIC = files("superlearner.views") / "static"
 #: The empty figures, serialised when the static site is built: its Python has no NumPy, and so no Bokeh.
@@ -102,7 +104,7 @@ class _Exposed:
     properties: Properties = field(default_factory=dict)
 
 
-class Chart(anywidget.AnyWidget):  # type: ignore[misc]
+class Chart(WatchedWidget):
     """Bokeh figures side by side. Its methods may be called from any thread.
 
     Parameters
@@ -115,7 +117,7 @@ class Chart(anywidget.AnyWidget):  # type: ignore[misc]
         Called with the key of a point that was clicked, on a kernel thread. It must not block.
     """
 
-    _esm = (_STATIC / "chart.js").read_text("utf-8")
+    _esm = with_heartbeat((_STATIC / "chart.js").read_text("utf-8"))
     _css = (_STATIC / "chart.css").read_text("utf-8")
     library = traitlets.Instance(_BokehJS).tag(sync=True, **ipywidgets.widget_serialization)
     #: Figures by name, as JSON text: Pyodide's comms drop the keys whose value is None.
@@ -236,7 +238,8 @@ class Chart(anywidget.AnyWidget):  # type: ignore[misc]
 
     def _repr_mimebundle_(self, **kwargs: Any) -> Any:
         bundle = super()._repr_mimebundle_(**kwargs)
-        return bundle and (bundle[0] | {"text/plain": self.text()}, bundle[1])  # anywidget truncates it
+        text = {"text/plain": self.text()}  # anywidget truncates it
+        return bundle and (exportable(bundle[0]) | text, bundle[1])
 
     def __repr__(self) -> str:
         return self.text()

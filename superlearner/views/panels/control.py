@@ -19,6 +19,7 @@ from superlearner.views.panels.panel import Panel, row
 from superlearner.views.panels.plot import PALETTE, Band, Plot, Series
 from superlearner.views.text.error_text import explain
 from superlearner.views.threads import live
+from superlearner.views.widgets.audience import Audience
 from superlearner.views.widgets.board import refuse_async
 
 
@@ -48,6 +49,7 @@ class ControlPanel(Panel):
         #: Identifies the connection and the sandbox, which has one control panel at a time.
         self.target = cluster.picture, sandbox.id
         self._lock = threading.RLock()
+        self._audience = Audience()
         self._live = live(self._draw, self._on_error)
         self._generator = LoadGenerator(cluster.awaited(), sandbox.id, process, request, self._live.draw)
         self.load = self._slider("load (calls/s)", 200, 5)
@@ -113,6 +115,7 @@ class ControlPanel(Panel):
         )
 
     def _draw(self) -> None:
+        self._audience.update([self.chart, self._status])
         generator = self._generator
         with self._lock:
             actual = generator.rate, generator.wanted["delay"], generator.wanted["drop"]
@@ -130,6 +133,7 @@ class ControlPanel(Panel):
 
     def _stop(self) -> None:
         self._live.close()
+        self._audience.close()
         if self._generator.running:
             with suppress(ClusterClosed):
                 self._cluster.run(self._generator.stop())

@@ -13,6 +13,7 @@ import ipywidgets
 from IPython import get_ipython
 from IPython.display import display
 
+from superlearner.views.display import exportable
 from superlearner.views.panels.chart import Chart
 
 _STYLE = Path(__file__).parents[1] / "static" / "panel.css"
@@ -75,7 +76,7 @@ class Panel:
     def show(self) -> Self:
         """Display the panel if this is a notebook."""
         if get_ipython() is not None:
-            bundle = {} if self.closed else self.widget._repr_mimebundle_()
+            bundle = {} if self.closed else exportable(self.widget._repr_mimebundle_())
             note = (
                 self.text() if self.closed else f"{self.title} (interactive panel: run this cell to use it)"
             )

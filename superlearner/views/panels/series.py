@@ -124,6 +124,10 @@ class SeriesPanel(Board):
         """Put the chart into a box."""
         return ipywidgets.VBox([self.chart])
 
+    def live_widgets(self) -> list[Any]:
+        """Return the chart."""
+        return [self.chart]
+
     def changed(self) -> None:
         """Collect new events now: in a restart storm the snapshot would drop some before the next redraw."""
         self._collect()

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from typing import Any
 
-import anywidget
 import traitlets
 
+from superlearner.views.display import exportable
+from superlearner.views.widgets.audience import WatchedWidget
 
-class Picture(anywidget.AnyWidget):  # type: ignore[misc]
+
+class Picture(WatchedWidget):
     """A widget that shows one frozen view.
 
     It keeps no state of the cluster: `view` is what one of the pure functions of `superlearner.views`
@@ -34,6 +36,6 @@ class Picture(anywidget.AnyWidget):  # type: ignore[misc]
         if bundle is None:
             return None
         data, metadata = bundle
-        data = data | {"text/plain": self.text()}
+        data = exportable(data) | {"text/plain": self.text()}
         picture = self.svg()
         return (data | {"image/svg+xml": picture} if picture else data), metadata

@@ -11,8 +11,10 @@ import ipywidgets
 from superlearner.core.history import Event
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.errors import InvalidSpec
+from superlearner.views.display import exportable
 from superlearner.views.text.error_text import explain, why_old
 from superlearner.views.threads import GATHER, live
+from superlearner.views.widgets.audience import Audience
 from superlearner.views.widgets.base import Picture
 
 #: The boards that are live, by what they show. A cell that is run again takes over from its older self,
@@ -41,6 +43,7 @@ class Board:
         self._lock = threading.Lock()
         self._trouble = ""
         self._stop_watching: Callable[[], None] = _nothing
+        self._audience = Audience()
         self._live = live(self._draw, self._remember_trouble, gather=self.gather)
 
     # -- For the subclass ------------------------------------------------------------------------------
@@ -52,6 +55,13 @@ class Board:
     def draw(self, snapshot: ClusterSnapshot) -> None:
         """Draw a snapshot of the cluster."""
         raise NotImplementedError
+
+    def live_widgets(self) -> list[Any]:
+        """Return the widgets that `draw` updates."""
+        return list(self._pictures)
+
+    def resumed(self) -> None:
+        """Catch up after a time in which no browser got updates."""
 
     def changed(self) -> None:
         """Request a redraw. Runs on the connection's thread after every change, so it must not block."""
@@ -100,6 +110,7 @@ class Board:
     def _end(self) -> None:
         self._stop_watching()
         self._live.close()
+        self._audience.close()
         with _LIVE_LOCK:
             if _LIVE.get(self._subject) is self:
                 del _LIVE[self._subject]
@@ -123,6 +134,8 @@ class Board:
         return why_old(self._cluster.picture) or self._trouble
 
     def _draw(self) -> None:
+        if self._audience.update(self.live_widgets()):
+            self.resumed()
         snapshot = self._cluster.picture.snapshot
         self.draw(snapshot)
         past = "" if snapshot.cluster.control_plane == "running" else self.note
@@ -136,7 +149,7 @@ class Board:
     # -- Showing it ------------------------------------------------------------------------------------
 
     def _repr_mimebundle_(self, **kwargs: Any) -> dict[str, Any]:
-        bundle: dict[str, Any] = dict(self.widget._repr_mimebundle_(**kwargs))
+        bundle = exportable(self.widget._repr_mimebundle_(**kwargs))
         bundle["text/plain"] = self.text()
         still = next((svg for picture in self._pictures if (svg := picture.svg())), None)
         return bundle | {"image/svg+xml": still} if still else bundle

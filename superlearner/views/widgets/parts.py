@@ -7,13 +7,14 @@ from importlib.resources import files
 from typing import Any
 
 from superlearner.views.stage.tree import TreeView, tree_svg
+from superlearner.views.widgets.audience import with_heartbeat
 from superlearner.views.widgets.base import Picture
 
 
 class Part(Picture):
     """Shows the view that `read` returns: a dict, or an object with ``as_dict()``."""
 
-    _esm = (files("superlearner.views") / "static/part.js").read_text("utf-8")
+    _esm = with_heartbeat((files("superlearner.views") / "static/part.js").read_text("utf-8"))
 
     def __init__(self, read: Callable[[], Any]) -> None:
         super().__init__()

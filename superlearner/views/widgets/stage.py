@@ -18,6 +18,7 @@ from superlearner.views.controls.actions import Action, Question
 from superlearner.views.controls.button_state import Press
 from superlearner.views.controls.controller import Controls
 from superlearner.views.controls.effects import carry_out
+from superlearner.views.display import WIDGET_VIEW
 from superlearner.views.stage import predictions
 from superlearner.views.stage.layout import text
 from superlearner.views.stage.playback import Record, is_news, live_record, record_of
@@ -31,6 +32,7 @@ from superlearner.views.text.nodes import nodes
 from superlearner.views.text.sandboxes import sandboxes
 from superlearner.views.text.status_marks import origin
 from superlearner.views.web.page import SCRIPTS, STYLES, code, recorded
+from superlearner.views.widgets.audience import with_heartbeat
 from superlearner.views.widgets.base import Picture
 from superlearner.views.widgets.board import Board, close_widget, origin_of, refuse_async
 from superlearner.views.widgets.parts import Part
@@ -50,7 +52,7 @@ class StageWidget(Picture):
     Messages from the browser arrive on whichever thread ipykernel likes: `on_press` and `on_ask` must not wait.
     """
 
-    _esm = code(SCRIPTS)
+    _esm = with_heartbeat(code(SCRIPTS))
     _css = code(STYLES)
     #: The buttons and the status line, as `superlearner.views.controls.button_state.as_dict` makes them.
     desk = traitlets.Dict().tag(sync=True)
@@ -141,8 +143,8 @@ class RecordedDashboard(StageWidget):
 
     def _repr_mimebundle_(self, **kwargs: Any) -> tuple[dict[str, Any], dict[str, Any]] | None:
         bundle = super()._repr_mimebundle_(**kwargs)
-        if bundle is not None and self._box is not None:
-            bundle[0]["application/vnd.jupyter.widget-view+json"]["model_id"] = self._box.model_id
+        if bundle is not None and self._box is not None and WIDGET_VIEW in bundle[0]:
+            bundle[0][WIDGET_VIEW]["model_id"] = self._box.model_id
         return bundle
 
 
@@ -232,6 +234,14 @@ class StageBoard(Board):
         if not self.stage.part:
             _ = self.charts
         return super()._repr_mimebundle_(**kwargs)
+
+    def live_widgets(self) -> list[Any]:
+        """Return the stage and the open parts; the charts have a writer of their own."""
+        return [self.stage, *self._parts.values()]
+
+    def resumed(self) -> None:
+        """Send the whole record, since the browser has missed changes and samples."""
+        self._ask()
 
     def watch(self, cluster: Any) -> None:
         """Switch the stage and the charts to another cluster."""

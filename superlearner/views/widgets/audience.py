@@ -1,0 +1,87 @@
+"""Pauses the updates of live views while no browser shows one: Jupyter counts every update as kernel activity.
+
+A paused view still follows its cluster; only its messages are held back, so it has no gap when it resumes.
+"""
+
+from __future__ import annotations
+
+import sys
+import time
+from collections.abc import Iterable
+from contextlib import ExitStack
+from importlib.resources import files
+from typing import Any
+
+import anywidget
+import traitlets
+
+from superlearner.views.display import kernel_shell
+
+#: Seconds without a heartbeat after which a view pauses.
+TIMEOUT = 45.0
+
+
+def with_heartbeat(script: str) -> str:
+    """Return a widget's script with `heartbeat.js` wrapped around its ``render``."""
+    heartbeat = (files("superlearner.views") / "static/heartbeat.js").read_text("utf-8")
+    return f"{heartbeat}render = withHeartbeat(render);\n{script}"  # function declarations are hoisted
+
+
+class WatchedWidget(anywidget.AnyWidget):  # type: ignore[misc]
+    """A widget whose script, through `with_heartbeat`, reports that it is on screen."""
+
+    #: True only while it is live: heartbeats are kernel activity, too.
+    wants_heartbeat = traitlets.Bool(default_value=False).tag(sync=True)
+
+
+class Audience:
+    """Holds back the messages of one view's widgets while there is nobody to see them."""
+
+    #: When a browser last showed any view of this kernel, or a cell ran. Either keeps the kernel active anyway.
+    _last_seen = 0.0
+
+    def __init__(self) -> None:
+        self._watched: list[WatchedWidget] = []
+        self._held: ExitStack | None = None
+        _seen()
+
+    def update(self, widgets: Iterable[Any]) -> bool:
+        """Pause or resume; return whether the view has just resumed. The writer calls this before it draws."""
+        shell = kernel_shell()
+        if shell is None or sys.platform == "emscripten":  # nothing culls it
+            return False
+        widgets = list(widgets)
+        for widget in widgets:
+            if isinstance(widget, WatchedWidget) and widget not in self._watched:
+                self._watched.append(widget)
+                widget.on_msg(_seen)
+                widget.wants_heartbeat = True
+        if _cell_is_running(shell):  # heartbeats may queue behind it
+            _seen()
+        if time.monotonic() - Audience._last_seen < TIMEOUT:
+            return self._release()
+        if self._held is None:
+            self._held = ExitStack()
+            for widget in widgets:
+                self._held.enter_context(widget.hold_sync())
+        return False
+
+    def close(self) -> None:
+        """Send what was held back, and stop the heartbeats. Call it after the writer has stopped."""
+        self._release()
+        for widget in self._watched:
+            widget.wants_heartbeat = False
+
+    def _release(self) -> bool:
+        held, self._held = self._held, None
+        if held is not None:
+            held.close()
+        return held is not None
+
+
+def _cell_is_running(shell: Any) -> bool:
+    return getattr(getattr(shell, "displayhook", None), "exec_result", None) is not None
+
+
+def _seen(*_: Any) -> None:
+    Audience._last_seen = time.monotonic()  # noqa: SLF001

@@ -1,0 +1,104 @@
+"""On a shared server: unwatched views allow idle culling, Notebook 7 opens the dashboard, and exports work offline."""
+
+from __future__ import annotations
+
+import queue
+import re
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import lab
+import pytest
+from jupyter_client.manager import run_kernel
+
+pytestmark = pytest.mark.slow
+
+DASHBOARD = """
+import superlearner as sl
+from superlearner.views.widgets import audience
+
+audience.TIMEOUT = 3
+cluster = sl.Cluster(1)
+dashboard = sl.dashboard(cluster)
+display(dashboard)
+print(dashboard.stage.model_id)
+"""
+#: Seconds in which a live dashboard would have sent at least two samples.
+SILENCE = 5
+LESSON = (
+    (
+        "import superlearner as sl\nfrom superlearner.teaching.shop import Hall\n"
+        "from superlearner.testing import VirtualCluster\nfrom superlearner.views import watch\n"
+        "cluster = VirtualCluster()\nq = sl.lesson('museum', cluster)\nq"
+    ),
+    "q.predict('message')",
+    "q.check('message')",
+    "panel = watch(q.start(Hall))",
+    "panel.close()\ncluster.close()",
+)
+
+
+def messages_until_silence(client):
+    messages, deadline = [], time.monotonic() + 40
+    while time.monotonic() < deadline:
+        try:
+            messages.append(client.get_iopub_msg(timeout=SILENCE)["content"])
+        except queue.Empty:
+            return messages
+    pytest.fail("the kernel keeps sending")
+
+
+def test_an_unwatched_dashboard_goes_quiet_and_catches_up_after_a_heartbeat():
+    with run_kernel() as client:
+        printed = []
+        reply = client.execute_interactive(
+            DASHBOARD,
+            timeout=90,
+            output_hook=lambda message: printed.append(message["content"].get("text", "")),
+        )
+        try:
+            assert reply["content"]["status"] == "ok"
+            messages_until_silence(client)
+            stage = "".join(printed).split()[-1]
+            heartbeat = {"comm_id": stage, "data": {"method": "custom", "content": {"heartbeat": True}}}
+            client.shell_channel.send(client.session.msg("comm_msg", heartbeat))
+            sent = [one["data"] for one in messages_until_silence(client) if one.get("comm_id") == stage]
+            assert any("view" in data.get("state", {}) for data in sent)
+            assert any("record" in data.get("content", {}) for data in sent)
+        finally:
+            client.execute_interactive("dashboard.close(); cluster.close()", timeout=60)
+
+
+@pytest.mark.browser
+@pytest.mark.timeout(240)
+@pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
+def test_notebook_7_sends_heartbeats_and_opens_the_dashboard_in_a_new_tab(tmp_path):
+    if lab.chromium() is None:
+        pytest.skip("needs Chromium")
+    show = "import superlearner as sl\nfrom superlearner.testing import VirtualCluster\nVirtualCluster()"
+    lab.write_notebook(tmp_path / "one.ipynb", show)
+    with lab.jupyterlab(tmp_path, "notebook") as url, lab.browser_page() as page:
+        with page.expect_websocket(lambda socket: "/channels" in socket.url, timeout=90_000) as kernel:
+            page.goto(f"{url}/notebooks/one.ipynb?token={lab.TOKEN}")
+        lab.wait_for_kernel(page, 60_000)
+        with kernel.value.expect_event(
+            "framesent", lambda frame: '"heartbeat":true' in str(frame), timeout=90_000
+        ):
+            lab.start_all(page)
+        with page.expect_popup() as opened:
+            page.locator(".jp-NotebookPanel-toolbar").get_by_text("Cluster", exact=True).click()
+        opened.value.wait_for_url(f"{url}/superlearner/dashboard")
+        assert opened.value.title() == "The cluster"
+
+
+def test_an_html_export_has_questions_verdicts_and_images_instead_of_widgets(tmp_path):
+    lab.write_notebook(tmp_path / "lesson.ipynb", *LESSON)
+    convert = [sys.executable, "-m", "nbconvert", "--execute", "--to=html", "--no-input", "lesson.ipynb"]
+    subprocess.run(convert, cwd=tmp_path, check=True, capture_output=True)
+    html = Path(tmp_path, "lesson.html").read_text("utf-8")
+    assert '<script type="application/vnd.jupyter.widget-view+json"' not in html
+    shown = re.sub(r"<script.*?</script>", "", html, flags=re.DOTALL)
+    for expected in ("Choose what you expect", "not judged", "data:image/svg+xml"):
+        assert expected in shown
