@@ -53,6 +53,7 @@ KEPT = Prediction(
     happened=messages_kept,
     why="All that was kept had to fit into the memory, and that has an end.",
     repaired=("kept",),
+    needs_real="the memory limit of an OS process",
 )
 
 

@@ -167,16 +167,20 @@ def add_lesson(file: Path, into: Path | None, *, as_json: bool) -> None:
     type=click.Path(exists=True, path_type=Path),
     help="Pyodide's npm package, as an archive or a folder. By default it is downloaded with npm.",
 )
+@click.option(
+    "--manual",
+    type=click.Path(exists=True, file_okay=False, path_type=Path),
+    help="A folder with the manual as HTML, to publish with the lessons.",
+)
 @json_option
-def build_site(folder: Path, runtime: Path | None, *, as_json: bool) -> None:
-    """Write a static web site in which the first lessons run without any server, on a simulated cluster."""
-    from superlearner.teaching.lesson import find_lessons, lessons_folder
+def build_site(folder: Path, runtime: Path | None, manual: Path | None, *, as_json: bool) -> None:
+    """Write a static web site on which the course and your own lessons run in the browser, on a simulated cluster."""
+    from superlearner.teaching.lesson import all_lessons
     from superlearner.teaching.site import build as site
 
     local_path(folder, "FOLDER")
-    slow = site.build_site(folder, site.first_lessons(find_lessons(lessons_folder())), runtime)
-    if slow:
-        click.echo(slow, err=True)
+    if warnings := site.build_site(folder, all_lessons(), runtime, manual):
+        click.echo(warnings, err=True)
     report([str(folder / "index.html")], as_json=as_json, key="written")
 
 

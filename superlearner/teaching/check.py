@@ -242,6 +242,9 @@ class Prediction:
     process: str = ""
     #: The choices that result when the learner fixes the lesson's code.
     repaired: tuple[str, ...] = ()
+    #: What the experiment relies on that is not simulated, such as ``"a memory limit"``. If set, the prediction is
+    #: judged only on a real cluster.
+    needs_real: str = ""
 
 
 @immutable
@@ -374,6 +377,7 @@ def compare(
     predicted_at: float | None = None,
     *,
     usual: str | None = None,
+    real: bool = True,
 ) -> Verdict:
     """Return the verdict on a prediction, given what was seen afterwards.
 
@@ -389,7 +393,15 @@ def compare(
         When the choice was made, as Unix time. One made after the result does not count.
     usual
         The choice that the lesson's original code produces; ``why`` is shown only for it. None: always.
+    real
+        Whether the experiment ran on real processes.
     """
+    if prediction.needs_real and not real:
+        text = (
+            f"This experiment needs real processes: it relies on {prediction.needs_real}, which is not simulated. "
+            "Ignore its output here, and run it with `superlearner lab` on Linux or on Binder."
+        )
+        return Verdict(prediction.id, "not tried", text)
     happened = read(prediction.happened, seen)
     if happened is None or isinstance(happened, str):
         text = (

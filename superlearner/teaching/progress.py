@@ -82,6 +82,11 @@ class Progress:
     def __init__(self, path: Path | None = None) -> None:
         self.path = path or default_path()
 
+    @property
+    def persistent(self) -> bool:
+        """Whether the file outlives this interpreter. Without a service worker, a browser keeps it in memory."""
+        return sys.platform != "emscripten" or _BROWSER_FILES.is_dir()
+
     def entries(self, lesson: str) -> dict[str, Entry]:
         """Return one lesson's entries, by question id."""
         return {id: _entry(plain) for id, plain in self._read().get("lessons", {}).get(lesson, {}).items()}

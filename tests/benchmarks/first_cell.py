@@ -96,7 +96,7 @@ def visit(folder: Path, path: str) -> dict[str, float]:
 
 def measure(folder: Path, lesson: str, repeat: int) -> dict[str, Any]:
     """Return the figures of all pages."""
-    lessons = site.first_lessons(find_lessons(lessons_folder()))
+    lessons = find_lessons(lessons_folder())
     if not (folder / "site").exists():
         print(site.build_site(folder / "site", lessons), end="", file=sys.stderr)
     if not (folder / "plain").exists():

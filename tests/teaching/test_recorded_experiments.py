@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 from dataclasses import replace
+from functools import partial
 from types import SimpleNamespace
 
 import pytest
@@ -34,6 +35,16 @@ def test_of_all_choices_only_what_happened_passes(lesson, about):
     prediction, seen = lesson.questions()[about], RECORDED[lesson][about]
     outcomes = {choice: compare(prediction, choice, seen).outcome for choice in prediction.choices}
     assert outcomes == dict.fromkeys(prediction.choices, "wrong") | {lesson.usual_choice(about): "passed"}
+
+
+def test_an_experiment_that_needs_real_processes_is_not_judged_on_a_simulated_cluster():
+    museum = next(lesson for lesson in RECORDED if lesson.name == "museum")
+    seen = RECORDED[museum]["kept"]
+    no_crash = replace(seen, events=tuple(event for event in seen.events if event.kind != "process_exited"))
+    judged = partial(compare, museum.questions()["kept"], "kept", no_crash, usual="crash")
+    assert "Repaired" in judged(real=True).message
+    assert judged(real=False).outcome == "not tried"
+    assert "needs real processes" in judged(real=False).message
 
 
 @each_experiment

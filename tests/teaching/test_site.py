@@ -15,18 +15,23 @@ from urllib.parse import urlsplit
 import pytest
 from lesson_kit import to_try
 
-from superlearner.teaching.authoring.build import notebook
-from superlearner.teaching.lesson import find_lessons
+from superlearner.teaching.authoring.build import PROOF, notebook
+from superlearner.teaching.authoring.new_lesson import create_lesson
+from superlearner.teaching.lesson import Lesson, find_lessons
 from superlearner.teaching.site import build as site
 from superlearner.teaching.site import bytecode
-from superlearner.teaching.site.packages import SiteNotBuilt, add_bytecode, unpack_runtime
+from superlearner.teaching.site.broken_references import broken_references
+from superlearner.teaching.site.packages import WANTED, SiteNotBuilt, add_bytecode, unpack_runtime
 
 sys.path.insert(0, str(Path(__file__).parents[1] / "views"))
 
 from lab import browser_page, chromium, start_all
 from static import served as static_server
 
-LESSONS = site.first_lessons(find_lessons(Path(__file__).parents[2] / "lessons"))
+ROOT = Path(__file__).parents[2]
+LESSONS = find_lessons(ROOT / "lessons")
+#: The lesson after which the browser runs further tests.
+SIXTH = LESSONS[6]
 
 
 def test_a_folder_with_something_in_it_is_left_alone(tmp_path):
@@ -86,12 +91,52 @@ def test_each_notebook_says_first_that_it_is_simulated():
     assert made["metadata"]["kernelspec"]["name"] == "python"
 
 
-#: Tries each likely mistake of all lessons, as the learner's cell, and says which gets a wrong verdict.
+def own_lesson(folder: Path) -> Lesson:
+    """Write a lesson with an image and a module, which ends with the course map."""
+    create_lesson("Retries", folder)
+    (lesson,) = find_lessons(folder / "lessons")
+    (lesson.folder / "bank.py").write_text("LIMIT = 3")
+    (lesson.folder / "img").mkdir()
+    (lesson.folder / "img/states.svg").write_text(
+        '<svg xmlns="http://www.w3.org/2000/svg" width="7" height="7"/>'
+    )
+    text = lesson.text().replace("# Retries", "# Retries\n\n![states](img/states.svg)")
+    cell = "from bank import LIMIT\n\nprint('The limit is', LIMIT)\nsl.progress()"
+    (lesson.folder / "lesson.md").write_text(f"{text}\n```{{code-cell}} ipython3\n{cell}\n```\n", "utf-8")
+    return lesson
+
+
+def test_the_course_links_to_and_imports_only_what_the_site_has():
+    notebooks = {f"{lesson.name}.ipynb" for lesson in LESSONS}
+    installed = {"superlearner", *WANTED}
+    assert [one for lesson in LESSONS for one in broken_references(lesson, notebooks, installed)] == []
+
+
+def test_a_dead_link_and_a_missing_module_are_reported_with_their_lines(tmp_path):
+    lesson = own_lesson(tmp_path)
+    assert list(broken_references(lesson, {"bank.py", "img/states.svg"}, {"superlearner"})) == []
+    lines = dict(enumerate(lesson.text().splitlines(), 1))
+    link, module = broken_references(lesson, (), {"superlearner"})
+    assert lines[int(link.split(":")[1])] == "![states](img/states.svg)"
+    assert lines[int(module.split(":")[1])] == "from bank import LIMIT"
+
+
+def test_different_files_with_the_same_name_are_refused(tmp_path):
+    pytest.importorskip("jupyterlite_pyodide_kernel")
+    first = own_lesson(tmp_path)
+    second = Lesson(shutil.copytree(first.folder, first.folder.with_name("99_more")))
+    (second.folder / "bank.py").write_text("LIMIT = 4")
+    with pytest.raises(SiteNotBuilt, match=r"both would be bank\.py"):
+        site.build_site(tmp_path / "site", [first, second])
+    assert not (tmp_path / "site").exists()
+
+
+#: Tries each likely mistake of the first lessons, as the learner's cell, and says which gets a wrong verdict.
 TRY_MISTAKES = """
 from superlearner.teaching.lesson import find_lessons, lessons_folder
 from superlearner.teaching.authoring.selftest import complaints
 
-lessons = find_lessons(lessons_folder())
+lessons = find_lessons(lessons_folder())[:7]
 print(len(lessons), "lessons, wrong verdicts:", [said for one in lessons for said in complaints(one, sl.connect())])
 """
 #: A handler that never ends.
@@ -135,34 +180,170 @@ SAYS = "text => RegExp(text).test(document.querySelector('.jp-Notebook').textCon
 #: BokehJS has drawn the points of a sweep.
 HAS_POINTS = """[...document.querySelectorAll('.sl-plot')].some(
     plot => plot.bokeh?.model.document.get_model_by_name('points').data.x.length)"""
-#: What the last cell of a lesson says, and that of the last lesson here.
+#: What the last cell of a lesson says, and that of `SIXTH`.
 ALL_DONE, ALL_TRIED = r"\d+ of \d+ done", r"The handler ended: (True|False)"
 
 
+def in_a_browser(test):
+    # Playwright closes its event loop after its own threads have ended.
+    quiet = pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
+    return pytest.mark.slow(pytest.mark.browser(pytest.mark.timeout(1800)(quiet(test))))
+
+
+def code_cell(id: str, source: str) -> dict[str, Any]:
+    return {
+        "cell_type": "code",
+        "metadata": {},
+        "execution_count": None,
+        "outputs": [],
+        "id": id,
+        "source": source,
+    }
+
+
+def publish(folder: Path, lesson: Lesson, *cells: dict[str, Any]) -> None:
+    """Replace a lesson's notebook on the site with the solved one, and append cells."""
+    solved = site.published_notebook(lesson, solution=True)
+    if "real=True" in lesson.text():  # its proofs assert times that only a real cluster measures
+        solved["cells"] = [cell for cell in solved["cells"] if PROOF not in cell["metadata"].get("tags", ())]
+    solved["cells"] += cells
+    (folder / "files" / f"{lesson.name}.ipynb").write_text(json.dumps(solved), "utf-8")
+
+
+def open_lesson(page: Any, served: str, lesson: Lesson) -> None:
+    page.set_default_timeout(PATIENCE)
+    page.goto(served)
+    page.get_by_role("link", name=lesson.title).click()
+    page.wait_for_selector(".jp-NotebookPanel .jp-CodeCell")
+
+
 @pytest.fixture(scope="module")
-def served(tmp_path_factory):
-    """The site, with the solved lessons beside those of the learner, on a static server."""
+def own(tmp_path_factory):
+    return own_lesson(tmp_path_factory.mktemp("teacher"))
+
+
+@pytest.fixture(scope="module")
+def built(tmp_path_factory, own):
+    """The site with the course, a teacher's lesson and a manual. Its notebooks are solved."""
     pytest.importorskip("jupyterlite_pyodide_kernel")
     if chromium() is None or shutil.which("npm") is None:
         pytest.skip("needs Chromium and npm")
-    folder = tmp_path_factory.mktemp("site") / "site"
-    site.build_site(folder, LESSONS)
-    for lesson in LESSONS:
-        solved = notebook(lesson, solution=True, simulated=True)
-        if lesson is LESSONS[-1]:
-            cell = {"cell_type": "code", "metadata": {}, "execution_count": None, "outputs": []}
-            more = {"mistakes": TRY_MISTAKES + NEVER_ENDS, "endless": ENDLESS}
-            solved["cells"] += [{**cell, "id": id, "source": source} for id, source in more.items()]
-        (folder / "files" / f"{lesson.name}.ipynb").write_text(json.dumps(solved), "utf-8")
-    with static_server(folder.parent) as server:
-        yield f"http://127.0.0.1:{server.server_port}/{folder.name}/"  # a site may lie below a path
+    folder, manual = tmp_path_factory.mktemp("site") / "site", tmp_path_factory.mktemp("manual")
+    (manual / "index.html").write_text("<title>The manual</title>")
+    assert site.build_site(folder, [*LESSONS, own], manual=manual) == ""
+    for lesson in (*LESSONS, own):
+        publish(folder, lesson)
+    publish(folder, SIXTH, code_cell("mistakes", TRY_MISTAKES + NEVER_ENDS), code_cell("endless", ENDLESS))
+    return folder
 
 
-@pytest.mark.slow
-@pytest.mark.browser
-@pytest.mark.timeout(1800)
-# Playwright closes its event loop after its own threads have ended.
-@pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
+@pytest.fixture(scope="module")
+def served(built):
+    with static_server(built.parent) as server:
+        yield f"http://127.0.0.1:{server.server_port}/{built.name}/"  # a site may lie below a path
+
+
+@in_a_browser
+def test_git_keeps_every_file_of_the_site(built):
+    (built.parent / ".gitignore").write_text((ROOT / ".gitignore").read_text() + "build/\nlib/\n*.bin\n")
+    subprocess.run(["git", "init", "-q"], cwd=built.parent, check=True)
+    ignored = ["git", "ls-files", "--others", "--ignored", "--exclude-standard"]
+    assert (built / "build").is_dir()
+    assert subprocess.check_output(ignored, cwd=built.parent) == b""
+
+
+@in_a_browser
+def test_an_own_lesson_has_its_files_and_its_progress_moves_to_another_browser(served, own, tmp_path):
+    with browser_page() as page:
+        open_lesson(page, served, own)
+        page.wait_for_function("document.querySelector('img[alt=states]')?.naturalWidth === 7")
+        start_all(page)
+        page.wait_for_function(SAYS, arg="The limit is 3")
+        with page.expect_download() as download:
+            page.get_by_role("button", name="Download progress").click()
+        exported = Path(download.value.path()).read_text("utf-8")
+        # What the learner has done elsewhere: the first step of lesson 1.
+        done = next(row for row in exported.splitlines() if own.name in row and "passed" in row)
+        question = to_try(LESSONS[1])[0]
+        elsewhere = done.replace(own.name, LESSONS[1].name).replace(to_try(own)[0], question)
+        (tmp_path / "progress.csv").write_text(f"{exported.splitlines()[0]}\n{elsewhere}\n", "utf-8")
+        with page.expect_file_chooser() as chooser:
+            page.get_by_role("button", name="Import progress").click()
+        chooser.value.set_files(tmp_path / "progress.csv")
+        page.get_by_text("Imported progress.csv: 1 done.").wait_for()
+        assert page.get_by_text(re.compile("cannot (be )?save")).count() == 0
+        page.goto(served)
+        page.get_by_role("link", name="Retries ✓ 2 of 2").wait_for()
+        page.get_by_role("link", name=f"1 {LESSONS[1].title} 1 of").wait_for()
+        assert not page.get_by_role("alert").is_visible()
+        page.get_by_role("link", name="manual").click()
+        assert page.title() == "The manual"
+
+
+@in_a_browser
+def test_without_a_service_worker_the_site_warns_that_progress_is_not_saved(served, own):
+    with browser_page() as first:
+        page = first.context.browser.new_context(service_workers="block").new_page()
+        page.goto(served)
+        page.get_by_text("Your progress cannot be saved").wait_for()
+        open_lesson(page, served, own)
+        page.get_by_text("Your progress cannot be saved").wait_for()
+        start_all(page)
+        page.wait_for_function(SAYS, arg="2 of 2 done. This browser cannot save your progress")
+
+
+@in_a_browser
+def test_a_correction_replaces_an_untouched_copy_and_is_offered_next_to_an_edited_one(
+    built, served, tmp_path
+):
+    lesson = Lesson(shutil.copytree(LESSONS[2].folder, tmp_path / LESSONS[2].name))
+    original, name = lesson.text(), f"{lesson.name}.ipynb"
+
+    def save_and_correct(correction: str) -> None:
+        page.get_by_role("button", name="Save and create checkpoint").click()
+        page.get_by_text("Saving completed").wait_for(state="attached")
+        corrected = original.replace(f"# {lesson.title}", f"# {lesson.title}\n\n{correction}", 1)
+        (lesson.folder / "lesson.md").write_text(corrected, "utf-8")
+        publish(built, lesson)
+        open_lesson(page, served, lesson)
+
+    with browser_page() as page:
+        open_lesson(page, served, lesson)
+        save_and_correct("First correction: é ✓")
+        page.get_by_text(f"{name} was updated").wait_for()
+        page.wait_for_function(SAYS, arg="First correction")
+        save_and_correct("Second correction")
+        page.wait_for_function(SAYS, arg="Second correction")
+        page.locator(".jp-CodeCell .cm-content").first.click()
+        page.keyboard.type("# my own work")
+        save_and_correct("Third correction")
+        page.get_by_role("button", name="Open the new version").click()
+        page.get_by_role("tab", name=f"{lesson.name}_updated.ipynb").wait_for()
+        page.locator(".jp-Notebook p", has_text="Third correction").wait_for()
+        mine = page.locator(".jp-Notebook", has_text="# my own work").text_content()
+        assert "Second correction" in mine
+
+
+@in_a_browser
+@pytest.mark.rotating
+@pytest.mark.parametrize("lesson", LESSONS[7:], ids=lambda lesson: lesson.name)
+def test_a_solved_lesson_passes_everything_that_can_be_simulated(built, served, lesson):
+    publish(built, lesson, code_cell("end", "print('The', 'last cell')"))
+    questions = lesson.questions()
+    real = [id for id in to_try(lesson) if getattr(questions[id], "needs_real", "")]
+    with browser_page() as page:
+        open_lesson(page, served, lesson)
+        start_all(page)
+        page.wait_for_function(SAYS, arg="The last cell|Traceback")
+        said = page.locator(".jp-Notebook").text_content()
+    assert "The last cell" in said, said
+    assert "Repaired:" not in said
+    assert ("This experiment needs real processes" in said) == bool(real)
+    done = re.findall(r"(\d+) of \d+ done", said)
+    assert not questions or int(done[-1]) == len(to_try(lesson)) - len(real), said
+
+
+@in_a_browser
 def test_the_lessons_run_in_a_browser_that_reaches_no_other_host(served):
     elsewhere = []
 
@@ -176,14 +357,11 @@ def test_the_lessons_run_in_a_browser_that_reaches_no_other_host(served):
     with browser_page() as page:
         page.context.route("**/*", only_here)
         page.goto(served)
-        assert page.locator("li a").count() == len(LESSONS)
-        # The others are the same to a browser; `test_lessons_in_a_browser` has their solved notebooks.
-        for lesson in (LESSONS[1], LESSONS[-1]):
-            page.goto(served)
-            page.get_by_role("link", name=lesson.title).click()
-            page.wait_for_selector(".jp-NotebookPanel .jp-CodeCell", timeout=PATIENCE)
+        assert page.locator("li a").count() == len(LESSONS) + 1
+        for lesson in (LESSONS[1], SIXTH):
+            open_lesson(page, served, lesson)
             start_all(page)  # Python is not there yet
-            last = ALL_TRIED if lesson is LESSONS[-1] else ALL_DONE
+            last = ALL_TRIED if lesson is SIXTH else ALL_DONE
             page.wait_for_function(SAYS, arg=last, timeout=PATIENCE)
             said = page.locator(".jp-Notebook").text_content()
             done = re.search(r"(\d+) of \d+ done", said)
@@ -191,13 +369,13 @@ def test_the_lessons_run_in_a_browser_that_reaches_no_other_host(served):
             assert int(done[1]) == len(to_try(lesson)), said
             page.locator(".sl-chart").first.scroll_into_view_if_needed()
             page.wait_for_function(HAS_POINTS, timeout=PATIENCE)
-        assert f"{len(LESSONS)} lessons, wrong verdicts: []" in said
+        assert "7 lessons, wrong verdicts: []" in said
         assert "The handler ended: True" in said
         for number in (1, 2):
             page.wait_for_function(SAYS, arg=f"Endless: {number}", timeout=PATIENCE)
             page.get_by_role("button", name="Interrupt the kernel").click()
             page.wait_for_function(SAYS, arg=f"Interrupted: {number}", timeout=PATIENCE)
         page.get_by_role("button", name="Get a fresh copy of this lesson").last.click()
-        page.get_by_role("link", name=f"{LESSONS[-1].name}_2.ipynb").click(timeout=PATIENCE)
-        page.get_by_role("tab", name=f"{LESSONS[-1].name}_2.ipynb").wait_for(timeout=PATIENCE)
+        page.get_by_role("link", name=f"{SIXTH.name}_2.ipynb").click(timeout=PATIENCE)
+        page.get_by_role("tab", name=f"{SIXTH.name}_2.ipynb").wait_for(timeout=PATIENCE)
     assert elsewhere == []

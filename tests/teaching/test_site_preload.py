@@ -21,7 +21,7 @@ def write(site, files):
 
 def test_known_layout_is_patched(tmp_path):
     write(tmp_path, FILES)
-    assert start_early(tmp_path) == ""
+    assert start_early(tmp_path, "0.8.0") == ""
     assert all((tmp_path / name).read_text() != content for name, content in FILES.items())
 
 
@@ -29,5 +29,5 @@ def test_known_layout_is_patched(tmp_path):
 def test_unknown_layout_is_left_unchanged_with_a_warning(tmp_path, missing):
     files = {name: content for name, content in FILES.items() if name != missing}
     write(tmp_path, files)
-    assert "needs JupyterLite 0.8" in start_early(tmp_path)
+    assert "needs JupyterLite 0.8" in start_early(tmp_path, "0.8.0")
     assert {name: (tmp_path / name).read_text() for name in files} == files

@@ -45,6 +45,11 @@ from superlearner.teaching.ui.feedback import (
 
 __all__ = ["NoQuestion", "Questions", "lesson"]
 
+_NOT_SAVED = (
+    "This browser cannot save your progress. "
+    "Before you leave or reload, run `sl.progress()` and press Download progress."
+)
+
 
 def lesson(name: str, cluster: Any = None, *, progress: Progress | None = None) -> Questions:
     """Open a lesson and return its questions.
@@ -239,8 +244,9 @@ class Questions:
             else:
                 items.append(f"to do ({entry.outcome if entry else 'not tried'}): {title}")
         passed, required = completion(self._context.questions, entries)
-        path = self._context.progress.path
-        text = f"{passed} of {required} done. Kept in {path}; you can delete that file at any time."
+        progress = self._context.progress
+        kept = f"Kept in {progress.path}; you can delete that file at any time."
+        text = f"{passed} of {required} done. {kept if progress.persistent else _NOT_SAVED}"
         if passed < required:
             text += " To retry a step, run it again from its first cell."
         return show_note(self.lesson.title, text, items=items)

@@ -135,7 +135,7 @@ class Predictions:
         chosen = self._context.memory.predicted.get(prediction.id)
         usual = self._context.lesson.usual_choice(prediction.id)
         choice, at = (chosen.key, chosen.at) if chosen else (None, None)
-        verdict = compare(prediction, choice, seen, at, usual=usual)
+        verdict = compare(prediction, choice, seen, at, usual=usual, real=self._context.real)
         certain = chosen and self._context.memory.sure.get(prediction.id) == "certain"
         self._context.memory.verdicts[prediction.id] = verdict
         self._mark(prediction, {"passed": "true", "wrong": "false"}.get(verdict.outcome))
@@ -161,7 +161,9 @@ class Predictions:
         # Events that were handed in may have any time.
         at = None if cluster is None or chosen is None else chosen.at
         usual = self._context.lesson.usual_choice(prediction.id)
-        verdict = compare(prediction, chosen.key if chosen else None, seen, at, usual=usual)
+        verdict = compare(
+            prediction, chosen.key if chosen else None, seen, at, usual=usual, real=self._context.real
+        )
         self._context.memory.verdicts[prediction.id] = verdict
         return verdict
 

@@ -1,4 +1,4 @@
-"""Builds a static site in which the first lessons run without any server: JupyterLite with a Python for browsers."""
+"""Builds a static site in which the lessons run without a server: JupyterLite with a Python for browsers."""
 
 from __future__ import annotations
 
@@ -6,25 +6,37 @@ import json
 import shutil
 import subprocess
 import sys
-from collections.abc import Iterable
-from html import escape
+import zlib
+from collections.abc import Iterator
 from importlib.resources import files
+from itertools import islice
 from pathlib import Path
-from string import Template
 from tempfile import TemporaryDirectory
 from typing import Any
 
+import superlearner
 from superlearner._util.install_command import install_command
 from superlearner.teaching.authoring import build
+from superlearner.teaching.authoring.lesson_files import notebook_files
+from superlearner.teaching.course import course_folder
 from superlearner.teaching.lesson import Lesson
-from superlearner.teaching.site.packages import SiteNotBuilt, add_bytecode, add_packages, pack, unpack_runtime
+from superlearner.teaching.site.broken_references import broken_references
+from superlearner.teaching.site.packages import (
+    SiteNotBuilt,
+    add_bytecode,
+    add_packages,
+    installed_modules,
+    pack,
+    unpack_runtime,
+)
 from superlearner.teaching.site.preload import start_early
+from superlearner.teaching.site.welcome import welcome_page
 
 #: The extensions of JupyterLab that the lessons need.
 EXTENSIONS = ("@jupyterlite/pyodide-kernel-extension", "@jupyter-widgets/jupyterlab-manager", "anywidget")
 _KERNEL = "@jupyterlite/pyodide-kernel-extension:kernel"
-#: The numbers of the lessons that run on the simulated cluster.
-NUMBERS = ("00", "01", "02", "03", "04", "05", "06")
+#: Git and GitHub Pages must keep every file: the site has a folder ``build``, and names that start with ``_``.
+_HOSTING = {".gitignore": "# Every file here is part of the site.\n!*\n", ".nojekyll": ""}
 #: Settings of JupyterLab: it asks nobody for news, is as dark as the first page, and saves so often that a closed page
 #: loses little.
 _OVERRIDES = {
@@ -34,31 +46,45 @@ _OVERRIDES = {
 }
 
 
-def build_site(folder: Path, lessons: list[Lesson], runtime: Path | None = None) -> str:
-    """Write the site into `folder`, which any web server can then serve; return why it starts slowly, if it does.
+def build_site(
+    folder: Path, lessons: list[Lesson], runtime: Path | None = None, manual: Path | None = None
+) -> str:
+    """Write the site into `folder`, which any web server can then serve; return its warnings, one per line.
 
     Parameters
     ----------
     folder
         A new or empty folder.
     lessons
-        The lessons in their order.
+        The lessons, in order.
     runtime
-        Pyodide's npm package, as an archive or a folder; None: npm gets it.
+        Pyodide's npm package, as an archive or a folder. By default it is downloaded with npm.
+    manual
+        A folder with the manual as HTML, to publish with the lessons.
 
     Raises
     ------
     SiteNotBuilt
-        The folder holds something already, or a package is missing.
+        If the folder is not empty, a package is missing, or two lessons have different files with the same name.
+    InvalidLesson
+        If a lesson cannot be read.
     """
     if folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
         raise SiteNotBuilt(f"{folder} is not an empty folder; nothing was written. Choose a new one.")
+    if manual is not None and not (manual / "index.html").is_file():
+        raise SiteNotBuilt(
+            f"{manual} has no index.html; nothing was written. Build the manual with Sphinx first."
+        )
     try:
         from jupyterlite_pyodide_kernel.constants import PYODIDE_VERSION
 
         from superlearner.views.panels.chart import bokehjs_bundle
     except ModuleNotFoundError as error:
         raise SiteNotBuilt(f"This needs {error.name}: run `{install_command('site')}`.") from None
+    # Before the downloads, so that a broken lesson fails fast.
+    notebooks = {f"{lesson.name}.ipynb": published_notebook(lesson) for lesson in lessons}
+    needed = _lesson_files(lessons)
+    welcome = welcome_page(lessons, manual=manual is not None)
     with TemporaryDirectory(prefix="superlearner-site-") as work:
         lite = Path(work) / "lite"
         extensions = _find_extensions()
@@ -66,35 +92,68 @@ def build_site(folder: Path, lessons: list[Lesson], runtime: Path | None = None)
         unpack_runtime(place, runtime, PYODIDE_VERSION)
         kernel = (extensions[0] / "static" / "pypi").glob("*.whl")
         names = add_packages(place, kernel, [lesson.folder for lesson in lessons])
-        slow = ""
+        paths, modules = {*notebooks, *needed}, installed_modules(place)
+        warnings = [warning for lesson in lessons for warning in broken_references(lesson, paths, modules)]
+        _write_contents(lite, notebooks, needed)
         try:
-            add_bytecode(place, map(_first_cell, lessons))
+            add_bytecode(place, _first_cells(lessons))
         except SiteNotBuilt as error:
-            slow = f"The site works, but its first start takes about twice as long as it could: {error}"
+            warnings.append(
+                f"The site works, but its first start takes about twice as long as it could: {error}"
+            )
         pack(place)
-        for part in ("files", "workspaces"):
-            (lite / part).mkdir()
-        for lesson in lessons:
-            name = lesson.name
-            _write(lite / "files" / f"{name}.ipynb", build.notebook(lesson, simulated=True))
-            _write(lite / "workspaces" / f"{name}.jupyterlab-workspace", _workspace(name))
-        _write(lite / "jupyter-lite.json", _settings(names))
+        _write(lite / "jupyter-lite.json", _settings(names, list(notebooks)))
         _write(lite / "overrides.json", _OVERRIDES)
         _build(lite, folder, extensions)
-        slow = f"{slow} {start_early(folder)}".strip()
-        (folder / "static" / "bokeh.bin").write_bytes(bokehjs_bundle())  # the first chart loads it
-        (folder / "index.html").write_text(_welcome(lessons), "utf-8")
-    return slow
+    config = json.loads((folder / "jupyter-lite.json").read_bytes())["jupyter-config-data"]
+    warnings.append(start_early(folder, config["appVersion"]))
+    (folder / "static" / "bokeh.bin").write_bytes(bokehjs_bundle())  # the first chart loads it
+    (folder / "static" / "superlearner").mkdir()
+    for script in (Path(superlearner.__file__).parent / "views" / "static").glob("site_*.js"):
+        shutil.copy(script, folder / "static" / "superlearner")
+    for name, content in {**_HOSTING, "index.html": welcome}.items():
+        (folder / name).write_text(content, "utf-8")
+    if manual is not None:
+        shutil.copytree(manual, folder / "manual", ignore=shutil.ignore_patterns(".doctrees"))
+    return "\n".join(filter(None, warnings))
 
 
-def first_lessons(lessons: Iterable[Lesson]) -> list[Lesson]:
-    """Return those that the simulated cluster is known to carry."""
-    return [lesson for lesson in lessons if lesson.name.partition("_")[0] in NUMBERS]
+def published_notebook(lesson: Lesson, *, solution: bool = False) -> dict[str, Any]:
+    """Return a lesson's notebook with a checksum, by which ``site_plugins.js`` detects edits and new versions."""
+    notebook = build.notebook(lesson, solution=solution, simulated=True)
+    sources = filter(None, ("".join(cell["source"]) for cell in notebook["cells"]))
+    version = {"checksum": zlib.crc32("\0".join(sources).encode())}
+    return notebook | {"metadata": notebook["metadata"] | {"superlearner": version}}
 
 
-def _first_cell(lesson: Lesson) -> str:
-    cells = build.notebook(lesson, solution=False)["cells"]
-    return next("".join(cell["source"]) for cell in cells if cell["cell_type"] == "code")
+def _lesson_files(lessons: list[Lesson]) -> dict[str, Path]:
+    """Return the images, data and modules of all lessons, by their path on the site."""
+    found: dict[str, Path] = {}
+    for lesson in lessons:
+        for name, path in notebook_files(lesson).items():
+            if found.setdefault(name, path).read_bytes() != path.read_bytes():
+                raise SiteNotBuilt(
+                    f"{found[name]} and {path} differ, but both would be {name} on the site; nothing was written. "
+                    "Rename one of them."
+                )
+    return found
+
+
+def _write_contents(lite: Path, notebooks: dict[str, Any], needed: dict[str, Path]) -> None:
+    for name, notebook in notebooks.items():
+        lesson = name.removesuffix(".ipynb")
+        _write(lite / "files" / name, notebook)
+        _write(lite / "workspaces" / f"{lesson}.jupyterlab-workspace", _workspace(lesson))
+    for name, path in needed.items():
+        (lite / "files" / name).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copyfile(path, lite / "files" / name)
+
+
+def _first_cells(lessons: list[Lesson]) -> Iterator[str]:
+    """Yield the first cell of each packaged lesson. A teacher's lesson may need files that only the browser has."""
+    for lesson in lessons:
+        if (course_folder() / "lessons" / lesson.name).is_dir():
+            yield from islice((cell.source for cell in lesson.cells() if cell.kind == "code"), 1)
 
 
 def _find_extensions() -> list[Path]:
@@ -107,12 +166,13 @@ def _find_extensions() -> list[Path]:
     return [*found, Path(str(files("superlearner.cli") / "settings/labextensions/superlearner"))]
 
 
-def _settings(packages: list[str]) -> dict[str, Any]:
+def _settings(packages: list[str], notebooks: list[str]) -> dict[str, Any]:
     kernel = {"disablePyPIFallback": True, "loadPyodideOptions": {"packages": packages}}
     return {
         "jupyter-lite-schema-version": 0,
         "jupyter-config-data": {
             "appName": "superlearner",
+            "superlearnerNotebooks": notebooks,
             "litePluginSettings": {_KERNEL: kernel},
             "disabledExtensions": ["superlearner:dashboard"],  # its page has a server
         },
@@ -141,13 +201,5 @@ def _build(lite: Path, folder: Path, extensions: list[Path]) -> None:
 
 
 def _write(path: Path, content: Any) -> None:
+    path.parent.mkdir(exist_ok=True)
     path.write_text(json.dumps(content, indent=1, ensure_ascii=False) + "\n", "utf-8")
-
-
-def _welcome(lessons: list[Lesson]) -> str:
-    """Return the first page."""
-    template = (files(__package__) / "welcome.html").read_text("utf-8")
-    # With a workspace of its own a lesson does not open those before it again, each with a Python.
-    link = '      <li><a href="lab/index.html?workspace={name}&amp;path={name}.ipynb">{title}</a></li>'
-    links = [link.format(name=lesson.name, title=escape(lesson.title)) for lesson in lessons]
-    return Template(template).substitute(lessons="\n".join(links))

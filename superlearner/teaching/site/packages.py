@@ -133,6 +133,12 @@ def add_packages(runtime: Path, more: Iterable[Path], lessons: Iterable[Path]) -
     return _write_index(runtime)
 
 
+def installed_modules(runtime: Path) -> set[str]:
+    """Return the top-level modules that `add_packages` has provided, and those of Pyodide itself."""
+    packages = json.loads((runtime / INDEX).read_text("utf-8"))["packages"]
+    return {"js", "pyodide", *(module for package in packages.values() for module in package["imports"])}
+
+
 def add_bytecode(runtime: Path, cells: Iterable[str]) -> None:
     """Add the bytecode of what a visitor imports first, made by this Pyodide under Node.js.
 
@@ -211,9 +217,7 @@ def _run(command: list[str], folder: Path, what: str) -> None:
     except FileNotFoundError:
         raise SiteNotBuilt(f"{command[0]} is needed to get {what}, and is not installed.") from None
     if done.returncode:
-        raise SiteNotBuilt(
-            f"{what[0].upper()}{what[1:]} could not be downloaded: {done.stderr.strip()[-500:]}"
-        )
+        raise SiteNotBuilt(f"Could not get {what}: {done.stderr.strip()[-500:]}")
 
 
 def _name(name: str) -> str:

@@ -15,8 +15,10 @@ _FILES_ALONE = """self.addEventListener("fetch", (event) => {
 """
 
 
-def start_early(site: Path) -> str:
+def start_early(site: Path, version: str) -> str:
     """Patch the pages and workers of a site that has `python.mjs` in place of Pyodide's module.
+
+    `version` is the version of JupyterLite that built it.
 
     This is an optimisation that depends on JupyterLite's file layout. If that differs, change nothing and return a
     warning; otherwise return an empty string.
@@ -24,7 +26,7 @@ def start_early(site: Path) -> str:
     template = Template((files(__package__) / "preload.html").read_text("utf-8"))
     try:
         (worker,) = (site / _STATIC).glob("comlink.worker.*.js")
-        preload = template.substitute(worker=f"../{worker.relative_to(site).as_posix()}")
+        preload = template.substitute(worker=f"../{worker.relative_to(site).as_posix()}", version=version)
         patched = [
             _inserted(worker, 'import "../../../../static/pyodide/pyodide.mjs";\n'),
             _inserted(site / "service-worker.js", _FILES_ALONE),

@@ -93,6 +93,12 @@ var _JUPYTERLAB;
     return { id: "superlearner:interrupts", autoStart: true, requires: [IServiceWorkerManager, IKernelClient], activate };
   }
 
+  async function site() {
+    const { PageConfig } = await module("@jupyterlab/coreutils");
+    const { sitePlugins } = await import(`${PageConfig.getBaseUrl()}static/superlearner/site_plugins.js`);
+    return [await interrupts(), ...await sitePlugins(module)];
+  }
+
   async function dashboard() {
     const names = ["application", "apputils", "coreutils", "launcher", "ui-components"];
     const [{ ILayoutRestorer }, { IFrame, MainAreaWidget, WidgetTracker }, { PageConfig, URLExt }, { ILauncher }, { LabIcon }] =
@@ -110,9 +116,12 @@ var _JUPYTERLAB;
           caption: "Show the live dashboard of superlearner's cluster",
           icon,
           execute: () => {
+            const url = URLExt.join(PageConfig.getBaseUrl(), "superlearner/dashboard");
+            // Notebook 7 shows one document per browser tab.
+            if (PageConfig.getOption("notebookPage")) return void window.open(url, "superlearner-dashboard")?.focus();
             if (!tab || tab.isDisposed) {
               const content = new IFrame({ sandbox: ["allow-same-origin", "allow-scripts", "allow-downloads"] });
-              content.url = URLExt.join(PageConfig.getBaseUrl(), "superlearner/dashboard");
+              content.url = url;
               tab = new MainAreaWidget({ content });
               Object.assign(tab.title, { label: "Cluster", icon, closable: true });
               tracker.add(tab);
@@ -131,8 +140,8 @@ var _JUPYTERLAB;
     init: scope => { shared = scope; },
     get: async () => {
       const hasServer = !document.querySelector("[data-jupyter-lite-root]");
-      const made = await Promise.all([hasServer ? dashboard() : interrupts(), savedOutputs(), patientCells(hasServer)]);
-      return () => made;
+      const made = await Promise.all([hasServer ? dashboard() : site(), savedOutputs(), patientCells(hasServer)]);
+      return () => made.flat();
     },
   };
 })();

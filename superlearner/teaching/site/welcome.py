@@ -1,0 +1,66 @@
+"""The site's landing page."""
+
+from __future__ import annotations
+
+import json
+from html import escape
+from importlib.resources import files
+from string import Template
+from typing import get_args
+from urllib.parse import quote
+
+from superlearner.examples import tree
+from superlearner.teaching.check import Outcome
+from superlearner.teaching.lesson import Lesson
+from superlearner.teaching.progress import Entry, completion, is_done
+from superlearner.testing import VirtualCluster
+from superlearner.views.stage.layout import stage
+from superlearner.views.stage.still import still
+
+# In a workspace of its own, a lesson does not reopen earlier ones, each of which would start a Python.
+_ITEM = """      <li data-lesson="{name}" data-steps="{steps}">
+        <a href="lab/index.html?workspace={path}&amp;path={path}.ipynb">
+        <span class="number">{number}</span> <span class="title">{title}</span></a></li>"""
+
+
+def welcome_page(lessons: list[Lesson], *, manual: bool = False) -> str:
+    """Return the page, with a link to the manual if the site has one."""
+    template = (files(__package__) / "welcome.html").read_text("utf-8")
+    return Template(template).substitute(
+        lessons="\n".join(map(_item, lessons)),
+        picture=_picture(),
+        manual='<p>The <a href="manual/index.html">manual</a> describes the library.</p>' if manual else "",
+    )
+
+
+def _item(lesson: Lesson) -> str:
+    number = lesson.name.partition("_")[0]
+    return _ITEM.format(
+        name=escape(lesson.name),
+        path=quote(lesson.name),
+        number=int(number) if number.isdecimal() else "",
+        title=escape(lesson.title),
+        steps=escape(json.dumps(_steps(lesson))),
+    )
+
+
+def _steps(lesson: Lesson) -> dict[str, list[str]]:
+    """Return, for each required question, the outcomes that count as done."""
+    return {
+        id: [outcome for outcome in get_args(Outcome) if is_done(question, Entry(outcome))]
+        for id, question in lesson.questions().items()
+        if completion({id: question}, {}) != (0, 0)
+    }
+
+
+def _picture() -> str:
+    """Return an SVG image of the ticket shop on a simulated cluster, after a process and a node were killed."""
+    with VirtualCluster() as cluster:
+        shop = cluster.create_sandbox("shop", tree.shop(), node="alpha")
+        cluster.create_sandbox("standby", tree.shop(), node="beta")
+        shop.kill("prices")
+        cluster.chaos.kill_node("gamma")
+        cluster.sleep(0.1)
+        stop_watching = cluster.picture.watch(lambda: None)  # loads the snapshot
+        stop_watching()
+        return still(stage(cluster.picture.snapshot), real=False)

@@ -1,0 +1,56 @@
+// The static site's storage: JupyterLite keeps files in IndexedDB, and Python reaches them through a service worker.
+
+const ADVICE =
+  "Open the site over https:// in a normal (not private) window that allows site data. " +
+  "Otherwise run sl.progress() and press Download progress before you leave or reload a lesson.";
+export const NOT_SAVED = `Your progress cannot be saved in this browser. ${ADVICE}`;
+
+/**
+ * @template T
+ * @param {IDBRequest<T>} request
+ * @returns {Promise<T>}
+ */
+function result(request) {
+  return new Promise((resolve, reject) => {
+    request.onsuccess = () => resolve(request.result);
+    request.onerror = () => reject(request.error);
+  });
+}
+
+/** Return whether the browser lets this site write to IndexedDB. */
+export async function canStore() {
+  try {
+    const opening = indexedDB.open("superlearner storage test");
+    opening.onupgradeneeded = () => opening.result.createObjectStore("test");
+    const database = await result(opening);
+    const transaction = database.transaction("test", "readwrite");
+    transaction.objectStore("test").put(true, "writable");
+    database.close();
+    return await new Promise((resolve) => {
+      transaction.oncomplete = () => resolve(true);
+      transaction.onabort = () => resolve(false);
+    });
+  } catch {
+    return false;
+  }
+}
+
+/**
+ * Return the content of a JSON file that JupyterLite has stored, or undefined if it cannot be read.
+ * @param {string} base The path of the site, with a trailing slash.
+ * @param {string} name
+ */
+export async function storedJson(base, name) {
+  let database;
+  try {
+    const opening = indexedDB.open(`JupyterLite Storage - ${base}`);
+    opening.onupgradeneeded = () => opening.transaction?.abort(); // only JupyterLite may create it
+    database = await result(opening);
+    const { content, format } = await result(database.transaction("files").objectStore("files").get(name));
+    return typeof content === "string" ? JSON.parse(format === "base64" ? atob(content) : content) : content;
+  } catch {
+    return undefined;
+  } finally {
+    database?.close();
+  }
+}

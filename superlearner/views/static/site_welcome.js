@@ -1,0 +1,37 @@
+// The static site's landing page: shows the progress in each lesson, and warns if progress cannot be saved.
+import { canStore, NOT_SAVED, storedJson } from "./site_storage.js";
+
+async function showProgress() {
+  const stored = await storedJson(new URL(".", location.href).pathname, "progress.json");
+  for (const item of document.querySelectorAll("li")) {
+    /** @type {[string, string[]][]} Each required question, with the outcomes that count as done. */
+    const steps = Object.entries(JSON.parse(item.dataset.steps ?? "{}"));
+    if (!steps.length) continue;
+    const entries = stored?.lessons?.[item.dataset.lesson ?? ""] ?? {};
+    const done = steps.filter(([id, outcomes]) => outcomes.includes(entries[id]?.outcome)).length;
+    const bar = Object.assign(document.createElement("progress"), { max: steps.length, value: done });
+    bar.ariaHidden = "true";
+    const label = Object.assign(document.createElement("span"), { className: "done" });
+    label.append(`${done === steps.length ? "✓ " : ""}${done} of ${steps.length} `, bar);
+    item.querySelector(".done")?.remove();
+    item.querySelector("a")?.append(label);
+  }
+}
+
+async function hasServiceWorker() {
+  try {
+    return Boolean(await navigator.serviceWorker.register("service-worker.js?enableCache=false"));
+  } catch {
+    return false;
+  }
+}
+
+// The Back button and a switch of tabs return to this page without reloading it.
+document.addEventListener("visibilitychange", showProgress);
+showProgress();
+
+const warning = document.getElementById("warning");
+if (warning && !((await canStore()) && (await hasServiceWorker()))) {
+  warning.textContent = NOT_SAVED;
+  warning.hidden = false;
+}
