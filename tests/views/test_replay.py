@@ -173,6 +173,8 @@ def test_a_restart_storm_is_one_counted_step(cluster):
     assert [
         mark["count"] for step in steps for mark in step["marks"] if mark["label"] == "fails to start"
     ] == [1, 99]
+    [folded] = [step["text"] for step in steps if step["text"].startswith("Earlier steps repeat for ")]
+    assert ": cards calls Hall with 'buy' (×99); cards fails to start (×99). The last reply is " in folded
 
 
 def test_only_the_sandboxes_that_take_part_are_shown(cluster):

@@ -38,6 +38,8 @@ PLOTTED = """count => new Set(
 
 
 def test_a_sweep_in_jupyterlab(tmp_path):
+    from playwright.sync_api import expect
+
     write_notebook(tmp_path / "sweep.ipynb", SWEEP)
     with jupyterlab(tmp_path) as url, browser_page(1366, 850) as page:
         page.set_default_timeout(60_000)
@@ -57,7 +59,7 @@ def test_a_sweep_in_jupyterlab(tmp_path):
         plot.hover()
         page.mouse.click(*plot.evaluate(FIRST_POINT))
         status.get_by_text("lease=1 (simulated)").wait_for()
-        panel.get_by_role("button", name="Next").wait_for()
+        expect(panel.locator(".sl-replay .sequence")).to_be_in_viewport(ratio=0.99, timeout=60_000)
         panel.get_by_role("button", name="Close replay").press("Enter")
         panel.get_by_role("button", name="Next").wait_for(state="detached")
 

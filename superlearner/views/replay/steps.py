@@ -113,22 +113,18 @@ def _folded(run: list[Step]) -> list[Step]:
         return run
     common = dict(counts.most_common(MAX_KINDS))
     drawn = []
-    summaries: dict[int, list[str]] = {}
+    parts = []
     for pattern in (pattern for pattern in counts if pattern in common):
         alike = [mark for mark in marks if mark.pattern == pattern]
         last = alike[-1]
         label = last.label if last.kind == "reply" else generalise(mark.label for mark in alike)
         drawn.append(replace(last, label=label, count=len(alike), call=""))
         if last.summary:
-            summaries.setdefault(len(alike), []).append(generalise(mark.summary for mark in alike))
-    parts = [
-        f"{' and '.join(texts)}{', each' if len(texts) > 1 else ''} {fmt.count(count, 'more time')}"
-        for count, texts in summaries.items()
-    ]
-    if len(counts) > MAX_KINDS:
-        parts.append("and other steps repeat")
+            parts.append(f"{generalise(mark.summary for mark in alike)} (×{len(alike)})")
     replies = [mark.label for mark in marks if mark.kind == "reply" and not mark.bad]
-    ending = f"; the last reply is {replies[-1]}" if replies else ""
+    ending = f" The last reply is {replies[-1]}." if replies else ""
     duration = fmt.seconds(max(0.001, run[-1].end.at - run[0].start.at))
-    text = f"Within {duration}, {', '.join(parts) or f'{len(replies)} more replies arrive'}{ending}."
+    listed = "; ".join(parts) or f"a reply arrives (×{len(replies)})"
+    which = ", mainly these" if len(counts) > MAX_KINDS else ""
+    text = f"Earlier steps repeat for {duration}{which}: {listed}.{ending}"
     return [Step(run[0].start, run[-1].end, text, tuple(drawn))]

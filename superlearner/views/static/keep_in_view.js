@@ -41,3 +41,14 @@ export function keepInView(picture, moving) {
   };
   for (const type of USER_INPUT) window.addEventListener(type, stop, { capture: true, passive: true });
 }
+
+/**
+ * Scroll to a replay that the reader has just opened in a panel, unless they are adjusting its controls.
+ * @param {Element} picture
+ */
+export function revealInPanel(picture) {
+  const panel = picture.closest(".sl-panel:is(:hover, :focus-within)");
+  if (panel && !panel.querySelector(":is(.widget-slider, .widget-dropdown, .widget-checkbox):focus-within")) {
+    picture.scrollIntoView({ block: "nearest" });
+  }
+}

@@ -1,6 +1,6 @@
 // The replay widget. It follows an experiment while it runs, holding each step long enough to be seen.
 import { html, svg } from "./elements.js";
-import { keepInView } from "./keep_in_view.js";
+import { keepInView, revealInPanel } from "./keep_in_view.js";
 import { drawScheduler, SCHEDULER_HEIGHT } from "./scheduler.js";
 import { Sequence } from "./sequence.js";
 
@@ -37,6 +37,8 @@ const HOLD = 300;
 const HOLD_FAILURE = 900;
 /** With more steps waiting than this, following speeds up. */
 const BACKLOG = 8;
+/** Pixels by which a step may exceed the median height and still have its room reserved. */
+const SLACK = 40;
 /** Milliseconds between updates of a lease's countdown. */
 const TICK = 100;
 const NO_SAMPLES = { figure: () => null };
@@ -63,6 +65,7 @@ class Replay {
     /** @type {State[]} */
     this.states = [];
     this.width = 0;
+    this.reserved = 0;
     this.timer = 0;
     this.grewAt = performance.now();
 
@@ -132,14 +135,15 @@ class Replay {
     this.layOut();
   }
 
-  /** Reserve the height of the tallest step, so that nothing moves while stepping. */
+  /** Reserve the height of the usual steps, so that only an unusually tall one moves what is below. */
   layOut() {
     this.width = this.nodes.clientWidth;
     if (!this.width) return;
     const heights = [this.view.start, ...this.states].map(
       (state) => this.code.places(state, this.width, "", 0, "", true).height,
     );
-    this.nodes.style.height = `${Math.max(...heights)}px`;
+    const median = heights.sort((a, b) => a - b)[heights.length >> 1] ?? 0;
+    this.reserved = Math.max(...heights.filter((height) => height <= median + SLACK));
     this.tick();
   }
 
@@ -220,6 +224,7 @@ class Replay {
       moves: true,
       samples: NO_SAMPLES,
     });
+    this.nodes.style.height = `${Math.max(this.reserved, this.scene.where.height)}px`;
     if (view.scheduler) this.scheduler.replaceChildren(drawScheduler(state, this.scene.where.nodes, width));
     this.sequence.select(index);
 
@@ -260,10 +265,16 @@ export function replayWidget(code) {
       }
       /** @type {Cursor} */
       const start = { index: view.opened, mode: view.follow ? "follow" : "pause", since: performance.now() };
+      let opening = !newest;
       const replay = new Replay(code, view, newest ? { ...newest.cursor } : start);
       newest = replay;
       const update = () => replay.update(model.get("view"));
-      const observer = new ResizeObserver(() => requestAnimationFrame(() => replay.layOut()));
+      const resize = () => {
+        replay.layOut();
+        if (opening && replay.width) revealInPanel(replay.root);
+        opening &&= !replay.width;
+      };
+      const observer = new ResizeObserver(() => requestAnimationFrame(resize));
       el.append(replay.root);
       update();
       observer.observe(replay.root);
