@@ -105,6 +105,29 @@ def test_many_sandboxes_are_limited_to_the_busiest_and_old_runs_show_the_slowest
     assert (latency.title[:12], latency.series[0].y) == ("Slowest call", [500])
 
 
+def test_sandboxes_from_before_the_window_are_neither_counted_nor_extended():
+    timeline = Timeline()
+    timeline.add_samples({"alpha": [{"at": 1, "sandboxes": {f"s{n}": {"p99": 1} for n in range(6)}}]})
+    for sandbox in ("old", "shop"):
+        timeline.add_event(Event("process_restarted", at=2, sandbox=sandbox))
+    timeline.add_event(Event("sandbox_destroyed", at=3, sandbox="old"))
+    timeline.add_event(Event("node_joined", at=100))
+    latency, restarts = metric_plots(timeline, ["latency", "restarts"], real=True, window=60)
+    assert latency.title == "Latency (real)"
+    ends = {s.label: max(x for x, y in zip(s.x, s.y, strict=True) if y) for s in restarts.series}
+    assert ends == {"old": 3, "shop": 100}
+
+
+def test_coinciding_curves_are_nested_and_a_ring_adds_no_tooltip():
+    series = [Series(name, [1, 2, 3], [6, 3, last]) for name, last in (("a", 2), ("b", 1))]
+    drawn = Plot("", [*series, Series("", [1], [6], "rings")], "nodes", "outage (s)").properties()
+    points = drawn["points"]["data"]
+    assert points["size"] == [14, 14, 8, 8, 8, 8]
+    assert drawn["joins"]["data"]["width"] == [5, 2]
+    assert points["tip"][0] == "outage (s): 6\nnodes: 1"
+    assert drawn["rings"]["data"]["y"] == [6]
+
+
 def test_a_band_opens_and_closes_without_its_events():
     timeline = Timeline()
     frozen = FaultRecord("pause-1", "pause_node", {"node": "beta"}, 3)

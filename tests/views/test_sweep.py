@@ -118,6 +118,14 @@ def test_other_controls_select_the_curve():
         assert "x=2, sign=down" not in curves(panel, 2)
 
 
+def test_a_line_over_time_ends_in_its_marker_however_many_points_there_are():
+    with sweep(lambda x=1: {"total": [0, x, 2 * x, None]}, x=(1, 3)) as panel:
+        for count in (1, 2, 3):
+            panel.measure(x=count)
+            points = panel.chart.content[0]["properties"]["points"]["data"]
+            assert (points["x"], points["y"]) == ([2] * count, [2, 4, 6][:count])
+
+
 def test_an_async_function_runs_in_virtual_time():
     async def run(cluster):
         began = cluster.time()
@@ -244,13 +252,37 @@ def test_an_error_shows_the_users_line_and_does_not_stop_the_curve():
         assert "x=0 failed. ZeroDivisionError" in panel._output.value
         assert "&lt;y&gt;&quot;: 1 / x" in panel._output.value
         assert "_execute" not in panel._output.value
-        assert list(curves(panel)[""]) == [1, 2]
+        assert curves(panel)[""] == {0: None, 1: 1, 2: 0.5}
         with pytest.raises(ZeroDivisionError):
             panel.measure(x=0)
         panel.measure(x=1)
         assert (panel.error, panel._output.value) == (None, "")
     with pytest.raises(sl.InvalidSpec, match="closed"):
         panel.measure()
+
+
+def test_run_all_counts_and_lists_its_failures_and_leaves_gaps_until_they_succeed():
+    broken = {1: KeyError, 3: KeyError, 4: ValueError}
+
+    def run(x=0, sign=1):
+        if sign > 0 and x in broken:
+            raise broken[x]
+        return {"y": {"low": sign * x}}
+
+    with sweep(run, x=(0, 5), sign=[1, -1]) as panel:
+        panel.measure(x=2, sign=-1)
+        click(panel, "Run all")
+        assert panel.status == "3 of 5 points failed."
+        assert "x=1, sign=1; x=3, sign=1 failed. KeyError" in panel._output.value
+        assert "x=4, sign=1 failed. ValueError" in panel._output.value
+        assert curves(panel) == {
+            "low, sign=1": {0: 0, 1: None, 2: 2, 3: None, 4: None, 5: 5},
+            "low, sign=-1": {2: -2},
+        }
+        broken.clear()
+        click(panel, "Run all")
+        assert list(curves(panel)["low, sign=1"].values()) == [0, 1, 2, 3, 4, 5]
+        assert (panel.error, panel._output.value) == (None, "")
 
 
 @pytest.mark.parametrize("result", [None, 3, {}, {"y": object()}, {"y": ["a"]}, {"y": range(10**9)}])
@@ -293,6 +325,7 @@ def test_a_real_repeat_is_plotted_on_top_and_leaves_the_users_cluster_alone():
         click(panel, REPEAT)
         assert panel.error is None
         assert list(curves(panel)) == ["simulated", "real"]
+        assert len({series.color for series in panel.chart.plots[0].series if series.label}) == 2
         assert curves(panel)["real"][8] > 5  # longer than the default lease allows
         click(panel, "Replay")
         assert "(real)" in panel.replay.text()

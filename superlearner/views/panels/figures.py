@@ -28,7 +28,7 @@ const fractionalSecondDigits = time % 1000 ? 3 : undefined;
 const parts = {hour: "2-digit", minute: "2-digit", second: "2-digit", fractionalSecondDigits};
 return new Date(time).toLocaleTimeString("en-GB", parts);
 """
-_TIP = '<div style="max-width: 280px; white-space: pre-line"><b>@label</b> {}</div>'
+_TIP = '<div style="max-width: 280px; white-space: pre-line"><b style="display: block">@label</b>{}</div>'
 
 
 def empty_figure(x_axis: str, y_axis: str) -> Any:
@@ -60,7 +60,9 @@ def empty_figure(x_axis: str, y_axis: str) -> Any:
             axis.formatter = models.CustomJSTickFormatter(code=f"const time = tick;{_CLOCK}")
             made.add_layout(models.Span(name="cursor", dimension="height", line_width=1.5, visible=False))
     if y_axis == "linear":
-        made.y_range.range_padding = 0.16  # room for the largest marker
+        made.y_range.range_padding = 0.2  # room for the largest marker
+    if x_axis in {"linear", "log"}:
+        made.x_range.range_padding = 0.14
     _add_glyphs(made, x_axis)
     return made
 
@@ -71,21 +73,32 @@ def _add_glyphs(made: Any, x_axis: str) -> None:
         name: models.ColumnDataSource({column: [] for column in columns}, name=name)
         for name, columns in COLUMNS.items()
     }
-    line = {"color": "color", "line_dash": field("dash"), "line_width": 2}
+    line = {"color": "color", "line_dash": field("dash")}
     marker = {"color": "color", "marker": "marker", "fill_alpha": "fill", "line_width": 1.5}
     bands = made.vstrip(
         "start", "end", color="color", fill_alpha=0.14, line_alpha=0.5, source=source["bands"]
     )
     bars = made.vbar("x", "width", "y", color="color", fill_alpha=0.8, source=source["bars"])
-    lines = made.multi_line("x", "y", **line, source=source["lines"])
-    made.multi_line("x", "y", **line, source=source["joins"])  # no tooltip: it would hide that of a point
+    lines = made.multi_line("x", "y", **line, line_width="width", source=source["lines"])
+    # Joins and rings have no tooltip: it would hide or repeat the tooltip of a point.
+    made.multi_line("x", "y", **line, line_width="width", source=source["joins"])
+    made.scatter("x", "y", size=22, color="color", fill_alpha=0, line_width=1.5, source=source["rings"])
     points = made.scatter("x", "y", size="size", **marker, source=source["points"])
     made.scatter("x", "y", alpha=0, source=source["extent"])
 
     # The series are not known yet, so the legend has a data source of its own, whose glyphs have no position.
     nowhere = value(math.nan)
     entries = [
-        made.segment(nowhere, nowhere, nowhere, nowhere, **line, line_alpha="line", source=source["entries"]),
+        made.segment(
+            nowhere,
+            nowhere,
+            nowhere,
+            nowhere,
+            **line,
+            line_width=2,
+            line_alpha="line",
+            source=source["entries"],
+        ),
         made.scatter(nowhere, nowhere, **marker, line_alpha="outline", source=source["entries"]),
     ]
     items = [models.LegendItem(label=field("label"), renderers=each) for each in (entries, [bands])]

@@ -90,7 +90,11 @@ def _over_time(
 ) -> Plot:
     if metric.physical and not real:
         return Plot(f"{metric.title}: only on a real cluster", (), "", metric.unit, (), "time", x_range)
-    lines = timeline.lines[list(metric.lines)[-1]]
+    data = {quantity: timeline.lines[quantity] for quantity in metric.lines}
+    for quantity, style in metric.lines.items():
+        if style == "step":  # a total keeps its last value until the present
+            data[quantity] = {name: [*p, (timeline.end, p[-1][1])] for name, p in data[quantity].items()}
+    lines = data[list(metric.lines)[-1]]
     peaks = {name: (_peak(points, x_range[0]), _peak(points, 0)) for name, points in lines.items()}
     ranked = sorted((name for name in peaks if peaks[name][1] >= 0), key=peaks.__getitem__, reverse=True)
     shown = sorted(ranked[: len(PALETTE) // len(metric.lines)])
@@ -100,13 +104,12 @@ def _over_time(
     series = []
     for name in shown:
         for quantity, style in metric.lines.items():
-            points = timeline.lines[quantity][name]
-            if style == "step":
-                points = [*points, (timeline.end, points[-1][1])]
+            points = data[quantity][name]
             label = f"{name} {quantity}" if len(metric.lines) > 1 else name
             values = [None if value is None else round(value * metric.factor, 3) for _, value in points]
             series.append(Series(label, [at for at, _ in points], values, style, order.index(name)))
-    top = f", top {len(shown)} of {len(ranked)}" if len(shown) < len(ranked) else ""
+    in_window = sum(recent >= 0 for recent, _ in peaks.values())
+    top = f", top {len(shown)} of {in_window}" if len(shown) < in_window else ""
     return Plot(f"{metric.title}{top} ({origin(real)})", series, "", metric.unit, bands, "time", x_range)
 
 
@@ -132,5 +135,5 @@ def _placement(timeline: Timeline, sandbox: str, *, real: bool) -> Plot:
         if rows := [row for row, its_kind in zip(scores, kinds, strict=True) if its_kind == kind]:
             nodes, values, reasons = zip(*rows, strict=True)
             series.append(Series(kind, nodes, [value or 0 for value in values], style, color, notes=reasons))
-    title = f"Last placement of {shorten(sandbox, _NAME_LENGTH)}" if sandbox else "Placement"
-    return Plot(f"{title} ({origin(real)})", series, y_label="score", x_scale="category")
+    x_label = f"node for {shorten(sandbox, _NAME_LENGTH)}" if sandbox else ""
+    return Plot(f"Last placement ({origin(real)})", series, x_label, "score", x_scale="category")

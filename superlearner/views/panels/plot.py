@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Sequence
+from itertools import pairwise
 from typing import Any, Literal, get_args
 
 from superlearner._util.immutable import immutable
@@ -27,8 +28,9 @@ PALETTE = ("#2f7fd0", "#d9731a", "#2e9b6b", "#a45fc4", "#d0506a", "#1f9bb0", "#a
 GREY = "#8a8f98"
 #: The columns of each data source of a figure.
 COLUMNS = {
-    "lines": ("x", "y", "label", "color", "dash"),
-    "joins": ("x", "y", "label", "color", "dash"),
+    "lines": ("x", "y", "label", "color", "dash", "width"),
+    "joins": ("x", "y", "label", "color", "dash", "width"),
+    "rings": ("x", "y", "color"),
     "points": ("x", "y", "label", "color", "key", "tip", "marker", "size", "fill"),
     "bars": ("x", "y", "label", "color", "key", "tip", "width"),
     "bands": ("start", "end", "label", "color", "tip"),
@@ -42,9 +44,10 @@ _MARKERS = {
     "points": ("circle", 8, 0.8),
     "line+points": ("circle", 8, 1.0),
     "bars": ("square", 8, 1.0),
-    "diamonds": ("diamond", 18, 0.25),
-    "rings": ("circle", 18, 0.0),
+    "diamonds": ("diamond", 17, 1.0),
 }
+#: The pixels added to a marker's size and to a line's width, by the number of later series that cover it.
+_LARGER, _WIDER = (0, 6, 10), (0, 3, 6)
 #: The text version lists a series up to this length, and summarises a longer one.
 _LISTED = 24
 
@@ -183,19 +186,26 @@ class Plot:
         dash = "dashed" if style == "dashed" else "solid"
         marker, size, fill = _MARKERS.get(style, _DOT)
         marked = style in _MARKERS
+        if style == "rings":
+            yield from (("rings", (x, y, color)) for x, y in zip(xs, ys, strict=True) if y is not None)
+            return
+        # Series that coincide are nested, so that each stays visible. Idle metrics would all nest at zero.
+        above = [] if self.x_scale == "time" else self.series[index + 1 :]
+        markers_above = [set(_points(other)) for other in above if other.style in _MARKERS]
+        thickness = 2 + _extra(_WIDER, sum(_covers(other, series) for other in above))
         if label:
             yield "entries", (label, color, dash, int(style in _LINES), marker, int(marked), fill * marked)
         if style == "step":
-            yield "lines", (_twice(xs)[1:], _twice(ys)[:-1], label, color, dash)
+            yield "lines", (_twice(xs)[1:], _twice(ys)[:-1], label, color, dash, thickness)
         elif style in _LINES:
-            yield "joins" if marked else "lines", (xs, ys, label, color, dash)
+            yield "joins" if marked else "lines", (xs, ys, label, color, dash, thickness)
         padded = [None, *ys, None]
         for i, (x, y) in enumerate(zip(xs, ys, strict=True)):
             isolated = padded[i] is None and padded[i + 2] is None  # a line cannot show this point
             if x is None or y is None or not (marked or isolated):
                 continue
             key = series.keys[i] if series.keys else ""
-            tip = f"{_format(y)} at {self._x(series.x[i])}" + (f"\n{series.notes[i]}" if series.notes else "")
+            tip = self._tip(series.x[i], y, series.notes[i] if series.notes else "")
             if style == "bars":
                 grouped = [
                     n
@@ -209,7 +219,29 @@ class Plot:
                     ((x, offset) if isinstance(x, str) else x + offset, y, label, color, key, tip, width),
                 )
             else:
-                yield "points", (x, y, label, color, key, tip, marker, size, fill)
+                extra = _extra(_LARGER, sum((series.x[i], series.y[i]) in each for each in markers_above))
+                yield "points", (x, y, label, color, key, tip, marker, size + extra, fill)
+
+    def _tip(self, x: Any, y: Any, note: str) -> str:
+        if self.x_label and self.y_label:
+            return f"{self.y_label}: {_format(y)}\n{self.x_label}: {self._x(x)}\n{note}".rstrip()
+        return f"{_format(y)} {self.y_label}".rstrip() + f" at {self._x(x)}\n{note}".rstrip()
+
+
+def _points(series: Series) -> list[tuple[Any, Any]]:
+    return list(zip(series.x, series.y, strict=True))
+
+
+def _covers(upper: Series, lower: Series) -> bool:
+    """Return whether one line lies on at least half of another."""
+    if not {upper.style, lower.style} <= _LINES:
+        return False
+    segments = {(a, b) for a, b in pairwise(_points(lower)) if None not in (a[1], b[1])}
+    return 2 * len(segments.intersection(pairwise(_points(upper)))) >= len(segments) > 0
+
+
+def _extra(pixels: tuple[int, ...], covering: int) -> int:
+    return pixels[min(covering, len(pixels) - 1)]
 
 
 def _coordinates(values: Sequence[Any], axis: str) -> list[Value]:

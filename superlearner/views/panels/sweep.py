@@ -5,13 +5,11 @@ from __future__ import annotations
 import asyncio
 import inspect
 import threading
-import traceback
 from collections import deque
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import partial
 from html import escape
-from pathlib import Path
 from typing import Any
 
 import ipywidgets
@@ -22,6 +20,7 @@ from superlearner.sandbox.pickling.payload import cut
 from superlearner.views.panels.chart import Chart
 from superlearner.views.panels.panel import Panel, close_widget, in_browser, row
 from superlearner.views.panels.sweep_controls import Controls
+from superlearner.views.panels.sweep_failures import Failure, count, explain, report
 from superlearner.views.panels.sweep_plots import heading, plots, summary
 from superlearner.views.panels.sweep_point import Measurement, Point, takes_cluster
 
@@ -31,7 +30,6 @@ _PAUSE = 0.05
 _CLOSE_TIMEOUT = 30.0
 #: Characters shown of a function's output, and of its traceback.
 _MAX_OUTPUT = 4000
-_LIBRARIES = (str(Path(__file__).parents[2]), str(Path(threading.__file__).parent))
 
 
 def sweep(
@@ -83,7 +81,7 @@ class Sweep(Panel):
         self._time_label = labels.get("time", "time (s)")
         #: The widget of each parameter; setting its ``value`` measures a point.
         self.controls = self._controls.widgets
-        #: The error that is shown, if the function has raised one.
+        #: The latest of the errors that are shown, if the function has raised one.
         self.error: BaseException | None = None
         #: The open replay widget, if any.
         self.replay: Any = None
@@ -91,6 +89,9 @@ class Sweep(Panel):
         # Guards the state below and all writes to widgets: callbacks run in any of the kernel's threads.
         self._lock = threading.Condition()
         self._points: dict[str, Point] = {}
+        #: By key, the points whose last measurement failed; and those that failed since the panel was last idle.
+        self._failures: dict[str, Failure] = {}
+        self._reported: list[Failure] = []
         self._chosen: str | None = None
         self._queue: deque[Measurement] = deque()
         self._current: Measurement | None = None
@@ -327,6 +328,7 @@ class Sweep(Panel):
         """Plot a point. It becomes the chosen one if the controls stand at it."""
         with self._lock:
             self._points[key] = point
+            self._failures.pop(key, None)
             if self.closed:
                 return
             at_controls = self._controls.key(point.parameters) == self._controls.key(self._controls.values())
@@ -336,16 +338,28 @@ class Sweep(Panel):
 
     def _finish(self, measurement: Measurement, error: BaseException | None) -> None:
         with self._lock:
-            # An error stays in view while "Run all" continues with the other points.
-            if error is not None or self.error is None or not self._done:
-                self.error, shown = error, _block(measurement.output.getvalue(), "log")
-                if error is not None:
-                    self._outcome = f"{self._controls.describe(measurement.parameters)} failed."
-                    shown += _block(f"{self._outcome} {_traceback(error)}", "alert")
-                self._output.value = shown
+            if not self._done:
+                self._reported = []
             self._current = None
             self._done += 1
+            if error is not None:
+                self._add_failure(measurement, error)
+            # Errors stay in view while "Run all" continues with the other points.
+            if error is not None or not self._reported:
+                self.error = error
+                printed = _block(measurement.output.getvalue(), "log")
+                self._output.value = printed + _block(report(self._reported), "alert")
+            if self._reported and not measurement.cancelled:
+                self._outcome = count(self._reported, self._done)
             self._refresh()
+
+    def _add_failure(self, measurement: Measurement, error: BaseException) -> None:
+        name = self._controls.describe(measurement.parameters)
+        failure = Failure(measurement.parameters, measurement.real, name, explain(error))
+        self._failures[self._key(measurement)] = failure
+        self._reported.append(failure)
+        if self._chosen is not None and not self.closed:
+            self._choose(self._chosen)
 
     def _stop(self) -> None:
         for widget in self.controls.values():
@@ -359,7 +373,8 @@ class Sweep(Panel):
 
     def _choose(self, key: str) -> None:
         self._chosen, self._outcome = key, summary(self._points[key], self._controls)
-        self.chart.show(plots(self._points, key, self._controls, self._time_label))
+        failures = list(self._failures.values())
+        self.chart.show(plots(self._points, key, self._controls, self._time_label, failures))
 
     def _show_replay(self, wanted: bool) -> None:
         with self._lock:
@@ -398,10 +413,3 @@ def _block(text: str, role: str) -> str:
     return (
         text and f'<pre class="sl-output" role="{role}" tabindex="0">{escape(cut(text, _MAX_OUTPUT))}</pre>'
     )
-
-
-def _traceback(error: BaseException) -> str:
-    """Return an error's message, then the lines of the user's code that led to it."""
-    lines = [f"{type(error).__name__}: {error}", *getattr(error, "__notes__", ())]
-    frames = [f for f in traceback.extract_tb(error.__traceback__) if not f.filename.startswith(_LIBRARIES)]
-    return "\n".join([*lines, *(f"  in {f.name}, line {f.lineno}: {f.line}" for f in reversed(frames))])

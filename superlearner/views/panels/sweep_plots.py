@@ -3,15 +3,20 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from itertools import cycle
 from typing import Any, NamedTuple
 
 from superlearner.views.panels.plot import Plot, Series, Style
 from superlearner.views.panels.sweep_controls import Controls, is_number
+from superlearner.views.panels.sweep_failures import Failure
 from superlearner.views.panels.sweep_point import Point, Value, plottable
 
 #: The grey of the palette.
 _RING_COLOR = 7
+#: The colours of real repeats, by preference; those that a simulated curve has are skipped.
+_REAL_COLORS = (4, 6, 3, 5, 7)
 #: More lines over time than this are hard to read.
 _MAX_LINES = 3
 
@@ -23,7 +28,13 @@ class _Mark(NamedTuple):
     key: str
 
 
-def plots(points: Mapping[str, Point], chosen: str | None, controls: Controls, time_label: str) -> list[Plot]:
+def plots(
+    points: Mapping[str, Point],
+    chosen: str | None,
+    controls: Controls,
+    time_label: str,
+    failures: Sequence[Failure] = (),
+) -> list[Plot]:
     """Return a plot of each metric; `points` are by key, and `chosen` is the key of the one to highlight."""
     metrics = dict.fromkeys(name for point in points.values() for name in point.metrics)
     origins = sorted({point.origin for point in points.values()} - {""}, reverse=True)
@@ -37,12 +48,22 @@ def plots(points: Mapping[str, Point], chosen: str | None, controls: Controls, t
         n for n in controls.widgets if len({controls.label(n, p.parameters[n]) for p in points.values()}) > 1
     ]
 
-    def x_of(point: Point) -> Any:
+    other_controls = [name for name in controls.widgets if name != controls.x]
+
+    def x_of(point: Point | Failure) -> Any:
         value = point.parameters[controls.x]
         return plottable(value) if numeric else controls.label(controls.x, value)
 
-    def name_of(point: Point, names: list[str]) -> str:
+    def name_of(point: Point | Failure, names: list[str]) -> str:
         return controls.describe({name: point.parameters[name] for name in names})
+
+    def gaps(marks: list[_Mark]) -> Iterator[_Mark]:
+        """Yield a mark without a value for each point of this curve that failed."""
+        curves = {(name_of(points[m.key], other_controls), bool(points[m.key].real)): m.key for m in marks}
+        for failure in failures:
+            key = curves.get((name_of(failure, other_controls), failure.real))
+            if key is not None and is_number(x := x_of(failure)) and all(mark.x != x for mark in marks):
+                yield _Mark(x, None, key)
 
     def against_parameter(metric: str, values: Mapping[str, Value]) -> Plot:
         curves: dict[str, list[_Mark]] = defaultdict(list)
@@ -52,9 +73,10 @@ def plots(points: Mapping[str, Point], chosen: str | None, controls: Controls, t
                 curves[_joined(part, others)].append(_Mark(x_of(points[key]), y, key))
         if any(isinstance(value, str) for value in values.values()):
             curves = {name: [m._replace(y=_text(m.y)) for m in marks] for name, marks in curves.items()}
-        for marks in curves.values():
-            marks.sort(key=lambda mark: mark.x if numeric else [*labels, mark.x].index(mark.x))
         continuous = numeric and not any(isinstance(value, str) for value in values.values())
+        for marks in curves.values():
+            marks.extend(list(gaps(marks)) if continuous else ())
+            marks.sort(key=lambda mark: mark.x if numeric else [*labels, mark.x].index(mark.x))
         rings = [mark for marks in curves.values() for mark in marks if mark.key == chosen]
         series = [
             *drawn(curves, "line+points" if continuous else "points"),
@@ -84,32 +106,34 @@ def plots(points: Mapping[str, Point], chosen: str | None, controls: Controls, t
                 curves[name_of(points[key], varied or [controls.x])] += [
                     _Mark(*xy, key) for xy in value.items()
                 ]
-        series = list(drawn(curves, "line", "dashed"))
-        # Each line has one marker to click on. They are staggered, because lines often overlap.
-        for color, marks in enumerate(curves.values()):
-            for key in dict.fromkeys(mark.key for mark in marks if mark.y is not None):
-                own = [mark for mark in marks if mark.key == key and mark.y is not None]
-                handle = [own[len(own) * (list(points).index(key) + 1) // (len(points) + 1)]]
-                series.append(series_of("", handle, "diamonds" if points[key].real else "points", color))
-                if key == chosen:
-                    series.append(series_of("", handle, "rings", _RING_COLOR))
+        lines = list(drawn(curves, "line", "dashed"))
+        series = list(lines)
+        for line in lines:  # each ends in a marker to click on
+            if known := [mark for mark in map(_Mark, line.x, line.y, line.keys) if mark.y is not None]:
+                end, point = known[-1], points[known[-1].key]
+                marker = series_of("", [end], "diamonds" if point.real else "points", line.color)
+                series.append(replace(marker, notes=[heading(point, controls)]))
+                if end.key == chosen:
+                    series.append(series_of("", [end], "rings", _RING_COLOR))
         return Plot(title, series, x_label=time_label, y_label=metric)
 
     def drawn(
         curves: Mapping[str, list[_Mark]], style: Style, real_style: Style = "diamonds"
     ) -> Iterator[Series]:
-        """Yield the curves; where there are both kinds, the real points lie on top, in their curve's colour."""
+        """Yield the curves; where there are both kinds, the real points lie on top, in colours of their own."""
         both = len(origins) > 1
+        spare = cycle([color for color in _REAL_COLORS if color >= len(curves)] or _REAL_COLORS)
         for on_top in (False, True):
             for color, (name, marks) in enumerate(curves.items()):
                 if own := [mark for mark in marks if bool(both and points[mark.key].real) == on_top]:
                     label = _joined(name, "real") if on_top else name or ("simulated" if both else "")
-                    yield series_of(label, own, real_style if on_top else style, color)
+                    yield series_of(
+                        label, own, real_style if on_top else style, next(spare) if on_top else color
+                    )
 
-    def series_of(label: str, marks: list[_Mark], style: Style, color: int) -> Series:
+    def series_of(label: str, marks: list[_Mark], style: Style, color: int | None) -> Series:
         x, y, keys = ([mark[i] for mark in marks] for i in range(3))
-        notes = {key: heading(points[key], controls) for key in set(keys)}
-        return Series(label, x, y, style=style, color=color, keys=keys, notes=[notes[key] for key in keys])
+        return Series(label, x, y, style=style, color=color, keys=keys)
 
     found = []
     for metric in metrics:

@@ -85,6 +85,8 @@ class Timeline:
             if len(self.placements) > self._limit:
                 del self.placements[next(iter(self.placements))]
         id, at = event.detail.get("id"), event.at
+        if event.kind == "sandbox_destroyed" and event.sandbox:
+            self._end_restarts(event.sandbox, at)
         match event.kind:
             case "process_restarted" | "sandbox_restarted" if event.sandbox:
                 last, count = self.lines["restarts"].setdefault(event.sandbox, [(self.start, 0)])[-1]
@@ -157,6 +159,11 @@ class Timeline:
     def _finish(self, kind: str, id: Any, at: float) -> None:
         if band := self._open.pop((kind, id), None):
             self._closed.append(replace(band, end=max(band.start, at)))
+
+    def _end_restarts(self, sandbox: str, at: float) -> None:
+        if points := self.lines["restarts"].get(sandbox):
+            last, count = points[-1]
+            points += [(max(at, last), count), (max(at, last), None)]
 
     def _append(self, quantity: str, name: str, point: Point, gap: float | None = None) -> None:
         points = self.lines[quantity].setdefault(name, [])

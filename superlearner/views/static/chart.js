@@ -2,7 +2,7 @@
 
 /** @typedef {any} Model A BokehJS or widget model; neither library's types are installed. */
 /** @typedef {Record<string, Record<string, any>>} Properties Property values by model name. */
-/** @typedef {{template: string, properties: Properties, text: string}} Content */
+/** @typedef {{template: string, properties: Properties, text: string, empty?: boolean}} Content */
 /** @typedef {{start: number, end: number}} Interval In milliseconds. */
 /** @typedef {{at: number, from: number, to: number, live: boolean}} StageTime In seconds. */
 /**
@@ -57,7 +57,9 @@ async function readBundle(bundle) {
  * @returns {Content}
  */
 function crop(content, interval) {
-  const { x_range, lines, joins, points, bars, bands, entries } = /** @type {Model} */ (content.properties);
+  const { x_range, lines, joins, points, bars, bands, entries, extent } = /** @type {Model} */ (
+    content.properties
+  );
   const { start, end } = interval ?? x_range;
   /** @type {(source: Model, keep: (row: number) => boolean) => Model} */
   const filter = ({ data }, keep) => {
@@ -66,8 +68,14 @@ function crop(content, interval) {
       data: Object.fromEntries(columns.map(([name, all]) => [name, all.filter((_, row) => keep(row))])),
     };
   };
+  /** @type {(times: number[], values: number[]) => boolean} */
+  const hasSegment = (times, values) =>
+    times.some(
+      (time, i) =>
+        time >= start && Number(times[i - 1]) <= end && [values[i - 1], values[i]].every(Number.isFinite),
+    );
   const cropped = {
-    lines: filter(lines, (row) => lines.data.x[row][0] <= end && lines.data.x[row].at(-1) >= start),
+    lines: filter(lines, (row) => hasSegment(lines.data.x[row], lines.data.y[row])),
     points: filter(points, (row) => points.data.x[row] <= end && points.data.x[row] >= start),
     bands: filter(bands, (row) => bands.data.start[row] <= end && bands.data.end[row] >= start),
   };
@@ -80,9 +88,22 @@ function crop(content, interval) {
   }
   const labels = [cropped.lines, cropped.points, joins, bars].flatMap(({ data }) => data.label);
   const legend = filter(entries, (row) => labels.includes(entries.data.label[row]));
+  // Without a value other than zero, the y axis spans 0 to 1.
+  const flat = ![...y.flat(), ...[cropped.points, joins, bars].flatMap(({ data }) => data.y.flat())].some(
+    Boolean,
+  );
+  const numeric = typeof extent.data.y[0] === "number";
+  const anchors = numeric ? { data: { x: [start, end], y: [0, Number(flat)] } } : extent;
   return {
     ...content,
-    properties: { ...content.properties, ...cropped, entries: legend, x_range: { start, end } },
+    empty: !labels.length,
+    properties: {
+      ...content.properties,
+      ...cropped,
+      entries: legend,
+      extent: anchors,
+      x_range: { start, end },
+    },
   };
 }
 
@@ -149,7 +170,7 @@ class Figure {
   }
 
   /** @param {Content} content */
-  async fill({ properties, text }) {
+  async fill({ properties, text, empty = false }) {
     if (properties === this.properties) return;
     for (const [name, values] of Object.entries(properties)) {
       const json = JSON.stringify(values);
@@ -159,6 +180,7 @@ class Figure {
     }
     this.properties = properties;
     this.element.ariaLabel = text;
+    this.element.classList.toggle("sl-empty", empty);
     this.element.tabIndex = this.targets().length ? 0 : -1;
     // BokehJS takes new data asynchronously, and a legend that is painted meanwhile throws.
     await new Promise((resolve) => setTimeout(resolve));

@@ -1,0 +1,42 @@
+"""The points of a sweep whose function raised an error, and how they are reported."""
+
+from __future__ import annotations
+
+import threading
+import traceback
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any, NamedTuple
+
+_LIBRARIES = (str(Path(__file__).parents[2]), str(Path(threading.__file__).parent))
+
+
+class Failure(NamedTuple):
+    """A point that could not be measured."""
+
+    parameters: Mapping[str, Any]
+    real: bool
+    #: The parameters as text.
+    name: str
+    #: See `explain`.
+    reason: str
+
+
+def explain(error: BaseException) -> str:
+    """Return an error's message, then the lines of the user's code that led to it."""
+    lines = [f"{type(error).__name__}: {error}", *getattr(error, "__notes__", ())]
+    frames = [f for f in traceback.extract_tb(error.__traceback__) if not f.filename.startswith(_LIBRARIES)]
+    return "\n".join([*lines, *(f"  in {f.name}, line {f.lineno}: {f.line}" for f in reversed(frames))])
+
+
+def count(failures: Sequence[Failure], measured: int) -> str:
+    """Return the status line for a batch of `measured` points with at least one failure."""
+    return f"{len(failures)} of {measured} points failed." if measured > 1 else f"{failures[0].name} failed."
+
+
+def report(failures: Sequence[Failure]) -> str:
+    """List the failed points, with each distinct reason once."""
+    names: dict[str, list[str]] = {}
+    for failure in failures:
+        names.setdefault(failure.reason, []).append(failure.name)
+    return "\n".join(f"{'; '.join(points)} failed. {reason}" for reason, points in names.items())
