@@ -7,21 +7,22 @@ from superlearner.teaching.shop import Hall
 
 OLD_PID = Recall(
     id="old_pid",
-    question="Lesson 7: the hall was started anew, and a kiosk casts an order to its old pid. What happens?",
+    question="Lesson 7: the hall has restarted, and a kiosk casts an order to its old pid. What happens?",
     choices={
-        "arrives": "The order arrives.",
+        "arrives": "The new hall gets it.",
         "error": "The kiosk gets an error.",
-        "nothing": "Nothing at all.",
+        "nothing": "It is dropped silently.",
     },
     right="nothing",
-    why="Nobody is there, and a cast expects no answer. The kiosk should have kept the name.",
+    why="That process is gone, and a cast expects no reply. The kiosk should have stored the name.",
 )
 GROUP = Recall(
     id="group",
-    question="Lesson 4: under rest_for_one a child dies. A transient child after it had finished its work. And now?",
-    choices={"away": "It stays away.", "again": "It works once more."},
+    question="Lesson 4: a child crashes under rest_for_one. What happens to a later transient child that had "
+    "finished?",
+    choices={"away": "It stays stopped.", "again": "It runs once more."},
     right="again",
-    why="A group restart starts all that stand after the dead one, except temporary children.",
+    why="The strategy restarts every child after the crashed one, except temporary children.",
 )
 
 
@@ -47,24 +48,33 @@ def without_a_place(seen):
 
 EMPTY = Prediction(
     id="empty",
-    question="Gamma has joined again, and is empty. Its halls run on the other nodes now. What moves to gamma?",
-    choices={"had": "The halls that it had.", "anew": "All halls are dealt anew.", "nothing": "Nothing."},
+    question="Gamma has rejoined, empty, and its halls now run on the other nodes. What moves to gamma?",
+    choices={
+        "had": "The halls that it had.",
+        "anew": "A third of all halls.",
+        "nothing": "None of the halls move.",
+    },
     happened=moved,
-    why="A place is chosen at the start. An empty node gets what is started from now on.",
+    why="Placement is decided when a sandbox starts. An empty node only receives new sandboxes.",
 )
 COPIES = Prediction(
     id="copies",
-    question="Beta and gamma are full. The payments start, and then their standby. Where do they go?",
-    choices={"two": "To two nodes: a copy goes where the other is not.", "same": "To the same node."},
+    question="Beta and gamma are full. The payment service starts, and then its standby. Where do they go?",
+    choices={"two": "To two different nodes.", "same": "Both to the same node."},
     happened=places,
-    why="Each went to the freest node. Nobody had said that they must not share one.",
+    why="Each went to the freest node, because no rule kept them apart.",
 )
 RULE = Prediction(
     id="rule",
-    question="Three services avoid each other on three nodes. One node dies. What becomes of its service?",
-    choices={"beside": "It starts beside another.", "down": "It waits for a node.", "no": "It stays away."},
+    question="Three services avoid each other on three nodes. One node dies. What happens to its service?",
+    choices={
+        "beside": "It joins one of the others.",
+        "down": "It waits for a suitable node.",
+        "no": "It stays down permanently.",
+    },
     happened=without_a_place,
-    why="Both other nodes had a neighbour that it must avoid. An alert said that it had no place.",
+    why="Both remaining nodes ran a service that it must avoid. An alert reported that it could not be "
+    "placed.",
 )
 
 JOBS = ("cards", "vouchers")
@@ -128,20 +138,20 @@ ANY_NODE = Exercise(
     needs_cluster=True,
     defines="open_services",
     passed=survived,
-    praise="Two nodes died, one after the other, and each time one service of each job went on.",
+    praise="Two nodes died in turn, and each time every job had a service that kept running.",
     mistakes=(
         Mistake(
             "no-room",
             lambda seen: [] if "keep the two apart" in str(seen.crash) else None,
-            "There are three nodes, and your rule asks for four: all four services avoid each other.",
-            "Does a card service have to avoid a voucher service? Who does the same job?",
+            "There are three nodes, but your rule needs four: all four services avoid each other.",
+            "Does a card service have to avoid a voucher service? Which services do the same job?",
             {'{"job": job}': '{"job": "pay"}'},
         ),
         Mistake(
             "pinned",
             lost(lambda rules: "node" in rules),
-            "Both services of one job died with one node. You had given each a node of its own.",
-            "Safe at first. But where may they go when that node is gone? A rule would still hold then.",
+            "A service and its standby died with the same node, although you had started them on different nodes.",
+            "That is safe at first. But where do they go when their node is lost? A rule would still apply then.",
             {
                 'job, labels={"job": job}, anti_affinity={"job": job}': 'job, node="alpha"',
                 'standby", labels={"job": job}, anti_affinity={"job": job}': 'standby", node="beta"',
@@ -150,19 +160,19 @@ ANY_NODE = Exercise(
         Mistake(
             "misspelt",
             lost(lambda rules: "anti_affinity" in rules),
-            "Both services of one job died with one node, although you had a rule.",
+            "A service and its standby died with the same node, although you had a rule.",
             "Does any sandbox carry the label that is avoided? Compare the two letter by letter.",
             {'anti_affinity={"job"': 'anti_affinity={"jobs"'},
         ),
         Mistake(
             "no-rule",
             lost(),
-            "Both services of one job died with one node. No rule had kept them apart.",
-            "The cluster cannot know that one is there for the death of the other. How do you tell it?",
+            "A service and its standby died with the same node. No rule kept them apart.",
+            "The cluster cannot know that one is meant to survive the other. How do you tell it?",
             {', anti_affinity={"job": job}': ""},
         ),
     ),
-    hints=("Section 3 has a rule for one job. Here there are two.", "The label can be made from `job`."),
+    hints=("Section 3 has a rule for one job. Here there are two.", "You can build the label from `job`."),
 )
 
 CHART = ChartQuestion(
