@@ -22,14 +22,14 @@ def served(seen, request, kind):
 
 MESSAGE = Prediction(
     id="message",
-    question="The program crashes at this job, and is started again. What does somebody get who opens a page?",
+    question="This job crashes the application, which is restarted. What does a visitor get who opens a page?",
     choices={
-        "page": "The page: only the job fails.",
-        "soon": "The page, after a short pause.",
-        "none": "No page.",
+        "page": "The page, immediately.",
+        "soon": "The page, after a pause.",
+        "none": "An error, and no page.",
     },
     happened=lambda seen: served(seen, "start", "supervisor_gave_up"),
-    why="Nobody had confirmed the job, so each new program got it again, and crashed.",
+    why="The job was never acknowledged, so it was redelivered after each restart, and caused another crash.",
     repaired=("page",),
 )
 
@@ -44,14 +44,14 @@ def messages_kept(seen):
 
 KEPT = Prediction(
     id="kept",
-    question="Nobody can say who is online, and the messages keep coming. What becomes of the sessions?",
+    question="Presence does not respond, and the messages keep coming. What happens to the sessions?",
     choices={
-        "kept": "They keep all messages, and pass them on later.",
-        "lost": "They drop the messages, and go on.",
-        "crash": "They crash.",
+        "kept": "They deliver them all later.",
+        "lost": "They drop the messages.",
+        "crash": "They crash, and lose them all.",
     },
     happened=messages_kept,
-    why="All that was kept had to fit into the memory, and that has an end.",
+    why="The buffer had no limit, but the memory did.",
     repaired=("kept",),
     needs_real="the memory limit of an OS process",
 )
@@ -70,26 +70,26 @@ def way_down(seen):
 
 ALARM = Prediction(
     id="alarm",
-    question="The computer starts its work anew, again and again. What becomes of the landing?",
+    question="The computer restarts again and again. What happens to the landing?",
     choices={
-        "top": "It begins anew as well, from the top.",
-        "over": "It has to be broken off.",
-        "on": "It goes on.",
+        "top": "It restarts from the top.",
+        "over": "It has to be aborted.",
+        "on": "It continues as planned.",
     },
     happened=way_down,
-    why="The height was not among what the computer threw away.",
+    why="The altitude was part of the state that survived each restart.",
 )
 
 START = Prediction(
     id="start",
-    question="The programs start again, and the store is not there. What does somebody get who opens a page?",
+    question="The application restarts while the store is down. What does a visitor get who opens a page?",
     choices={
-        "page": "The page, if that does not need the store.",
+        "page": "The page, as usual.",
         "slow": "The page, but slowly.",
-        "none": "No page.",
+        "none": "An error, and no page.",
     },
     happened=lambda seen: served(seen, "my project", "sandbox_destroyed"),
-    why="A program that needs the store for its start does not start without it.",
+    why="An application that needs the store at startup cannot start without it.",
     repaired=("page",),
 )
 
@@ -108,14 +108,14 @@ def after_the_cure(seen):
 
 HERD = Prediction(
     id="herd",
-    question="Fifty tasks start in the same moment. The database answers ten questions a second. When do all work?",
+    question="Fifty tasks start together. The database serves ten requests a second. When are they all running?",
     choices={
-        "soon": "After some seconds.",
-        "half": "Some of them work after two seconds, and the others a little later.",
-        "never": "Never.",
+        "soon": "After about five seconds.",
+        "half": "After a few rounds of restarts.",
+        "never": "Never: they keep restarting.",
     },
     happened=after_the_cure,
-    why="Each task that had waited in vain started again, and asked once more.",
+    why="Every task that timed out restarted, and sent another request.",
     repaired=("soon",),
 )
 
@@ -131,12 +131,12 @@ CHARGED = Prediction(
     id="charged",
     question="Ann makes three phone calls. How often is her credit card charged?",
     choices={
-        "never": "Not at all: a payment that cannot be noted is not made.",
-        "once": "Once.",
+        "never": "Not at all.",
+        "once": "Exactly once.",
         "three": "Three times.",
     },
     happened=charges,
-    why="First the card was charged, and then the payment could not be noted.",
+    why="The card was charged first, and then the payment could not be recorded.",
     repaired=("never", "once"),
 )
 
@@ -151,14 +151,14 @@ def address_after_the_late_worker(seen):
 
 PLANS = Prediction(
     id="plans",
-    question="The slow worker wakes up and goes on. Then the old plans are deleted. Which address does a program get?",
+    question="The slow worker resumes, and then the old plans are deleted. Which address does a client get?",
     choices={
-        "new": "That of plan 9: it is the newest.",
-        "old": "That of plan 2: the slow worker came last.",
-        "none": "None.",
+        "new": "The address in plan 9.",
+        "old": "The address in plan 2.",
+        "none": "No address in any plan.",
     },
     happened=address_after_the_late_worker,
-    why="The slow worker put plan 2 into force, and then plan 2 was deleted.",
+    why="The slow worker activated plan 2, and then plan 2 was deleted.",
     repaired=("new",),
 )
 
@@ -174,9 +174,9 @@ def settings_saved(seen):
 PLACES = Prediction(
     id="places",
     question="Two of three dashboards are left. On how many of them can a customer change a setting?",
-    choices={"both": "On both.", "one": "On one of them.", "none": "On neither."},
+    choices={"both": "On both of them.", "one": "On just one of them.", "none": "On neither of them."},
     happened=settings_saved,
-    why="Each of them needs the log, and that was in the dark place only.",
+    why="Both need the log, which ran only in the data centre that failed.",
     repaired=("both",),
 )
 
@@ -192,14 +192,14 @@ def questions_to_the_database(seen):
 
 SPARE = Prediction(
     id="spare",
-    question="After the upgrade the website asks the same ten questions. How many of them go to the database?",
+    question="After the upgrade, the website sends the same ten queries. How many reach the database?",
     choices={
-        "none": "None: the cache has never stopped.",
-        "one": "One: that which was asked during the upgrade.",
-        "ten": "All ten.",
+        "none": "None of the ten.",
+        "one": "One of the ten.",
+        "ten": "All ten of them.",
     },
     happened=questions_to_the_database,
-    why="The controller had put a spare machine in the first one's place, and the spare was empty.",
+    why="The controller had replaced the first server with a spare, and the spare was empty.",
     repaired=("none", "one"),
 )
 
@@ -213,10 +213,10 @@ def second_check(seen):
 
 COLD = Prediction(
     id="cold",
-    question="The stand-in was idle, and has all data on its disk. What does the next check say of it?",
-    choices={"well": "It is well.", "ill": "It does not answer in time, either."},
+    question="The standby was idle, and has all the data on its disk. What does its next health check show?",
+    choices={"well": "It responds in time.", "ill": "It times out as well."},
     happened=second_check,
-    why="It had nothing in its memory yet, and had to read each page from its disk.",
+    why="Its cache was cold, so it had to read every page from disk.",
     repaired=("well",),
 )
 
@@ -232,14 +232,14 @@ def what_each_coast_has(seen):
 
 COASTS = Prediction(
     id="coasts",
-    question="The network works again, and Bob's comment goes to the west. Which coast has everything now?",
+    question="The partition heals, and Bob's comment goes to the west. Which coast has all the data now?",
     choices={
-        "same": "Both: the missing changes are copied as soon as the network works.",
-        "one": "One of them, so the other can copy from it.",
-        "both": "Neither.",
+        "same": "Both of the coasts.",
+        "one": "Only one of the coasts.",
+        "both": "Neither of the coasts.",
     },
     happened=what_each_coast_has,
-    why="Each coast has stored a change that the other does not know.",
+    why="Each coast has stored a write that the other has never seen.",
     repaired=("same",),
 )
 
@@ -255,14 +255,14 @@ def databases_left(seen):
 
 REBOOT = Prediction(
     id="reboot",
-    question="How many of the six databases have their film a moment later?",
+    question="A moment later, how many of the six databases still have their film?",
     choices={
-        "four": "Four: those on the other nodes.",
-        "empty": "Four. The others are there as well, but empty.",
-        "all": "All six.",
+        "four": "Four, and two are down.",
+        "empty": "Four, and two are empty.",
+        "all": "All six, on fewer nodes.",
     },
     happened=databases_left,
-    why="Each had a copy on another node, and the cluster started it there.",
+    why="Each had a replica of its checkpoint on another node, and failed over.",
 )
 
 QUESTIONS = (
