@@ -1,7 +1,6 @@
 """Supervised, named, checkpointed, migratable actors on Dask, and a place to learn how systems stay up.
 
-Everything named here is loaded when it is first used, so that a sandbox's process, which needs only
-``superlearner.otp``, does not carry Dask.
+Names are imported on first use, so a sandbox's process, which needs only ``superlearner.otp``, does not import Dask.
 """
 
 from __future__ import annotations
