@@ -220,13 +220,11 @@ def read_entries(known: Mapping[str, Any]) -> dict[str, dict[str, Entry]]:
 
 
 def _lock(descriptor: int) -> None:
-    """Wait for the lock of a file; a browser has none, and one notebook alone uses its files."""
-    if sys.platform != "emscripten":
+    """Wait for the lock of a file, where there are locks. Without, one of two simultaneous writes may be lost."""
+    if sys.platform not in ("emscripten", "win32"):
         import fcntl
 
-        with contextlib.suppress(
-            OSError
-        ):  # a file system without locks: what two notebooks write at once may be lost
+        with contextlib.suppress(OSError):  # a file system without locks
             fcntl.flock(descriptor, fcntl.LOCK_EX)
 
 

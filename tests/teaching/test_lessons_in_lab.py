@@ -1,4 +1,4 @@
-"""`superlearner lab` on a real cluster, played with Shift + Enter in a laptop's browser window.
+"""`superlearner lab` on a real cluster and on a simulated one, played with Shift + Enter in a laptop's browser window.
 
 With ``--basetemp DIR``, screenshots of each experiment and chart stay in that directory.
 """
@@ -11,6 +11,7 @@ import re
 import socket
 import subprocess
 import sys
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -68,7 +69,12 @@ PLOTTED = """cell => {
 @pytest.fixture(scope="module")
 def served(tmp_path_factory):
     """The URL that `superlearner lab` prints, and the new folder with its copies of the notebooks."""
-    home = tmp_path_factory.mktemp("lab")
+    with running_lab(tmp_path_factory.mktemp("lab")) as found:
+        yield found
+
+
+@contextmanager
+def running_lab(home: Path):
     (home / "jupyter_server_config.json").write_text(json.dumps({"LabApp": {"expose_app_in_browser": True}}))
     environment = os.environ | dict.fromkeys(
         ("JUPYTER_CONFIG_DIR", "JUPYTER_DATA_DIR", "IPYTHONDIR"), str(home)
@@ -200,3 +206,35 @@ def test_the_tour_and_the_first_quiz_question_need_no_scrolling(served, page, tm
     quiz.get_by_role("button", name="Next question").click()
     quiz.get_by_text("The process of a visitor").wait_for()
     list(cells)
+
+
+def test_a_lesson_runs_on_a_simulated_cluster_without_linux(tmp_path, monkeypatch):
+    lesson, judged = find_lesson("01", lab.ROOT), []
+    with lab.browser_page(1366, 850) as page:
+        monkeypatch.setenv("PYTHONPATH", str(lab.ROOT / "tests" / "without_linux"), os.pathsep)
+        page.set_default_timeout(60_000)
+        with running_lab(tmp_path) as (url, _):
+            for cell, source in play(page, url, lesson.name):
+                match re.findall(r'q\.(predict|experiment)\("(\w+)"', source):
+                    case [("predict", id)]:
+                        choice = lesson.questions()[id].choices[lesson.usual_choice(id)]
+                        cell.get_by_role("button", name=choice).click()
+                        cell.get_by_text("You predict:").wait_for()
+                    case [("experiment", id)]:
+                        cell.get_by_text("As you predicted.").wait_for()
+                        cell.locator(".sl-replay").get_by_text("replay, simulated").wait_for()
+                        page.screenshot(path=tmp_path / f"{id}.png")
+                        judged.append(id)
+                    case _ if "sl.connect()" in source:
+                        cell.get_by_text("This cluster is simulated").wait_for()
+                    case _ if "sweep(" in source:
+                        measured(cell, 1)
+                        assert not cell.get_by_role("button", name="Repeat on a real cluster").is_visible()
+                        page.screenshot(path=tmp_path / "chart.png")
+            tour, _ = next(play(page, url, "00_start_here"))
+            tour.get_by_role("button", name="Kill its node").click()
+            tour.get_by_text(re.compile("restarted on")).locator("visible=true").first.wait_for()
+            page.screenshot(path=tmp_path / "tour.png")
+            assert not page.evaluate("jupyterapp.commands.hasCommand('superlearner:dashboard')")
+    assert judged == [*FAILURES["01"]]
+    assert set(judged) <= set(json.loads((tmp_path / "progress.json").read_text())["lessons"][lesson.name])

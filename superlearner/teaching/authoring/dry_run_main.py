@@ -78,6 +78,8 @@ class DryRun:
             if id not in memory.verdicts:
                 yield f"{place}: no cell runs the prediction {id}: add `with q.experiment({id!r}):`."
             return
+        if prediction.needs_real:
+            return
         try:
             # The notebook hides errors of `happened`, which a learner's unexpected reply may cause.
             result = prediction.happened(memory.seen[id])

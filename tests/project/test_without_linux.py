@@ -1,0 +1,88 @@
+"""The commands that work on macOS and Windows, run on Linux with its own calls and modules disabled."""
+
+from __future__ import annotations
+
+import json
+import os
+import socket
+import subprocess
+import sys
+from pathlib import Path
+
+import psutil
+import pytest
+
+from superlearner.cli import lab
+
+COMMAND = (sys.executable, "-m", "superlearner")
+
+
+@pytest.fixture
+def without_linux(tmp_path, monkeypatch) -> None:
+    monkeypatch.setenv("PYTHONPATH", str(Path(__file__).parents[1] / "without_linux"), os.pathsep)
+    for name in ("HOME", "JUPYTER_CONFIG_DIR", "JUPYTER_DATA_DIR"):
+        monkeypatch.setenv(name, str(tmp_path))
+    monkeypatch.setenv("SUPERLEARNER_PROGRESS", str(tmp_path / "progress.json"))
+    monkeypatch.chdir(tmp_path)
+
+
+def run(*arguments: str) -> str:
+    done = subprocess.run([*COMMAND, *arguments], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+def test_linux_gets_a_real_cluster_unless_a_simulated_one_is_requested(capsys):
+    assert not lab.choose_simulated(None, requested=False)
+    assert lab.choose_simulated(["alpha"], requested=True)
+    said = capsys.readouterr()
+    assert said.out == "Each notebook gets its own simulated cluster.\n"
+    assert said.err.startswith("--nodes does not apply")
+
+
+@pytest.mark.usefixtures("without_linux")
+def test_start_names_the_alternatives():
+    done = subprocess.run([*COMMAND, "start"], capture_output=True, text=True, check=False)
+    assert done.returncode == 1
+    assert "needs Linux; nothing was done. Use WSL2 or Binder" in done.stderr
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("without_linux")
+def test_doctor_passes_and_names_the_alternatives():
+    checks = {check["name"]: check for check in json.loads(run("doctor", "--json"))["checks"]}
+    for name in ("fork", "/proc", "prctl"):
+        assert not checks[name]["ok"]
+        assert "simulated" in checks[name]["advice"]
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("without_linux")
+def test_a_lesson_is_written_checked_and_shared():
+    for arguments in ("new Retries", "build", "check --run", "pack 13", "add 13_retries.zip"):
+        run("lessons", *arguments.split())
+    listed = run("lessons", "list")
+    assert "13_retries" in listed
+    assert "cannot be read" not in listed
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("without_linux")
+def test_lab_falls_back_to_simulation_and_its_server_stops_when_the_command_is_killed():
+    pytest.importorskip("jupyterlab")
+    with socket.create_server(("127.0.0.1", 0)) as probe:
+        port = probe.getsockname()[1]
+    with subprocess.Popen(
+        [*COMMAND, "lab", "--no-browser", f"--port={port}"], stdout=subprocess.PIPE, text=True
+    ) as command:
+        try:
+            first, _, url = (command.stdout.readline() for _ in range(3))
+            [server] = psutil.Process(command.pid).children(recursive=True)
+        finally:
+            command.kill()
+    assert first == (
+        "A real cluster cannot start here (no fork, /proc, prctl), so each notebook gets a simulated one; "
+        "for real processes, use Linux, WSL2 or Binder.\n"
+    )
+    assert url.startswith("JupyterLab: http://127.0.0.1:")
+    server.wait(30)
