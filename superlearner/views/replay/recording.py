@@ -32,6 +32,8 @@ class Recording:
     cluster
         A real or simulated cluster with blocking methods.
 
+    Examples
+    --------
     >>> with Recording(cluster) as recording:      # doctest: +SKIP
     ...     cluster.chaos.kill_node("alpha")
     >>> recording.replay()                         # doctest: +SKIP
