@@ -136,6 +136,19 @@ FIGURES = {
         )
         for part in ("median", "slowest")
     },
+    "explore_runs": Figure(
+        "1/s",
+        Source("exploring", "explore_rate"),
+        runs=3,
+        against="explore_runs_by_hand",
+        note="Runs per CPU second of a two-sandbox shop, each with one fault. Target: ratio >= 5.",
+    ),
+    "explore_runs_by_hand": Figure(
+        "1/s",
+        Source("exploring", "by_hand_rate"),
+        runs=3,
+        note="The same shop on `VirtualCluster`, with `cluster.chaos` called every 4 ms of one order.",
+    ),
     "start_from_nothing": Figure(
         "s",
         _own("start_from_nothing"),

@@ -66,7 +66,7 @@ def test_only_the_chosen_faults_are_drawn_in_time_and_the_scheduler_dies_once():
 
 
 def test_a_fault_that_there_is_not_is_refused():
-    with pytest.raises(InvalidSpec, match=r"no fault 'burn' here\. There are: kill_process"):
+    with pytest.raises(InvalidSpec, match=r"no fault 'burn'; nothing was run\. Valid faults: kill_process"):
         FaultSchedule.generate(1, faults=["burn"])
 
 

@@ -90,8 +90,9 @@ class Injector:
 
     def heal(self) -> asyncio.Task[None]:
         """End all faults; the returned task is done once the cluster has recovered."""
+        in_flight = _REPLICA_DELAY if self._slow else 0.0
         self._slow.clear()
-        return self._scheduler.create_task(self._heal())
+        return self._scheduler.create_task(self._heal(in_flight))
 
     def _serving(self) -> dict[str, HostLoop]:
         """Return the newest host of each sandbox."""
@@ -142,10 +143,10 @@ class Injector:
                 self._world.time.post(0.0, process.thaw)
         await self._plane.requests.revert(record.id)
 
-    async def _heal(self) -> None:
+    async def _heal(self, in_flight: float) -> None:
         tasks, self._tasks = self._tasks, []
         self._healing.set()
-        await asyncio.gather(*tasks)
+        await asyncio.gather(*tasks, asyncio.sleep(in_flight))
         self._healing.clear()
         await self._recovered()
 

@@ -154,7 +154,8 @@ class _BoundedSimulation(Simulation):
         self._timeout, self._let_interrupt_through = scenario.timeout, let_interrupt_through
         #: What has ended the run. It is raised again if the scenario catches it.
         self._end: BaseException | None = None
-        self._readings = 0
+        #: How often the clock was read without waiting, and when last.
+        self._readings, self._read_at = 0, 0.0
         #: The loop that runs this interpreter, as in a notebook.
         self._outer = _get_running_loop()
 
@@ -162,7 +163,6 @@ class _BoundedSimulation(Simulation):
         """Let time pass until `done` returns True, at most some seconds; return whether it did."""
         if self._end is not None:
             raise self._end
-        self._readings = 0
         try:
             return self._play_until(self.world.time.now + seconds, done)
         except (NeverFinishes, KeyboardInterrupt) as error:
@@ -206,11 +206,11 @@ class _BoundedSimulation(Simulation):
 
     def read(self) -> float:
         """Return the time for the `time` module; a loop that polls it gets to its end."""
-        readings = self._readings + 1
-        if readings > FREE_READINGS and _get_running_loop() in (self._outer, self.loop):
+        self._readings = self._readings + 1 if self._read_at == self.world.time.now else 0
+        if self._readings > FREE_READINGS and _get_running_loop() in (self._outer, self.loop):
             self.block(POLL_TIME)
-        self._readings = readings
-        return self.world.time.now
+        self._read_at = self.world.time.now
+        return self._read_at
 
     def block(self, seconds: float) -> None:
         """Let virtual time pass."""

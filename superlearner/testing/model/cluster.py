@@ -88,7 +88,7 @@ class SimulatedCluster:
         self.steps = 0
 
     def clock(self, name: str) -> Clock:
-        """Return the clock of a machine, with any offset and a speed that is wrong by up to 1 %."""
+        """Return the clock of a machine, with a random offset and up to 1% drift."""
         rng = random.Random(f"{self.schedule.seed} clock of {name}")
         rate = rng.choice((0.99, 1.01, rng.uniform(0.99, 1.01)))
         return Clock(rate, rng.uniform(0.0, 1000.0))
@@ -123,7 +123,7 @@ class SimulatedCluster:
             self.checks.after_step()
             self.steps += 1
             if self.steps > MAX_STEPS * (len(self.nodes) + len(self.hosts)):
-                raise Violation("everything comes to rest", f"{self.steps} steps were not enough")
+                raise Violation("the cluster becomes stable", f"it is still active after {self.steps} steps")
 
     def play(self, done: Callable[[], bool], seconds: float) -> None:
         """Let time pass until `done` returns True, at most some seconds; then time stops.

@@ -22,17 +22,17 @@ if TYPE_CHECKING:
 
 ONE_OWNER = "no two instances of a sandbox hold a valid lease at the same time"
 EPOCHS = "a name resolves to at most one (node, epoch), and epochs never go down"
-DURABLE = "an acknowledged durable write is not lost while fewer nodes fail than there are copies"
+DURABLE = "an acknowledged durable write is not lost while fewer nodes fail than there are replicas"
 FORWARD = "no caller sees the state of a durable sandbox go backwards, unless it was reset"
 MIGRATED = "a migration starts from the final checkpoint or rolls back"
 INTENSITY = "nothing is restarted more often than its intensity allows"
-LIVENESS = "once faults end and a quorum is back, every sandbox that should run does run"
-NOTHING_LEFT = "nothing is left behind of what was stopped"
+LIVENESS = "once faults end and a quorum is back, every sandbox that should be running is running"
+NOTHING_LEFT = "a stopped sandbox leaves nothing behind"
 QUORUM = "without a quorum nothing is started"
-OUTWAITED = "a silent node is given up only when its lease has surely ended"
+OUTWAITED = "a silent node is declared lost only after its lease has expired"
 ONCE = "a call takes effect at most once"
-CONSISTENT = "the machine is consistent"
-STALE = "a store accepts no checkpoint of an epoch that is over"
+CONSISTENT = "the control machine's state is consistent"
+STALE = "a store accepts no checkpoint from a stale epoch"
 
 
 class Violation(Exception):
@@ -91,7 +91,7 @@ class Checks:
             owners = [instance for instance in self._cluster.hosts[sandbox] if instance.answers]
             if len(owners) > 1:
                 where = [f"{i.node.address} (epoch {i.epoch})" for i in owners]
-                raise Violation(ONE_OWNER, f"{sandbox!r} answers on {' and on '.join(where)}")
+                raise Violation(ONE_OWNER, f"{sandbox!r} serves requests on {' and on '.join(where)}")
 
     # -- The control plane --
 
@@ -117,15 +117,17 @@ class Checks:
         node = self._cluster.find_node(address)
         if node is not None and node.incarnation == self._lives[address] and node.lease.holds:
             left = node.lease.until - node.process.time()
-            raise Violation(OUTWAITED, f"{address} is given up, and may answer for {left:.3f} s more")
+            raise Violation(
+                OUTWAITED, f"{address} is declared lost, but may serve requests for {left:.3f} s more"
+            )
 
     def _started(self, start: StartInstance) -> None:
         key = (start.spec.id, start.epoch)
         if key in self._homes:
-            raise Violation(EPOCHS, f"epoch {start.epoch} of {start.spec.id!r} was given out twice")
+            raise Violation(EPOCHS, f"epoch {start.epoch} of {start.spec.id!r} was assigned twice")
         self._homes[key] = start.node
         if 2 * len(self._heard) <= len(self._members):
-            seen = f"{len(self._heard)} of {len(self._members)} nodes are heard of"
+            seen = f"{len(self._heard)} of {len(self._members)} nodes are sending heartbeats"
             raise Violation(QUORUM, f"{start.spec.id!r} is started on {start.node!r} while {seen}")
 
     def _recorded(self, event: Event) -> None:
@@ -188,7 +190,7 @@ class Checks:
         """Check a checkpoint that a store has accepted."""
         key = (node.address, version.sandbox)
         if version.epoch < self._fences[key]:
-            what = f"{node.address} took epoch {version.epoch} of {version.sandbox!r}"
+            what = f"{node.address} accepted epoch {version.epoch} of {version.sandbox!r}"
             raise Violation(STALE, f"{what} after epoch {self._fences[key]}")
         self._fences[key] = version.epoch
 
@@ -243,7 +245,7 @@ class Checks:
         """
         self._executed[call] += 1
         if self._executed[call] > 1 and not call.endswith("*"):
-            raise Violation(ONCE, f"call {call} was carried out {self._executed[call]} times")
+            raise Violation(ONCE, f"call {call} was executed {self._executed[call]} times")
 
     def applied(self, instance: SimulatedInstance, call: str) -> None:
         """Check that the state does not contain the effect of a call with a request id that is executed now."""
@@ -263,7 +265,7 @@ class Checks:
                 live = [i for i in cluster.hosts.get(sandbox, ()) if i.answers and i.epoch == record.epoch]
                 if not live:
                     return Violation(
-                        LIVENESS, f"{sandbox!r} is said to run as epoch {record.epoch} and does not"
+                        LIVENESS, f"{sandbox!r} is registered as epoch {record.epoch}, but not running"
                     )
             elif record.status not in ("failed", "stopped"):
                 return Violation(LIVENESS, f"{sandbox!r} is still {record.status}: {record.reason}")
@@ -274,5 +276,5 @@ class Checks:
         if timers := [token for token in cluster.plane.timers if not token.startswith("lease of ")]:
             return Violation(NOTHING_LEFT, f"timers {timers} are left")
         if owed := list(cluster.plane.waiting):
-            return Violation(NOTHING_LEFT, f"requests {owed} are not answered")
+            return Violation(NOTHING_LEFT, f"requests {owed} have no reply")
         return None

@@ -104,7 +104,7 @@ class SimulatedManager:
         """
         sandbox, _, process = target.partition("/")
         if request != REQUEST:
-            raise InvalidSpec(f"A simulated {PROCESS} knows {REQUEST!r} alone; {request!r} was not sent.")
+            raise InvalidSpec(f"A simulated {PROCESS} accepts only {REQUEST!r}; {request!r} was not sent.")
         if process != PROCESS and sandbox in self._cluster.plane.state.sandboxes:
             raise NoProcess(target)
         call = f"call-{next(self._calls)}" if request_id is None else f"{request_id}*"

@@ -74,10 +74,10 @@ class Schedule:
         return replace(self, steps=tuple(self.steps[n] for n in kept))
 
     def __str__(self) -> str:
-        how = "ends of processes are seen" if self.watched else "only leases tell"
+        how = "process exits are detected" if self.watched else "failures are detected by leases only"
         nodes = ", ".join(self.nodes) if len(self.nodes) <= len(NODES) else f"{len(self.nodes):,}"
-        answers = "answers are durable" if self.durable else "answers do not wait for copies"
-        head = f"seed {self.seed}: nodes {nodes}; lease {self.lease} s; {how}; {answers}"
+        replies = "replies are durable" if self.durable else "replies do not wait for replicas"
+        head = f"seed {self.seed}: nodes {nodes}; lease {self.lease} s; {how}; {replies}"
         steps = [f"{len(self.steps):,} steps"] if len(self.steps) > MAX_SHOWN else map(str, self.steps)
         return "\n".join([head, *steps])
 

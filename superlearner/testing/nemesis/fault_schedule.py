@@ -71,7 +71,9 @@ class FaultSchedule:
     ) -> FaultSchedule:
         """Generate a schedule with some of the `faults`, which may be those of `DISK`, too."""
         if unknown := [fault for fault in faults if fault not in WEIGHTS | DISK]:
-            raise InvalidSpec(f"There is no fault {unknown[0]!r} here. There are: {', '.join(FAULTS)}.")
+            raise InvalidSpec(
+                f"There is no fault {unknown[0]!r}; nothing was run. Valid faults: {', '.join(FAULTS)}."
+            )
         steps = _draw(random.Random(seed), tuple(nodes), seconds, list(dict.fromkeys(faults)))
         return cls(seed, tuple(nodes), seconds, tuple(steps))
 

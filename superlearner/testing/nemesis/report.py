@@ -1,4 +1,4 @@
-"""The result of one nemesis run: verdicts, figures, and the history, which can be written to a file."""
+"""The result of one nemesis run: verdicts, totals, and the history, which can be written to a file."""
 
 from __future__ import annotations
 
@@ -79,20 +79,18 @@ class NemesisReport:
         typical, worst = median_and_worst(recovery.seconds for recovery in self.recoveries)
         share = self.count("ok") / len(self.operations) if self.operations else 0.0
         lowest = min((window.share for window in self.windows), default=0.0)
-        figures = (
-            f"{len(self.operations)} operations: {self.count('ok')} answered, {self.count('failed')} refused, "
+        totals = (
+            f"{len(self.operations)} operations: {self.count('ok')} succeeded, {self.count('failed')} refused, "
             f"{self.count('unknown')} unknown; {share:.0%} available, {lowest:.0%} in the worst second"
         )
-        recovered = (
-            "nothing was broken" if typical is None else f"{typical:.3f} s median, {worst:.3f} s worst"
-        )
+        recovered = "no faults" if typical is None else f"{typical:.3f} s median, {worst:.3f} s worst"
         head = f"seed {self.schedule.seed}: nodes {', '.join(self.schedule.nodes)}; {self.schedule.seconds:g} s (real)"
         return "\n".join(
             [
                 head,
                 *map(str, self.done),
                 *map(str, self.verdicts),
-                figures,
-                f"answers after a fault: {recovered}",
+                totals,
+                f"time to the first reply after a fault: {recovered}",
             ]
         )

@@ -45,9 +45,9 @@ from superlearner.testing.nemesis.state_faults import StateFaults
 from superlearner.testing.nemesis.stressors import LargeState, SmallDisk, SteppedClock
 from superlearner.testing.nemesis.workload import COUNTER, REGISTER, SUBJECTS, Client
 
-LIVENESS = "once faults end, every node and every sandbox is back"
-LEFT = "nothing is left of what was destroyed"
-CLOSED = "nothing is left of a cluster that was closed"
+LIVENESS = "once faults end, every node and every sandbox recovers"
+LEFT = "a destroyed sandbox leaves nothing behind"
+CLOSED = "a closed cluster leaves nothing behind"
 #: Length of the lease in seconds; short, so that frozen and disconnected nodes are replaced during the run.
 LEASE = 1.0
 CLIENTS = ("ann", "bob", "cleo", "dan")
@@ -66,7 +66,7 @@ async def run_nemesis(
     schedule
         The schedule, or a seed.
     state
-        Bytes of the state of another sandbox, which changes all the time; 0: there is none.
+        State size in bytes of an extra sandbox that changes constantly; 0 for no such sandbox.
     disk
         Holds the files of the cluster; needed for a schedule that fills it.
     """
@@ -274,7 +274,7 @@ class Run:
         except SuperlearnerError:
             return
         except asyncio.CancelledError:
-            self._silent.append(f"{step.verb}{step.args} was never answered")
+            self._silent.append(f"{step.verb}{step.args} never got a reply")
             raise
         if lasts is not None:
             task = asyncio.create_task(self._revert(fault, lasts))
@@ -305,16 +305,18 @@ class Run:
         if self._silent:
             return Verdict(LIVENESS, holds=False, why="; ".join(self._silent))
         healed = max((e.at for e in self.events if e.kind == "healed"), default=time.time())
-        return Verdict(LIVENESS, holds=True, why=f"{time.time() - healed:.2f} s after the last was healed")
+        return Verdict(
+            LIVENESS, holds=True, why=f"{time.time() - healed:.2f} s after the last fault was healed"
+        )
 
     async def _missing(self) -> str:
         """Describe what does not run; empty if everything does."""
         status, nodes = await self.cluster.status(), await self.cluster.nodes()
         boxes = await self.cluster.sandboxes()
         down = [f"node {node.name} is {node.status}" for node in nodes if node.status != "up"]
-        down += [f"node {name} is not known" for name in set(self._schedule.nodes) - set(status.nodes)]
+        down += [f"node {name} is missing" for name in set(self._schedule.nodes) - set(status.nodes)]
         down += [f"sandbox {box.id} is {box.status}" for box in boxes if box.status != "running"]
-        down += [f"sandbox {name} is not known" for name in {*self._subjects} - {box.id for box in boxes}]
+        down += [f"sandbox {name} is missing" for name in {*self._subjects} - {box.id for box in boxes}]
         return "; ".join(down if status.quorum else ["there is no quorum", *down])
 
     # -- Checks
@@ -345,7 +347,7 @@ class Run:
         if left:
             return Verdict(LEFT, holds=False, why="; ".join(left))
         return Verdict(
-            LEFT, holds=True, why=f"asked {len(inventory) - 1} nodes, the scheduler, and the machine"
+            LEFT, holds=True, why=f"checked {len(inventory) - 1} nodes, the scheduler, and the machine"
         )
 
     def _judge(self, verdicts: list[Verdict], applied: dict[str, list[int]]) -> NemesisReport:
@@ -369,7 +371,7 @@ class Run:
         judged += effects(operations, applied, workload.CHANGES)
         if len(applied) < len(models):
             judged.append(
-                Verdict("the final state can be read", holds=None, why=f"only that of {', '.join(applied)}")
+                Verdict("the final state can be read", holds=None, why=f"only for {', '.join(applied)}")
             )
         faults = [(at - self._began_at, what) for at, what in faults_in(self.events)]
         return NemesisReport(

@@ -19,7 +19,7 @@ ARCHIVE = "archive"
 BLOCK = 2**20
 #: Seconds between two changes of it.
 PAUSE = 0.25
-WHOLE = "a large state is whole, whatever it was restored from"
+WHOLE = "a large state is intact after every restore"
 
 
 def _block(change: int) -> bytes:
@@ -77,7 +77,7 @@ class LargeState:
     async def judge(self) -> Verdict:
         """Look at each of its blocks."""
         changes, wrong = await self._cluster.sandbox(ARCHIVE).call(ARCHIVE, "damaged", timeout=60.0)
-        why = f"{self._blocks} MiB, {self._answered} changes were answered, {changes} are there"
+        why = f"{self._blocks} MiB, {self._answered} changes acknowledged, {changes} present"
         return Verdict(WHOLE, holds=not wrong, why=f"{why}; wrong blocks: {wrong}" if wrong else why)
 
 

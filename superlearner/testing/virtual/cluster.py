@@ -98,8 +98,8 @@ class Simulation:
         me = threading.get_ident()
         if self._player == me:
             raise SuperlearnerError(
-                "A blocking method was called from code that runs inside of the simulated cluster, such as from a "
-                "handler given to subscribe(); nothing was done."
+                "A blocking method was called from code that runs inside the simulated cluster, such as a "
+                "subscribe() handler; nothing was done. Call it after the handler has returned."
             )
         with self._lock:
             self._player = me
@@ -231,13 +231,17 @@ class VirtualRunner(Runner):
 def _result(task: asyncio.Task[T]) -> T:
     __tracebackhide__ = True
     if not task.done():
-        raise SuperlearnerError(f"Nothing has answered within {_LONGEST:g} s of simulated time.")
+        raise SuperlearnerError(
+            f"No reply within {_LONGEST:g} virtual seconds; the request may have taken effect. See cluster.events()."
+        )
     try:
         return task.result()
     except SuperlearnerError as error:
         raise error.with_traceback(None)  # noqa: B904 - the cause, where there is one, is kept
     except asyncio.CancelledError:
-        raise ClusterClosed("This cluster object was closed while it worked.") from None
+        raise ClusterClosed(
+            "This cluster object was closed during the request, which may have taken effect."
+        ) from None
 
 
 class VirtualSession(Session):
@@ -284,20 +288,21 @@ class VirtualSession(Session):
 
 
 class VirtualCluster(Manager[Mode]):
-    """A simulated cluster with all methods of `superlearner.Cluster`, in this interpreter.
+    """A simulated cluster in this interpreter, with the same methods as `superlearner.Cluster`.
 
-    It runs the code of a real cluster and yours. Simulated are the OS processes, the network and the time: it passes
-    while a method waits, and skips what nobody waits for. So it starts at once and needs no threads or sockets, and
-    what happens is the same in each run. A handler that blocks or ends its OS process does that to this interpreter.
+    It runs the real cluster code and yours, and simulates OS processes, the network and time. Virtual time passes only
+    while a method waits, and jumps over idle periods. It starts immediately, needs no threads or sockets, and is
+    deterministic. In its sandboxes the `time` module follows virtual time, and `random` and `uuid.uuid4` are seeded. A
+    handler that blocks on anything else, or exits its OS process, does that to this interpreter.
 
     Parameters
     ----------
     nodes
         Number of nodes, their names, or their names with labels.
     seed
-        The seed of the network's delays.
+        Seeds the network's delays and the randomness in sandboxes.
     live
-        Whether time also passes between the calls of methods, as it does on the wall; then runs differ.
+        Whether virtual time also follows the wall clock between method calls; runs are then not deterministic.
     asynchronous
         Whether the methods return awaitables.
 
@@ -333,5 +338,5 @@ class VirtualCluster(Manager[Mode]):
 
     @property
     def closed(self) -> bool:
-        """Whether it has ended."""
+        """Whether it has been closed."""
         return self._session.closed

@@ -112,7 +112,7 @@ class HostedRequests(Requests):
         """Refuse."""
         raise Unsupported(
             "The scheduler of this simulated cluster cannot be killed; nothing was done. "
-            "That takes a real one: superlearner.Cluster()."
+            "Use a real cluster: superlearner.Cluster()."
         )
 
 
