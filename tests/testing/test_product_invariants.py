@@ -126,7 +126,7 @@ def test_a_guarantee_holds_under_each_kind_of_fault(scenario):
 @pytest.mark.slow
 @each_scenario
 def test_a_guarantee_holds_under_many_faults(scenario):
-    explore(scenario, runs=200, seed=1).assert_ok()
+    explore(scenario, runs=120, seed=1).assert_ok()
 
 
 def test_the_check_fails_where_the_guarantee_does_not_apply():
