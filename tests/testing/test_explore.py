@@ -1,6 +1,7 @@
 """`explore`: finds what a fault breaks, shrinks it, reproduces it, and reports what it has covered."""
 
 import asyncio
+import gc
 import itertools
 import os
 import random
@@ -9,6 +10,7 @@ import subprocess
 import sys
 import time
 import uuid
+import weakref
 from pathlib import Path
 
 import pytest
@@ -334,9 +336,30 @@ def test_invalid_arguments_are_refused(options):
 # -- Around the runs
 
 
-def test_the_block_does_nothing_outside_of_explore():
-    with VirtualCluster() as cluster:
+@pytest.mark.parametrize("manager", [VirtualCluster, pytest.param(sl.Cluster, marks=pytest.mark.slow)])
+def test_the_block_does_nothing_outside_of_explore(manager):
+    with manager(nodes=1) as cluster:
         counting(durable=False)(cluster)
+
+
+def test_a_sandbox_killed_while_it_calls_an_actor_does_not_keep_its_run_alive():
+    class Front:
+        async def forward(self, counter):
+            return await counter.increment()
+
+    def scenario(cluster):
+        counter, front = (
+            cluster.actor(Counter, name="counter"),
+            cluster.actor(Front, name="front", durable=True),
+        )
+        worlds.add(cluster._session.world)
+        with cluster.chaos.explored():
+            front.forward(counter).result()
+
+    worlds = weakref.WeakSet()
+    explore(scenario, nodes=1, runs=8, faults=["kill_sandbox:front"]).assert_ok()
+    gc.collect()
+    assert not worlds
 
 
 def test_it_runs_inside_a_running_event_loop_as_in_a_notebook():

@@ -47,6 +47,8 @@ class FromSandbox:
     def __init__(self, process: Any) -> None:
         self._process = process
         self.loop: asyncio.AbstractEventLoop = process.loop
+        # A simulated host has its own, so that calls in flight are released when it is killed.
+        self.in_flight = getattr(self.loop, "actor_calls", self.in_flight)
 
     def call_actor(
         self, sandbox: str, request: Any, request_id: str | None

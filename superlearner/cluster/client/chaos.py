@@ -6,7 +6,7 @@ import asyncio
 import inspect
 import random
 from collections.abc import Callable, Coroutine, Generator, Iterable, Mapping, Sequence
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from typing import Any, Concatenate, Self, cast
 
 from superlearner._util.call_mode import Async, HasMode, ModalMethod, Mode, P, awaitable_if_async
@@ -230,6 +230,13 @@ class Chaos(HasMode[Mode]):
         """Return the active faults, oldest first."""
         return self._session.run(self._faults())
 
+    def explored(self) -> Any:
+        """Return a context manager for the block in which `superlearner.testing.explore` injects faults.
+
+        It works with ``with`` and ``async with``. Outside of ``explore`` it does nothing.
+        """
+        return nullcontext()
+
     @awaitable_if_async
     def run(self, schedule: Sequence[tuple[float, str, Any]], seed: int = 0) -> list[tuple[float, str, Any]]:
         """Inject faults on a schedule, then heal them; return when the run is complete.
@@ -345,5 +352,7 @@ def _checked(step: Any) -> tuple[float, str, dict[str, Any]]:
 
 #: The faults that a schedule may name.
 FAULTS = tuple(
-    sorted(name for name in vars(Chaos) if not name.startswith("_") and name not in {"faults", "run"})
+    sorted(
+        name for name in vars(Chaos) if not name.startswith("_") and name not in {"explored", "faults", "run"}
+    )
 )

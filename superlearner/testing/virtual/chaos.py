@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import contextlib
 import random
 from typing import TYPE_CHECKING, Any
 
+from superlearner._util.call_mode import Mode
 from superlearner.cluster.client.chaos import Chaos, Fault
 from superlearner.cluster.control.faults import FaultControl
 from superlearner.core.link_faults import FaultRecord, check_seed
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from superlearner.testing.virtual.world import World
 
 
-class VirtualChaos(Chaos):
+class VirtualChaos(Chaos[Mode]):
     """``cluster.chaos`` of a `VirtualCluster`.
 
     A real cluster delivers a message at most once, and loses it only together with its connection. `lose_messages` and
@@ -29,12 +29,9 @@ class VirtualChaos(Chaos):
         self._world = world
 
     def explored(self) -> Any:
-        """Return a context manager for the block in which `superlearner.testing.explore` injects faults.
-
-        It works with ``with`` and ``async with``. Outside of ``explore`` it does nothing.
-        """
+        """Return a context manager for the block in which `superlearner.testing.explore` injects faults."""
         block = self._world.explored_block
-        return contextlib.nullcontext() if block is None else block
+        return super().explored() if block is None else block
 
     def lose_messages(self, source: str, target: str, probability: float = 1.0, *, seed: int = 0) -> Fault:
         """Silently drop casts, sends, calls and replies from one sandbox to another; ``"*"`` matches any sandbox."""

@@ -99,7 +99,7 @@ class Simulation:
         if self._player == me:
             raise SuperlearnerError(
                 "A blocking method was called from code that runs inside the simulated cluster, such as a "
-                "subscribe() handler; nothing was done. Call it after the handler has returned."
+                "handler given to subscribe(); nothing was done. Call it after the handler has returned."
             )
         with self._lock:
             self._player = me
@@ -319,7 +319,7 @@ class VirtualCluster(Manager[Mode]):
     """
 
     real = False
-    chaos: VirtualChaos
+    chaos: VirtualChaos[Mode]
 
     def __init__(
         self,

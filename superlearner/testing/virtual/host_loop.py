@@ -50,6 +50,8 @@ class HostLoop(HostedLoop):
         self._readings = 0
         #: The application's processes; None until the first one runs.
         self.kernel: Kernel | None = None
+        #: Its calls of actors that are in flight.
+        self.actor_calls: dict[Any, object] = {}
 
     def time(self) -> float:
         """Return the time of the host."""
