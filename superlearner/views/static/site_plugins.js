@@ -103,11 +103,17 @@ export async function sitePlugins(module) {
         const patience = new Promise((resolve) =>
           setTimeout(resolve, navigator.serviceWorker ? PATIENCE : 0),
         );
-        const settled = Promise.race([worker.ready.catch(() => {}), patience]);
+        const settled = Promise.race([
+          worker.ready.then(
+            () => true,
+            () => false,
+          ),
+          patience,
+        ]);
         const startNew = kernels.startNew.bind(kernels);
         kernels.startNew = (/** @type {any[]} */ ...options) => settled.then(() => startNew(...options));
-        settled.then(async () => {
-          if (worker.enabled && (await canStore())) return;
+        settled.then(async (ready) => {
+          if (ready && (await canStore())) return;
           await app.restored;
           // A notification is cut off after 140 characters.
           const message =
