@@ -293,6 +293,7 @@ def test_without_a_service_worker_the_site_warns_that_progress_is_not_saved(serv
 
 
 @in_a_browser
+@pytest.mark.rotating
 def test_a_correction_replaces_an_untouched_copy_and_is_offered_next_to_an_edited_one(
     built, served, tmp_path
 ):
