@@ -4,144 +4,180 @@ from breaks import came_back
 from first_release import SHOP
 
 from superlearner.otp import child, supervisor
-from superlearner.teaching import ChartQuestion, Exercise, Mistake, Prediction, Recall, Step, finders
+from superlearner.teaching import ChartQuestion, Exercise, Mistake, Prediction, Recall, finders
 
 LARGEST = Recall(
     id="largest",
-    question="From the first notebook: you killed a process, its program and its node. Which takes most with it?",
-    choices={"process": "The process.", "program": "The program.", "node": "The node."},
+    question="In the tour you killed a process, its sandbox and its node. Which failure affects the most?",
+    choices={"process": "The process.", "program": "The sandbox.", "node": "The node."},
     right="node",
-    why="Programs run on a node, and processes live in a program.",
+    why="A node runs sandboxes, and a sandbox runs processes.",
 )
 REPAIR = Recall(
     id="repair",
-    question="From the first notebook: what did you have to do, so that the next customer got a ticket?",
-    choices={"start": "Start the hall again.", "run": "Run the cell again.", "nothing": "Nothing."},
+    question="In the tour, what did you have to do before the next customer could get a ticket?",
+    choices={"start": "Restart the hall.", "run": "Run the cell again.", "nothing": "Nothing."},
     right="nothing",
-    why="Each time somebody had noticed, and started the hall again. Today you see who.",
+    why="Each failure was detected, and the hall restarted automatically. This lesson shows what did that.",
 )
 
 RIGHT = "Reply(state + 1, state + 1)"
+REQUESTS = ("increment", "increment", "value", "value", "increment", "increment", "increment", "value")
 
 
-def counted(*wanted):
-    """Find a counter that has lived on, and has answered this to two increments and the question for its value."""
+def count_and_kill(trial):
+    trial.start(supervisor([child(trial.given, 0, id="counter", name="counter")]))
+    trial.state("counter", "state at the start")
+    for number, request in enumerate(REQUESTS, 1):
+        trial.call("counter", request, f"request {number}, {request}")
+        if number == 2:
+            trial.state("counter", "state after counting")
+    trial.kill("counter")
+    trial.call("counter", "value", "value after a kill")
+    trial.call("counter", "increment", "increment after a kill")
 
-    def found(seen):
-        right = finders.answers(seen, "first increment", "second increment", "value") == wanted
-        return [*seen.calls, *finders.lives(seen, "counter")] if right and not ended(seen) else None
 
-    return found
+def until_wrong(seen):
+    """Return the calls up to the first that breaks the invariant, or None if it holds.
+
+    The invariant: each reply is the number of increments since the start, or since the kill.
+    """
+    count = 0
+    for number, call in enumerate(seen.calls):
+        count = (0 if number == len(REQUESTS) else count) + (call.argument == "increment")
+        if call.outcome != "ok" or call.value != count:
+            return seen.calls[: number + 1]
+    return None
 
 
 def ended(seen):
     return [event for event in seen.of("process_exited", "counter") if event.reason != "killed"][:1] or None
 
 
+def miscounted(*replies):
+    """Find a counter that stays alive but replies wrongly, and whose first replies are these."""
+
+    def found(seen):
+        matches = tuple(call.value for call in seen.calls[: len(replies)]) == replies
+        return until_wrong(seen) if matches and not ended(seen) else None
+
+    return found
+
+
+def hidden_state(seen):
+    before, after = finders.answers(seen, "state at the start", "state after counting")
+    counted = [call.value for call in seen.calls[:2]] == [1, 2]
+    return seen.calls[:2] if counted and before == after and not ended(seen) else None
+
+
+def counts(seen):
+    broken = until_wrong(seen) or ended(seen) or hidden_state(seen)
+    return None if broken else [*seen.calls[:3], *finders.lives(seen, "counter")]
+
+
 COUNTER = Exercise(
     id="counter",
     title="A counter that counts",
-    script=(
-        Step("call", "counter", "increment", label="first increment"),
-        Step("call", "counter", "increment", label="second increment"),
-        Step("call", "counter", "value", label="value"),
-        Step("state", "counter", label="state"),
-        Step("kill", "counter"),
-        Step("call", "counter", "value", label="value after a kill"),
-    ),
-    app=lambda given: supervisor([child(given, 0, id="counter", name="counter")]),
+    script=count_and_kill,
     defines="Counter",
-    passed=lambda seen: counted(1, 2, 2)(seen) if seen.answers["value after a kill"] == 0 else None,
-    praise="It counts, it answers with the new number, and after a kill its supervisor started a fresh one.",
+    passed=counts,
+    praise="It counts, it replies with the new number, and after a kill its supervisor started a fresh one.",
     mistakes=(
         Mistake(
             "forgets",
-            counted(1, 1, 0),
-            "Each increment answers 1, and the value stays 0: the answer is right, but the counter forgets it at once.",
-            "Reply takes two things: what the caller gets, and what the counter keeps. Which one is still the old?",
+            miscounted(1, 1, 0),
+            "The second increment replies 1 instead of 2. The counter computes the new number but does not keep it.",
+            "Reply takes two arguments: what the caller gets, and what the counter keeps. Which is unchanged?",
             {RIGHT: "Reply(state + 1, state)"},
         ),
         Mistake(
             "old-answer",
-            counted(0, 1, 2),
-            "It counts, but the first increment answers 0: the caller gets the number from before.",
-            "The second thing in your Reply is right. Look at the first: what should the caller get?",
+            miscounted(0, 1, 2),
+            "The first increment replies 0 instead of 1. It counts, but the caller gets the previous number.",
+            "The second argument of your Reply is right. Look at the first: what should the caller get?",
             {RIGHT: "Reply(state, state + 1)"},
         ),
         Mistake(
             "hidden-state",
-            lambda seen: () if seen.answers["second increment"] == 2 and seen.answers["state"] == 0 else None,
-            "The increments answer 1 and 2, but the state of the process is still 0: the count is kept somewhere else.",
-            "What is kept in self cannot be copied or restored. Return the new number as the second thing in Reply.",
+            hidden_state,
+            "The increments reply 1 and 2, but the state of the process does not change. The count is kept elsewhere.",
+            "Data in self cannot be copied or restored. Return the new number as the second argument of Reply.",
             {f"return {RIGHT}": 'self.n = getattr(self, "n", 0) + 1; return Reply(self.n, state)'},
         ),
         Mistake(
             "one-part",
             lambda seen: [e for e in ended(seen) if "Reply.__init__() missing" in str(e.reason)] or None,
-            'The process died on "increment": its Reply has only one part.',
-            "Reply needs two things: what the caller gets, and what the counter keeps.",
+            'The process crashed on "increment": its Reply is missing an argument.',
+            "Reply needs two arguments: what the caller gets, and what the counter keeps.",
             {RIGHT: "Reply(state + 1)"},
         ),
         Mistake(
             "ends-itself",
-            lambda seen: ended(seen) if seen.answers["first increment"] == 1 else None,
-            "The process ended while it was counting, and a fresh one took its place: that one begins with 0.",
-            "The counter has to live on after its answer. What does it return?",
+            lambda seen: None if seen.died or seen.calls[0].value != 1 else ended(seen),
+            "The process exited while it was counting, and its replacement started from 0.",
+            "The counter must keep running after it replies. What does it return?",
             {
                 f"return {RIGHT}": 'from superlearner.otp import Stop; return Stop("normal", reply=state + 1, state=0)'
             },
         ),
+        Mistake(
+            "wrong-number",
+            miscounted(),
+            "This reply is not the number of increments since the counter started.",
+            "Trace your code by hand for the calls shown. What is `state` each time, and what should come back?",
+            {RIGHT: "Reply(state * 2 or 1, state * 2 or 1)"},
+        ),
     ),
     hints=(
-        'For "value" the counter answers with the state and keeps the state. And for "increment"?',
-        "Both are the same number: one more than the state that came in.",
-        "The old state comes in as `state`; the new one is `state + 1`. It belongs into both places of Reply.",
+        'For "value", the counter replies with its state and keeps that state. What about "increment"?',
+        "The reply and the new state are the same number: one more than the old state.",
+        "The old state arrives as `state`, so the new one is `state + 1`. Use it for both arguments of Reply.",
     ),
 )
 
 
 PROCESS = Prediction(
     id="process",
-    question="The counter has counted. It is killed. What does it say next?",
+    question="The counter has counted, and is then killed. What value does it report next?",
     choices={
-        "fresh": "It says 0: a new one was started, from the beginning.",
-        "kept": "It says the number that it had: it was started again with it.",
-        "gone": "It says nothing: a killed process stays away.",
+        "fresh": "0: a new process starts from scratch.",
+        "kept": "Its last value: it restarts with its state.",
+        "gone": "None: a killed process stays down.",
     },
     happened=came_back("process", lambda held, _saved, _moved: [(0, "fresh"), (held, "kept")]),
-    why="Its supervisor saw it die and called init again.",
+    why="Its supervisor detected the exit and started a new process, which ran init.",
     process="counter",
 )
 
 PROGRAM = Prediction(
     id="program",
-    question="A checkpoint, then it has counted on. The sandbox's operating system process is killed. What comes next?",
+    question="The counter keeps counting after a checkpoint. Then its sandbox is killed. What does it report next?",
     choices={
-        "fresh": "It says 0: everything starts from the beginning.",
-        "checkpoint": "It says the number of the checkpoint.",
-        "kept": "It says the last number.",
-        "gone": "It says nothing: supervisor and counter are both dead.",
+        "fresh": "0: everything starts from scratch.",
+        "checkpoint": "The value in the checkpoint.",
+        "kept": "Its last value.",
+        "gone": "Nothing: the supervisor died with the counter.",
     },
     happened=came_back(
         "program", lambda held, saved, _moved: [(0, "fresh"), (saved, "checkpoint"), (held, "kept")]
     ),
-    why="The supervisor died as well; the node noticed, and started the sandbox from its newest checkpoint.",
+    why="The supervisor died too, but the node noticed and restarted the sandbox from its latest checkpoint.",
     process="counter",
 )
 
 NODE = Prediction(
     id="node",
-    question="A checkpoint. The node is killed, with everything on it. What does the counter say next?",
+    question="After a checkpoint, the whole node is killed. What does the counter report next?",
     choices={
-        "fresh": "It says 0, on another node: the checkpoint died with its node.",
-        "elsewhere": "It says the number of the checkpoint, on another node.",
-        "waits": "It says the number of the checkpoint, but only once the same node is back.",
-        "gone": "It says nothing: the sandbox was on that node.",
+        "fresh": "0, on another node: the checkpoint was lost too.",
+        "elsewhere": "The value in the checkpoint, on another node.",
+        "waits": "The value in the checkpoint, once the same node is back.",
+        "gone": "Nothing: the sandbox was on that node.",
     },
     happened=came_back(
         "node", lambda _held, saved, moved: [(0, "fresh"), (saved, "elsewhere" if moved else "waits")]
     ),
-    why="The control plane saw the node go, and another node started the sandbox from its own copy of the checkpoint.",
+    why="The control plane detected the loss, and another node started the sandbox from its replica of the checkpoint.",
     process="counter",
 )
 
@@ -150,7 +186,7 @@ CHART = ChartQuestion(
     question="Each of the six halls has its own sandbox, on three nodes. Which failure still takes down more than one?",
     choices={
         "node": "A killed node.",
-        "program": "A killed program.",
+        "program": "A killed sandbox.",
         "none": "None: each hall is isolated now.",
     },
     right="node",

@@ -6,67 +6,85 @@ from superlearner.teaching.shop import Session
 
 NOTICED = Recall(
     id="noticed",
-    question="Lesson 1: a process was killed. Who noticed, and started it again?",
-    choices={"node": "Its node.", "supervisor": "Its supervisor.", "caller": "The next one who called it."},
+    question="Lesson 1: a process was killed. What detected that and restarted it?",
+    choices={"node": "Its node.", "supervisor": "Its supervisor.", "caller": "Its next caller."},
     right="supervisor",
-    why="It lives in the same sandbox, and is told of each end of its children.",
+    why="The supervisor runs in the same sandbox, and is notified whenever one of its children exits.",
 )
 STATE = Recall(
     id="state",
-    question="Lesson 1: the counter had counted to 5 and was killed. What did the new one say?",
-    choices={"five": "5", "zero": "0", "checkpoint": "The number of its last checkpoint."},
+    question="Lesson 1: the counter reached 5 and was killed. What value did the new one report?",
+    choices={"five": "5", "zero": "0", "checkpoint": "The value in its last checkpoint."},
     right="zero",
-    why="A new process begins with init. Checkpoints come back when the whole OS process has died.",
+    why="A new process starts from init. A checkpoint is restored only when the whole sandbox restarts.",
 )
 UNWATCHED = Prediction(
     id="unwatched",
-    question="Ann holds seat A7, and her session is killed. Bob clicks on A7. What does he hear?",
+    question="Ann holds seat A7, and her session is killed. Bob clicks on A7. What reply does he get?",
     choices={
         "yours": "“yours”: a dead session holds nothing.",
-        "taken": "“taken”: the hall does not know that she has gone.",
-        "error": "An error: the hall broke when it lost its customer.",
+        "taken": "“taken”: the hall does not know that she has left.",
+        "error": "An error: the hall crashed when it lost its customer.",
     },
     happened=lambda seen: finders.answer_after(
         seen, "process_exited", {"yours": "yours", "taken": "taken"}, "error"
     ),
-    why="Nobody has told the hall. A7 is on hold for ever, for a customer who does not exist.",
+    why="Nothing notified the hall, so A7 stays on hold forever for a session that no longer exists.",
     process="hall",
 )
 LINKED = Prediction(
     id="linked",
-    question="Ann and Bob each hold a seat in the roped hall. Ann's session is killed. Who ends?",
+    question="Ann and Bob each hold a seat in the linked hall. Ann's session is killed. Which processes exit?",
     choices={
         "one": "Ann's session.",
         "two": "Ann's session and the hall.",
         "three": "Ann's session, the hall and Bob's session.",
     },
     happened=lambda seen: finders.who_died(seen, {"ann": "one", "ann hall": "two", "ann bob hall": "three"}),
-    why="Ann pulled the hall down, and the hall pulled Bob. The supervisor started a new hall, which knows nothing.",
+    why="The exit spread from Ann to the hall, and from the hall to Bob. The restarted hall has no holds.",
 )
 LATE = Prediction(
     id="late",
-    question="Ann's session has ended already. Then the desk calls monitor. What does the desk hear?",
+    question="Ann's session has already exited when the desk calls monitor. What does the desk receive?",
     choices={
-        "nothing": "Nothing, ever: the end is over.",
-        "error": "No message: the call of monitor raises an exception.",
-        "news": "A message with the news of her end, at once.",
+        "nothing": "Nothing: it has missed the exit.",
+        "error": "No message: monitor raises an exception.",
+        "news": "A Down message, immediately.",
     },
     happened=lambda seen: finders.answer_after(
         seen, "process_exited", {"": "nothing", "noproc": "news"}, "error"
     ),
-    why="The reason is noproc, “no process”: she had gone before anybody asked.",
+    why="Its reason is noproc (no process): the session was gone before it was monitored.",
     process="hall",
 )
 
-VISITS = {"ann": "A1", "bob": "A2", "cid": "A3", "dan": "A4", "gus": "A6"}
+#: Ann and Dan hold two seats each, and Dan pays for only one of his.
+HOLDS = {"A1": "ann", "A2": "bob", "A3": "cid", "A4": "dan", "A6": "gus", "A7": "ann", "A8": "dan"}
+SEATS = sorted([*HOLDS, "A5"])
+#: The invariant: a seat is taken if and only if it was paid for, or its holder is still there.
+TAKEN = ("A4", "A6")
+EXPECTED = (
+    {f"{name} holds {seat}": "yours" for seat, name in HOLDS.items()}
+    | {"gus asks for A1": "taken", "dan pays A4": "paid"}
+    | {
+        f"{name} asks for {seat}": "taken" if seat in TAKEN else "yours"
+        for name in ("fay", "hal")
+        for seat in SEATS
+    }
+)
 
 
 def evening(trial):
-    """Five hold a seat, and four of them leave. Eve leaves before the hall hears of her. Fay asks for all seats."""
-    visits = [child(Session, id=name, name=name, restart="temporary") for name in (*VISITS, "eve", "fay")]
+    """Five customers hold seats, and four leave. Eve leaves before the hall sees her request.
+
+    Fay then asks for every seat and leaves too, and Hal asks for every seat again.
+    """
+    names = dict.fromkeys([*HOLDS.values(), "eve", "fay", "hal"])
+    visits = [child(Session, id=name, name=name, restart="temporary") for name in names]
     trial.start(supervisor([child(trial.given, id="hall", name="hall"), *visits]))
-    for name, seat in VISITS.items():
+    for seat, name in HOLDS.items():
         trial.call(name, ("hold", seat), f"{name} holds {seat}")
+    trial.call("gus", ("hold", "A1"), "gus asks for A1")
     trial.call("dan", ("pay", "A4"), "dan pays A4")
     trial.kill("ann")
     trial.call("bob", "crash", ends=True)
@@ -78,18 +96,30 @@ def evening(trial):
     trial.until(lambda: box.process("hall").mailbox)
     trial.kill("eve")
     box.resume("hall")
-    for seat in ("A1", "A2", "A3", "A4", "A5", "A6"):
+    for seat in SEATS:
         trial.call("fay", ("hold", seat), f"fay asks for {seat}")
+    trial.kill("fay")
+    for seat in SEATS:
+        trial.call("hal", ("hold", seat), f"hal asks for {seat}")
 
 
 def heard(**wanted):
-    """Find an evening on which Fay heard these answers, in a hall that lived through it."""
+    """Find a run in which the hall survived and gave Fay these replies. The last one named is the wrong one."""
 
     def found(seen):
-        right = all(seen.answers.get(f"fay asks for {seat}") == answer for seat, answer in wanted.items())
-        return [*finders.died(seen), *seen.calls[-6:]] if right and not finders.died(seen, "hall") else None
+        asked = {call.argument[1]: call for call in seen.calls if call.subject == "fay"}
+        if finders.died(seen, "hall") or any(asked[seat].value != reply for seat, reply in wanted.items()):
+            return None
+        *_, seat = wanted
+        own = [call for call in seen.calls if call.subject == HOLDS[seat] and call.argument[1] == seat]
+        return [*own, *seen.of("process_exited", HOLDS[seat]), asked[seat]]
 
     return found
+
+
+def seats_follow_holders(seen):
+    holds = seen.answers == EXPECTED and not seen.of("process_exited", "hall")
+    return [*finders.died(seen), *seen.calls[-len(SEATS) :]] if holds else None
 
 
 HALL = Exercise(
@@ -97,48 +127,55 @@ HALL = Exercise(
     title="A hall that knows who has left",
     script=evening,
     defines="WatchfulHall",
-    passed=heard(A1="yours", A2="yours", A3="yours", A4="taken", A5="yours", A6="taken"),
-    praise="Five customers left in five ways. Each seat on hold was free again, and the one that was paid stayed sold.",
+    passed=seats_follow_holders,
+    praise="However a customer left, their held seats were released, and the paid seat stayed sold.",
     mistakes=(
         Mistake(
             "linked",
             lambda seen: finders.died(seen, "hall", reason="killed") or None,
             "The hall died with its customer.",
-            "Who else was in the queue? You want to hear of an end, not to share it.",
+            "Other customers still need the hall. It should be notified of an exit, not share it.",
             {"monitor(sender.pid)": "link(sender.pid)"},
         ),
         Mistake(
             "not-watching",
-            heard(A1="taken", A2="taken", A3="taken"),
-            "Customers have left, and their seats are still on hold.",
-            "handle_info waits for news: who has asked for it? And when it comes, whose seats does the hall take back?",
+            heard(A3="taken", A2="taken", A1="taken"),
+            "Customers have left, but their seats are still on hold.",
+            "handle_info waits for a Down message. Did the hall ask for one? Which seats does it release then?",
             {"monitor(sender.pid)": "pass"},
         ),
         Mistake(
             "errors-only",
             heard(A1="yours", A3="taken"),
-            "The seat of the killed session is free. Cid said goodbye politely, and his is still on hold.",
-            "Does it matter to the next customer why the last one has left?",
+            "Cid left normally, and his seat is still on hold. The killed session's seat was released.",
+            "Does the next customer care why the previous one left?",
             {"if holder != gone": 'if holder != gone or message.reason == "normal"'},
         ),
         Mistake(
             "everybody",
             heard(A1="yours", A6="yours"),
-            "Gus holds A6 and still looks for his card. It was given away.",
-            "Others have left, and one has paid. Each time the hall returns a new dictionary: who is missing in it?",
+            "Gus is still holding A6 while he looks for his card. It was given away.",
+            "Others have left, and one has paid. Each time, the hall returns a new dictionary. Who is missing from it?",
             {" if holder != gone": " if False"},
         ),
         Mistake(
             "sold-again",
-            heard(A1="yours", A4="yours", A6="taken"),
-            "Dan has paid for A4 and went home. Now his seat is on offer once more.",
-            "What distinguishes a seat that was paid for? The hall must know it, too.",
+            heard(A1="yours", A6="taken", A4="yours"),
+            "Dan paid for A4 and went home, and now his seat is for sale again.",
+            "How does the hall tell a paid seat from a held one?",
             {'held | {seat: "sold"}': "held"},
+        ),
+        Mistake(
+            "other-seat",
+            heard(A1="yours", A8="taken"),
+            "Dan paid for A4 only and left, but his other seat, A8, is still on hold.",
+            "One customer can hold several seats. Which of them does a payment or an exit affect?",
+            {'held | {seat: "sold"}': '{s: "sold" if h == sender.pid else h for s, h in held.items()}'},
         ),
     ),
     hints=(
-        "Three places: ask for the news, remember what is sold, and free the right seats when the news comes.",
-        "monitor(sender.pid) asks for the news. In handle_info, `gone` is the pid that has ended.",
+        "There are three steps: monitor the session, record what is sold, and release the right seats on Down.",
+        "monitor(sender.pid) asks for the Down message. In handle_info, `gone` is the pid that exited.",
         "Keep the seats whose holder is not `gone`: {seat: holder for seat, holder in held.items() if ...}.",
     ),
 )

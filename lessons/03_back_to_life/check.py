@@ -1,58 +1,61 @@
 """The questions of lesson 3: pure functions of what was recorded."""
 
+from superlearner.core.supervision.restart import is_normal
 from superlearner.teaching import ChartQuestion, Exercise, Mistake, Prediction, Raised, Recall, finders
 
 LINKED = Recall(
     id="linked",
-    question="Lesson 2: two processes are linked. One ends as planned, with the reason normal. And the other?",
-    choices={"dies": "It ends, too.", "lives": "It goes on.", "asks": "It is asked whether it wants to end."},
+    question="Lesson 2: two processes are linked. One exits with the reason normal. What happens to the other?",
+    choices={"dies": "It exits too.", "lives": "It keeps running.", "asks": "It is asked whether to exit."},
     right="lives",
-    why="Only an end that was not planned travels along a link.",
+    why="A normal exit does not propagate along a link.",
 )
 TOLD = Recall(
     id="told",
-    question="Lesson 1: a whole node was lost. Who noticed, and started its sandbox elsewhere?",
+    question="Lesson 1: a whole node was lost. What detected that and started its sandbox elsewhere?",
     choices={"supervisor": "The supervisor.", "node": "The node.", "plane": "The control plane."},
     right="plane",
-    why="Supervisor and node had died as well. Each level is watched by one that does not die with it.",
+    why="The supervisor died with the node. Each level is watched by one that does not fail with it.",
 )
 POISON = Prediction(
     id="poison",
-    question="The till has died of a bad note in its book, and was started again. What is the total now?",
+    question="The till crashed on a bad entry and was restarted. What is the total now?",
     choices={
-        "dies": "It dies once more: the bad note is still there.",
-        "kept": "40: the supervisor has thrown away the bad note.",
-        "empty": "0: all notes are gone, good and bad.",
+        "dies": "It crashes again: the bad entry is still there.",
+        "kept": "40: the supervisor has discarded the bad entry.",
+        "empty": "0: all entries are gone, good and bad.",
     },
     happened=lambda seen: finders.answer_after(seen, "process_exited", {40: "kept", 0: "empty"}, "dies"),
-    why="A new process begins with init. The old state died with the old one.",
+    why="A new process starts from init. The old state was lost with the old process.",
     process="till",
 )
 FINISHED = Prediction(
     id="finished",
-    question="The permanent printer has ended as planned, four times in a row. What does Eve hear from the hall?",
+    question="The permanent printer has exited normally four times in a row. What does Eve get from the hall?",
     choices={
         "sells": "“seat 1”: receipts are not the hall's business.",
-        "waits": "“seat 1”, but only after some seconds.",
-        "closed": "Nothing: the hall was closed, and the shop with it.",
+        "waits": "“seat 1”, but only after a few seconds.",
+        "closed": "No ticket: the whole shop has stopped.",
     },
     happened=lambda seen: finders.answer_after(seen, "process_exited", {"seat 1": "sells"}, "closed"),
-    why="Its supervisor had restarted the printer three times, and gave up at the fourth end.",
+    why="Its supervisor restarted the printer three times, and gave up at the fourth exit.",
     process="hall",
 )
 DONE = Prediction(
     id="done",
-    question="The transient import has ended with the reason “done”. Somebody asks what it is doing.",
+    question="The transient import exits with the reason “done”. What does it reply when asked what it is doing?",
     choices={
-        "gone": "No answer: it has finished, and stays away.",
-        "again": "“reading prices”: it was started again, from the beginning.",
+        "gone": "Nothing: it has finished and stays down.",
+        "again": "“reading prices”: it was restarted.",
     },
     happened=lambda seen: finders.answer_after(seen, "process_exited", {"reading prices": "again"}, "gone"),
-    why="To a supervisor only normal and shutdown mean “as planned”. Any other word means failure.",
+    why='Only "normal", "shutdown" and ("shutdown", detail) are normal exits. Any other reason is a failure.',
     process="prices",
 )
 
 JOBS = ("till", "receipt", "gong")
+#: The invariant: after each kind of exit, exactly these jobs are restarted, and no other job is disturbed.
+RESTARTED = {"killed": ["till", "receipt"], "finished": ["till"]}
 
 
 def two_evenings(trial):
@@ -60,29 +63,61 @@ def two_evenings(trial):
     trial.start(trial.run(trial.given), "finished")
     for job in JOBS:
         trial.kill(f"killed/{job}")
-        trial.call(f"finished/{job}", "finish", ends=True)
-        for evening in ("killed", "finished"):
-            trial.call(f"{evening}/{job}", "hello", f"the {job}, after it was {evening}")
+        trial.call(f"finished/{job}", "finish", f"the {job}, asked to finish", ends=True)
+        for evening in RESTARTED:
+            down = isinstance(trial.call(f"{evening}/{job}", "hello"), Raised)
+            trial.answers[f"the {job}, after it was {evening}"] = "down" if down else "running"
 
 
-def back(job, *, killed=None, finished=None):
-    """Find whether a job was there again after its ends; None: that does not matter."""
+def on(evening, events):
+    return [event for event in events if event.sandbox == evening]
+
+
+def exited(seen, evening):
+    return [event.name for event in on(evening, seen.of("process_exited")) if event.name in JOBS]
+
+
+def restarted(seen, evening):
+    return [event.name for event in on(evening, finders.restarted(seen, *JOBS))]
+
+
+def wrongly(job, evening):
+    """Find a job that exited, and was restarted although it should stay down, or the reverse."""
 
     def found(seen):
-        for evening, wanted in (("killed", killed), ("finished", finished)):
-            answer = seen.answers[f"the {job}, after it was {evening}"]
-            if wanted is not None and wanted is isinstance(answer, Raised):
-                return None
-        return [event for event in finders.lives(seen, job) if event.reason != "shutdown"]
+        wrong = (job in restarted(seen, evening)) != (job in RESTARTED[evening])
+        return on(evening, finders.lives(seen, job)) if wrong and job in exited(seen, evening) else None
 
     return found
 
 
+def abnormal_finish(seen):
+    """Find a receipt that was restarted after it finished with a reason that counts as a failure."""
+    lives = wrongly("receipt", "finished")(seen)
+    return lives if lives and not is_normal(lives[0].reason) and "traceback" not in lives[0].detail else None
+
+
+def disturbed(seen):
+    """Find a job that its supervisor stopped in order to restart another."""
+    for event in seen.of("restart_scheduled"):
+        if set(event.detail.get("stops", ())) - {event.name}:
+            return [*on(event.sandbox, seen.of("process_exited", event.name))[:1], event]
+    return None
+
+
 def all_right(seen):
-    till = back("till", killed=True, finished=True)(seen)
-    receipt = back("receipt", killed=True, finished=False)(seen)
-    gong = back("gong", killed=False, finished=False)(seen)
-    return None if None in (till, receipt, gong) else [*till, *receipt, *gong]
+    finished = all(call.outcome == "ok" for call in seen.calls if call.argument == "finish")
+    holds = (
+        finished
+        and not disturbed(seen)
+        and all(
+            seen.answers[f"the {job}, after it was {evening}"] == ("running" if job in wanted else "down")
+            and restarted(seen, evening) == wanted
+            for evening, wanted in RESTARTED.items()
+            for job in JOBS
+        )
+    )
+    return [event for job in JOBS for event in finders.lives(seen, job)] if holds else None
 
 
 EXERCISE = Exercise(
@@ -91,58 +126,62 @@ EXERCISE = Exercise(
     script=two_evenings,
     defines="evening",
     passed=all_right,
-    praise="The till was always there, the receipt was printed to its end once, and the gong kept quiet.",
+    praise="The till always came back, the receipt came back only after a failure, and the gong stayed silent.",
     mistakes=(
         Mistake(
+            "disturbed",
+            disturbed,
+            "One job exited, and the supervisor stopped other jobs too.",
+            "The jobs are independent. Keep the supervisor's default strategy, and change only the restart types.",
+            {"        ]\n": '        ], strategy="one_for_all"\n'},
+        ),
+        Mistake(
             "reason",
-            lambda seen: (
-                [e for e in finders.died(seen) if e.reason != "killed" and "traceback" not in e.detail]
-                or None
-            ),
-            "Your jobs have finished, but their supervisor took it for a failure.",
-            "Which word does a supervisor understand as “planned”? Look at the import in section 3.",
+            abnormal_finish,
+            "The receipt finished, but its supervisor treated the exit as a failure.",
+            "Which exit reasons does a supervisor treat as normal? Look at the price import in section 3.",
             {'Stop("normal"': 'Stop("finished"'},
         ),
         Mistake(
             "till-temporary",
-            back("till", killed=False),
-            "The till was killed, and stayed away. Nobody can pay.",
-            "Which types bring a child back after a failure?",
+            wrongly("till", "killed"),
+            "The till was killed and stayed down, so no one can pay.",
+            "Which restart types bring a child back after a failure?",
             {'name="till", restart="permanent"': 'name="till", restart="temporary"'},
         ),
         Mistake(
             "till-transient",
-            back("till", killed=True, finished=False),
-            "Somebody closed the till by mistake, politely. It stayed closed.",
-            "“Always” means: whatever the reason was.",
+            wrongly("till", "finished"),
+            "The till was closed by mistake, with a normal exit, and stayed closed.",
+            "“Always” means whatever the exit reason was.",
             {'name="till", restart="permanent"': 'name="till", restart="transient"'},
         ),
         Mistake(
             "receipt-permanent",
-            back("receipt", finished=True),
-            "The receipt was printed to its end, and then the printing began anew.",
-            "How many receipts does the customer want? Which type looks at the reason of an end?",
+            wrongly("receipt", "finished"),
+            "The receipt finished printing, and then started printing again.",
+            "How many receipts does the customer want? Which restart type looks at the exit reason?",
             {'restart="transient"': 'restart="permanent"'},
         ),
         Mistake(
             "receipt-temporary",
-            back("receipt", killed=False),
+            wrongly("receipt", "killed"),
             "The paper jammed once, and the customer never got a receipt.",
-            "After a failure this job shall begin anew, after its end it shall not.",
+            "This job should restart after a failure, but not after it finishes.",
             {'restart="transient"': 'restart="temporary"'},
         ),
         Mistake(
             "gong-again",
-            back("gong", killed=True),
-            "The gong had failed, and rang in the middle of the first song.",
-            "One type never brings a child back.",
+            wrongly("gong", "killed"),
+            "The gong failed, was restarted, and rang in the middle of the first song.",
+            "One restart type never brings a child back.",
             {'restart="temporary"': 'restart="transient"'},
         ),
     ),
     hints=(
-        "Take the jobs one by one, and read the table in section 3 with each.",
-        'A planned end has the reason "normal".',
-        "The till comes back always, the receipt after a failure only, the gong never.",
+        "Take the jobs one at a time, and find each one's row in the table in section 3.",
+        'A planned exit has the reason "normal".',
+        "The till always restarts, the receipt only after a failure, and the gong never.",
     ),
 )
 

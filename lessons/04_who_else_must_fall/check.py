@@ -6,17 +6,17 @@ from superlearner.teaching import ChartQuestion, Exercise, Mistake, Prediction, 
 
 REMEMBERS = Recall(
     id="remembers",
-    question="Lesson 3: a till dies and is started again. What does it remember?",
+    question="Lesson 3: a till crashes and is restarted. What does it remember?",
     choices={"all": "All payments.", "last": "All but the last payment.", "nothing": "Nothing."},
     right="nothing",
-    why="A restart gives back the service, not the state.",
+    why="A restart restores the service, not the state.",
 )
 HELD = Recall(
     id="held",
-    question="Lesson 2: a hall must hear when a customer's session ends. Link or monitor?",
+    question="Lesson 2: a hall must be notified when a customer's session exits. Link or monitor?",
     choices={"link": "Link.", "monitor": "Monitor."},
     right="monitor",
-    why="A link would pull the hall down with its customer.",
+    why="A link would take the hall down with its customer.",
 )
 
 
@@ -30,38 +30,41 @@ def which_list(seen):
 
 ALONE = Prediction(
     id="alone",
-    question="Under one_for_one, prices has died. The new one has read a new list. By which list does the till sell?",
+    question="Under one_for_one, prices dies, and its replacement reads a new list. Which list does the till use?",
     choices={
-        "new": "By the new one: it asks for prices by their name.",
-        "old": "By the old one.",
-        "none": "By none: it died with its prices.",
+        "new": "The new one: it calls prices by name.",
+        "old": "The old one: it still has its own copy.",
+        "none": "Neither: it died together with prices.",
     },
     happened=which_list,
-    why="It had fetched its list when it started, and nobody has told it to start again.",
+    why="It fetched the list when it started, and nothing has restarted it.",
     process="till",
 )
 EVERYBODY = Prediction(
     id="everybody",
-    question="Under one_for_all, three visitors have come in. Then prices dies. Which number gets the next visitor?",
-    choices={"four": "4: no visitor has left.", "one": "1.", "error": "None: nobody counts any more."},
+    question="Under one_for_all, prices dies after three visitors came in. Which number does the next visitor get?",
+    choices={
+        "four": "4: no visitor has left.",
+        "one": "1: the count starts over.",
+        "error": "None: counting has stopped.",
+    },
     happened=lambda seen: finders.answer_after(seen, "process_exited", {4: "four", 1: "one"}, "error"),
-    why="All were stopped and started again, and the count of the visitors was lost.",
+    why="Every child was stopped and restarted, so the visitor count was lost.",
     process="visitors",
 )
 FINISHED = Prediction(
     id="finished",
-    question="The transient receipt was printed and has ended. Then prices dies, under rest_for_one. And the receipt?",
-    choices={"gone": "It stays away: it has finished.", "again": "It is printed once more."},
+    question="The transient receipt has finished. What happens to it when prices dies, under rest_for_one?",
+    choices={"gone": "It stays down.", "again": "It is printed again."},
     happened=lambda seen: finders.answer_after(seen, "process_exited", {"printing": "again"}),
-    why="The supervisor starts all that stand after the dead one. It does not ask whether their work was done.",
+    why="The supervisor restarts the children after the failed one, even those that had finished.",
     process="receipt",
 )
 
 SALES = ["prices", "seats", "till"]
-#: Who must start anew when one of them dies.
+#: The parts that must restart when each one dies.
 RIGHT = {name: SALES[place:] for place, name in enumerate(SALES)} | {"visitors": ["visitors"]}
 ALONE_EACH = {victim: [victim] for victim in RIGHT}
-ALL_OF_SALES = RIGHT | dict.fromkeys(SALES, SALES)
 
 
 def each_dies(trial):
@@ -76,35 +79,61 @@ def each_dies(trial):
 
 
 def fell(seen):
-    """Return who was started anew at each death."""
-    again = finders.restarted(seen)
-    return {victim: [event.name for event in again if event.sandbox == victim] for victim in RIGHT}
+    """Return which parts started again after each kill, in order, whatever the shape of the tree."""
+    return {victim: started_after_kill(seen, victim) for victim in RIGHT}
 
 
-def when(condition):
-    """Find evenings that fulfil a condition on `fell`."""
-    return lambda seen: finders.killed(seen) if condition(fell(seen)) else None
+def started_after_kill(seen, shop):
+    # The children of a restarted supervisor are recorded as started, not as restarted.
+    kill, *_ = [event for event in finders.died(seen, shop, reason="killed") if event.sandbox == shop]
+    return [
+        event.name
+        for event in seen.after(kill).events
+        if event.kind == "process_started" and event.sandbox == shop and event.name in (*RIGHT, "receipt")
+    ]
+
+
+def when(condition, victim):
+    """Find a run whose restarts meet a condition. The evidence is the kill of `victim`."""
+    return lambda seen: kill_in(seen, victim) if condition(fell(seen)) else None
+
+
+def kill_in(seen, shop):
+    return finders.killed(replace(seen, events=tuple(e for e in seen.events if e.sandbox == shop)))
+
+
+def wrong_restarts(seen):
+    """Find the first kill that restarts the wrong parts, or the right ones in the wrong order."""
+    return next(
+        (kill_in(seen, victim) for victim, parts in fell(seen).items() if parts != RIGHT[victim]), None
+    )
 
 
 def printed_again(seen):
-    """Find a receipt that had been printed, and was started anew by a later death; told is that evening alone."""
-    for call in seen.calls:
-        if call.value == "printing":
-            shop = call.subject.partition("/")[0]
-            events = [event for event in seen.events if event.sandbox == shop]
-            shown = [
-                *finders.killed(replace(seen, events=tuple(events))),
-                *finders.restarted(seen, "receipt"),
-            ]
-            told = [replace(event, sandbox=None) for event in shown if event.sandbox in (None, shop)]
-            return [*told, replace(call, subject="receipt")]
-    return None
+    """Find a finished receipt that was restarted along with another part."""
+    return next((kill_in(seen, victim) for victim, parts in fell(seen).items() if "receipt" in parts), None)
+
+
+def never_finishes(seen):
+    """Find a receipt that was restarted because it finished."""
+    events = [event for event in finders.lives(seen, "receipt") if event.sandbox == "visitors"]
+    return events[:3] if any(event.kind == "restart_scheduled" for event in events) else None
 
 
 def never_printed(seen):
-    """Find a receipt that was killed while it was printed, and did not come back."""
-    shop = replace(seen, events=tuple(event for event in seen.events if event.sandbox == "receipt"))
-    return None if finders.restarted(shop) else finders.killed(shop) or None
+    """Find a receipt that was killed while printing, and did not come back."""
+    return None if "receipt" in started_after_kill(seen, "receipt") else kill_in(seen, "receipt")
+
+
+def takes_others(seen):
+    """Find parts that were restarted along with the receipt."""
+    return kill_in(seen, "receipt") if set(started_after_kill(seen, "receipt")) - {"receipt"} else None
+
+
+def follows_dependencies(seen):
+    """The invariant: a kill restarts its victim and what depends on it, and a finished receipt stays down."""
+    broken = wrong_restarts(seen) or never_finishes(seen) or never_printed(seen) or takes_others(seen)
+    return None if broken else finders.killed(seen)
 
 
 SHOP = Exercise(
@@ -112,14 +141,21 @@ SHOP = Exercise(
     title="Who falls with whom?",
     script=each_dies,
     defines="shop",
-    passed=when(lambda anew: anew == RIGHT),
-    praise="Each death took down those who relied on the dead one, and nobody else.",
+    passed=follows_dependencies,
+    praise="Each failure restarted the failed part and the parts that depend on it, and nothing else.",
     mistakes=(
+        Mistake(
+            "receipt-permanent",
+            never_finishes,
+            "The receipt finished printing, and its supervisor restarted it.",
+            "Which restart type leaves a child down after a normal exit?",
+            {'restart="transient"': 'restart="permanent"'},
+        ),
         Mistake(
             "receipt-again",
             printed_again,
-            "The receipt had been printed to its end. Then another part died, and it was printed once more.",
-            "It has finished. Does it belong to those who must restart together?",
+            "The receipt had finished printing. Then another part died, and the receipt was printed again.",
+            "The receipt depends on nothing. Does it belong in a group that restarts together?",
             {
                 'part("till")]': 'part("till"), part("receipt", restart="transient")]',
                 ', part("receipt", restart="transient")], strategy="one': '], strategy="one',
@@ -127,23 +163,23 @@ SHOP = Exercise(
         ),
         Mistake(
             "visitors-anew",
-            when(lambda anew: "visitors" in anew["prices"]),
-            "Prices died, and the visitors were counted anew.",
-            "Why did the visitors have to start again? They need a supervisor with another rule.",
+            when(lambda restarts: "visitors" in restarts["prices"], "prices"),
+            "When prices died, the visitor count was reset.",
+            "Why did visitors have to restart? It needs a supervisor with a different strategy.",
             {'part("till")]': 'part("till"), part("visitors")]', '[sales, part("visitors"), ': "[sales, "},
         ),
         Mistake(
             "never-printed",
             never_printed,
-            "The paper jammed while the receipt was printed, and nobody printed it again.",
-            "It must come back until it has finished. Which restart type does that?",
+            "The paper jammed while the receipt was printing, and it was never restarted.",
+            "It must be restarted until it has finished. Which restart type does that?",
             {'restart="transient"': 'restart="temporary"'},
         ),
         Mistake(
             "receipt-takes-others",
-            lambda seen: [e for e in finders.restarted(seen) if e.sandbox == "receipt" != e.name] or None,
-            "The paper jammed while the receipt was printed, and other parts had to start anew with it.",
-            "Nobody relies on the receipt. Who stands after it in its list?",
+            takes_others,
+            "The paper jammed while the receipt was printing, and other parts were restarted with it.",
+            "Nothing depends on the receipt. What comes after it in its supervisor's list?",
             {
                 '[part("prices"), ': '[part("receipt", restart="transient"), part("prices"), ',
                 ', part("receipt", restart="transient")], strategy="one': '], strategy="one',
@@ -151,36 +187,38 @@ SHOP = Exercise(
         ),
         Mistake(
             "nobody-else",
-            when(lambda anew: anew == ALONE_EACH),
-            "Prices died, and the till went on with yesterday's list.",
-            "one_for_one leaves all the others alone. Which strategies do not?",
+            when(lambda restarts: restarts == ALONE_EACH, "prices"),
+            "When prices died, the till kept using yesterday's list.",
+            "one_for_one leaves the other children alone. Which strategies do not?",
             {'strategy="rest_for_one"': 'strategy="one_for_one"'},
         ),
         Mistake(
             "all-of-sales",
-            when(lambda anew: all(set(anew[victim]) == set(names) for victim, names in ALL_OF_SALES.items())),
-            "Only the till had died, and prices and seats had to start anew as well.",
-            "The till relies on them, they do not rely on the till. One strategy looks at the order.",
+            when(
+                lambda restarts: set(restarts["till"]) == set(SALES) and "till" in restarts["prices"], "till"
+            ),
+            "Only the till died, but prices and seats were restarted too.",
+            "The till depends on them, but they do not depend on the till. One strategy uses the order of the list.",
             {'strategy="rest_for_one"': 'strategy="one_for_all"'},
         ),
         Mistake(
             "order",
-            when(lambda anew: anew != RIGHT and anew["prices"]),
-            "Somebody died and took down a part on which it relies, or spared one that relies on it.",
-            "“After” means after in your list. Who has to stand first?",
+            wrong_restarts,
+            "The restarts after this failure do not follow the dependencies.",
+            "rest_for_one restarts the children that come later in the list. Which part must come first?",
             {'part("prices"), part("seats"), part("till")': 'part("till"), part("seats"), part("prices")'},
         ),
     ),
     hints=(
-        "Three parts rely on each other. Which? They belong into `sales`.",
-        "In `sales` the one on whom all rely stands first. One strategy restarts those that stand after the dead one.",
-        "Visitors and receipt stand beside `sales`, under a supervisor that leaves the others alone.",
+        "Three parts form a chain of dependencies. They belong in `sales`.",
+        "In `sales`, each part follows what it depends on. One strategy restarts the children after the failed one.",
+        "Put visitors and receipt next to `sales`, under a supervisor that restarts only the failed child.",
     ),
 )
 
 CHART = ChartQuestion(
     id="position",
-    question="One child crashes often, and no other relies on it. Where does it do the least harm under rest_for_one?",
+    question="One child crashes often, and no other depends on it. Where does it do the least harm under rest_for_one?",
     choices={
         "last": "Last in the list.",
         "first": "First in the list.",

@@ -1,24 +1,36 @@
 """The questions of lesson 5: pure functions of what was recorded."""
 
-from itertools import pairwise
+from dataclasses import dataclass
 
 from superlearner.otp import child, supervisor
-from superlearner.teaching import ChartQuestion, Exercise, Mistake, Prediction, Recall, finders
+from superlearner.teaching import (
+    ChartQuestion,
+    Exercise,
+    Mistake,
+    Observation,
+    Prediction,
+    Raised,
+    Recall,
+    finders,
+)
 from superlearner.teaching.shop import Bank, Hall
 
 MIDDLE = Recall(
     id="middle",
-    question="Lesson 4: prices, seats, till under rest_for_one. The seats die. Who is started again?",
-    choices={"seats": "The seats.", "after": "The seats and the till.", "all": "All three."},
+    question="Lesson 4: prices, seats, till under rest_for_one. If seats dies, which children restart?",
+    choices={"seats": "Only seats.", "after": "Seats and till.", "all": "All three."},
     right="after",
-    why="The strategy restarts the dead child and those after it in the list.",
+    why="The strategy restarts the failed child and those after it in the list.",
 )
 PRINTER = Recall(
     id="printer",
-    question="Lesson 3: a permanent printer does its work and ends as planned. What does its supervisor do?",
-    choices={"nothing": "Nothing: it was planned.", "again": "It starts the printer again, and counts that."},
+    question="Lesson 3: a permanent printer finishes and exits normally. What does its supervisor do?",
+    choices={
+        "nothing": "Nothing: a normal exit needs no restart.",
+        "again": "It restarts it, and counts the restart.",
+    },
     right="again",
-    why="Permanent means always, and each restart uses up the limit.",
+    why="Permanent means always, and every restart counts towards the restart intensity.",
 )
 
 
@@ -34,7 +46,7 @@ def beside(seen):
 def knocks(seen):
     if not storm(seen):
         return None
-    # Each restart is a knock. The bank's own count may have been read before the storm was over.
+    # Each restart is one attempt. The bank's own count may have been read before the storm was over.
     number = storm(seen)[-1].detail["restart"]
     return "few" if number < 10 else "dozens" if number < 80 else "hundred", storm(seen)
 
@@ -46,104 +58,161 @@ def after_the_end(seen):
 
 BESIDE = Prediction(
     id="beside",
-    question="The bank is closed, and the adapter has to start anew. What becomes of the hall beside it?",
+    question="The bank is closed, and the adapter has to restart. What happens to the hall next to it?",
     choices={
-        "sells": "It sells on, for cash.",
+        "sells": "It keeps selling, for cash.",
         "waits": "It waits until the adapter is back.",
-        "stopped": "It is stopped.",
+        "stopped": "Its supervisor stops it.",
     },
     happened=beside,
-    why="The adapter failed at each start. At the fourth failure the supervisor gave up, with all its children.",
+    why="The adapter failed on every start. The fourth time, the supervisor gave up and stopped all its children.",
     process="hall",
 )
 PATIENCE = Prediction(
     id="patience",
-    question="A hundred restarts are allowed within a minute. How often does the closed bank hear a knock?",
-    choices={"few": "A few times.", "dozens": "Some dozens of times.", "hundred": "About a hundred times."},
+    question="With a hundred restarts per minute, how many connection attempts does the closed bank get?",
+    choices={"few": "Fewer than ten.", "dozens": "A few dozen.", "hundred": "About a hundred."},
     happened=knocks,
-    why="The supervisor does not wait between its tries. It spent the restarts of a minute as fast as it could.",
+    why="The supervisor does not wait between restarts, so it used up a minute's allowance as fast as it could.",
     process="cards",
 )
 ALARM = Prediction(
     id="alarm",
-    question="The supervisor gives up, and the sandbox may be started again. The bank stays closed. How does it end?",
+    question="The supervisor gives up, and the bank stays closed. What does the cluster do with the sandbox?",
     choices={
-        "ever": "The cluster starts the shop again and again, without an end.",
-        "down": "The cluster does nothing: the shop has given up.",
-        "alarm": "The cluster tries several times, also on other nodes. Then it stops, and raises an alert.",
+        "ever": "It keeps restarting the shop until the bank opens.",
+        "down": "It does nothing, because the supervisor has already given up.",
+        "alarm": "It retries on several nodes, then stops and raises an alert.",
     },
     happened=after_the_end,
-    why="Between these tries it waits, each time longer. What fails everywhere is not the fault of a node.",
+    why="It waits longer after each attempt. A failure that happens on every node is not caused by a node.",
     process="cards",
 )
 
 
-def a_closed_bank(trial):
-    trial.start(Bank, "bank")
-    cards = child(trial.given, f"{trial.sandbox('bank').id}/Bank", id="cards", name="cards")
+@dataclass(frozen=True)
+class Outage:
+    """One step of a schedule: a shop opens while the bank is closed."""
+
+    seconds: float
+
+    def __str__(self):
+        return f"the bank is closed for {self.seconds:g} s"
+
+
+#: The most connection attempts that the bank accepts in an outage of up to a minute.
+BUDGET = 30
+#: Card payments must work again within this multiple of the outage's length.
+SLACK = 5
+
+
+def closed_banks(trial, outages=()):
+    """Open a shop while the bank is closed. Outages are timed, so they are scheduled only in virtual time."""
+    if not outages:
+        open_shop(trial)
+        trial.call("hall", "buy", "second customer")
+    for outage in outages:
+        open_shop(trial)
+        sit_out(trial, outage.seconds)
+        trial.call("hall", "buy", "second customer")
+        if not patient(Observation(answers=trial.answers)):
+            return
+
+
+def open_shop(trial):
+    bank = trial.start(Bank, "bank")
+    cards = child(trial.given, f"{bank.id}/Bank", id="cards", name="cards")
     trial.start(supervisor([child(Hall, id="hall", name="hall"), cards]), restart="temporary")
     trial.call("hall", "buy", "first customer")
-    trial.call("cards", "pay", "while it is closed")
-    bank = trial.sandbox("bank")
-    trial.until(lambda: len(bank.call("Bank", "knocks")) >= 4, timeout=2)
+    if isinstance(trial.call("cards", "pay", "while it is closed"), Raised):
+        # It has crashed. Let its supervisor finish, so that the record shows the consequences.
+        trial.until(lambda: trial.sandbox().info().status != "running", timeout=1)
+
+
+def sit_out(trial, seconds):
+    """Keep the bank closed, then open it. Customers try to pay throughout."""
+    for share in (0.01, 0.09, 0.3, 0.3, 0.3):  # short at first, to catch a storm while it is small
+        trial.cluster.sleep(seconds * share)
+        paid = trial.call("cards", "pay", "while it is closed", timeout=1)
+        if len(trial.call("bank/Bank", "knocks", "attempts")) > BUDGET or paid != "cash only":
+            return
     trial.call("bank/Bank", "open")
-    trial.until(lambda: trial.call("cards", "pay", "when it is open") != "cash only", timeout=3)
-    trial.call("bank/Bank", "knocks", "knocks")
-    trial.call("hall", "buy", "second customer")
+    for _ in range(SLACK * 2):
+        trial.cluster.sleep(seconds / 2)
+        if trial.call("cards", "pay", "when it is open", timeout=1) != "cash only":
+            return
 
 
-def too_soon(seen):
-    """Tell whether the third wait was less than four times the first, 0.1 s; a busy machine makes each one longer."""
-    waits = [later - earlier for earlier, later in pairwise(seen.answers["knocks"])]
-    return len(waits) >= 3 and waits[2] < min(0.4, 3.3 * waits[0])
+def too_many(seen):
+    return len(seen.answers.get("attempts", ())) > BUDGET
+
+
+def still_offline(seen):
+    """Find an adapter that did not reconnect in time."""
+    if seen.answers.get("when it is open") != "cash only":
+        return None
+    return [
+        [call for call in seen.calls if call.argument == request][-1] for request in ("knocks", "open", "pay")
+    ]
+
+
+def never_retried(seen):
+    # A first retry after 0.1 s is due in even the shortest outage.
+    return still_offline(seen) if len(seen.answers["attempts"]) <= 1 else None
 
 
 def patient(seen):
-    paid = finders.answers(seen, "first customer", "while it is closed", "when it is open", "second customer")
-    return seen.calls[-2:] if paid == ("seat 1", "cash only", "paid by card", "seat 2") else None
+    """The invariants: the hall keeps selling, the adapter is truthful, the bank is spared, and payments resume."""
+    return (
+        finders.answers(seen, "first customer", "second customer") == ("seat 1", "seat 2")
+        and seen.answers["while it is closed"] == "cash only"
+        and not too_many(seen)
+        and seen.answers.get("when it is open", "paid by card") == "paid by card"
+    )
 
 
 CARDS = Exercise(
     id="cards",
     title="An adapter that can wait",
-    script=a_closed_bank,
+    script=closed_banks,
+    schedules={1: (Outage(0.3), Outage(1.5), Outage(60)), 2: (Outage(5), Outage(15))},
     defines="PatientCards",
-    passed=patient,
-    praise="The hall sold on, the bank heard few knocks, and card payments worked soon after it had opened.",
+    passed=lambda seen: seen.calls[-4:] if patient(seen) and not storm(seen) else None,
+    praise="The hall kept selling, the bank saw few retries, and card payments resumed soon after it opened.",
     mistakes=(
         Mistake(
             "storm",
             storm,
-            "The adapter died whenever the door was closed. Its supervisor gave up, and the hall was stopped with it.",
-            "Is a closed bank an error of the adapter? Let it live, and try again later.",
+            "The adapter crashed whenever the bank was closed. Its supervisor gave up, which stopped the hall too.",
+            "A closed bank is an expected condition, not a bug in the adapter. Keep running, and retry later.",
             {'send_after(self_(), "knock", state["wait"])': 'raise ConnectionError("closed")'},
         ),
         Mistake(
             "never-again",
-            lambda seen: seen.calls[-2:] if len(seen.answers["knocks"]) == 1 else None,
-            "The bank has opened, and the adapter still says “cash only”: it had knocked once, and not again.",
-            "Who sends the next knock? Nobody else will.",
+            never_retried,
+            "The bank has opened, but the adapter still replies “cash only”. It did not retry during the outage.",
+            "Only the adapter can schedule its next attempt. Does it, and with the short wait that init sets?",
             {'send_after(self_(), "knock", state["wait"])': "pass"},
         ),
         Mistake(
             "no-growth",
-            lambda seen: seen.calls[-2:-1] if too_soon(seen) else None,
-            "The adapter knocks again too soon, as a thousand other shops might: look at the seconds.",
-            "Each time it should wait twice as long. Where does it remember how long it waited?",
+            lambda seen: seen.calls[-2:-1] if too_many(seen) else None,
+            f"The adapter retries too often: more than {BUDGET} attempts in one outage. The bank lists their times.",
+            "Each wait should be twice as long as the last. Where does the adapter remember how long it waited?",
             {'state["wait"] * 2': 'state["wait"]'},
         ),
         Mistake(
             "too-late",
-            lambda seen: seen.calls[-2:-1] if seen.answers["when it is open"] == "cash only" else None,
-            "The bank opened seconds ago, and the adapter still says “cash only”: its next knock is too far away.",
-            "Twice as long is enough. Begin with the short wait that init sets.",
+            still_offline,
+            f"The bank has been open for {SLACK} times as long as it was closed, and the adapter is still offline.",
+            "Start with the short wait that init sets, double it each time, and never stop retrying.",
             {'state["wait"] * 2': 'state["wait"] * 10'},
         ),
     ),
     hints=(
-        "Two things are missing when the door is closed: the next knock, and a longer wait for the one after it.",
-        'send_after(self_(), "knock", state["wait"]) sends the next one.',
-        'The new state has a new "wait": twice the old one.',
+        "When the bank is closed, two things are missing: the next retry, and a longer wait for the one after it.",
+        'send_after(self_(), "knock", state["wait"]) schedules the next retry.',
+        'The new state needs a new "wait": twice the old one.',
     ),
 )
 

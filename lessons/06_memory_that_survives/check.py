@@ -1,25 +1,27 @@
 """The questions of lesson 6: pure functions of what was recorded."""
 
+from itertools import combinations
+
 from superlearner.teaching import ChartQuestion, Exercise, Mistake, Prediction, Raised, Recall, finders
 from superlearner.teaching.schedules import Fault
 
 FUSE = Recall(
     id="fuse",
-    question="Lesson 5: three restarts are allowed, and a child fails for the fourth time. And its supervisor?",
+    question="Lesson 5: with three restarts allowed, a child fails a fourth time. What does its supervisor do?",
     choices={
-        "again": "It starts the child once more.",
-        "without": "It goes on without that child.",
-        "ends": "It stops all its children, and ends.",
+        "again": "It restarts the child one more time.",
+        "without": "It keeps running without that child.",
+        "ends": "It stops all its children and exits.",
     },
     right="ends",
-    why="The limit is a fuse. What happens next is decided one level higher.",
+    why="The restart intensity is exceeded, so the failure escalates to the next level.",
 )
 BOOK = Recall(
     id="book",
-    question="Lesson 3: a process is killed, and its supervisor starts it again. Is its state back?",
+    question="Lesson 3: a process is killed, and its supervisor restarts it. Is its state restored?",
     choices={"yes": "Yes, as it was.", "no": "No, it is gone."},
     right="no",
-    why="It begins with init. A checkpoint comes back only when the whole OS process has died.",
+    why="It starts from init. A checkpoint is restored only when the whole sandbox restarts.",
 )
 
 
@@ -31,39 +33,65 @@ def asked_again(seen):
 
 NEXT = Prediction(
     id="next",
-    question="Seats 1 to 3, a checkpoint, seats 4 and 5. The OS process is killed. Which seat is sold next?",
+    question="Seats 4 and 5 are sold after the last checkpoint. Then the sandbox is killed. Which seat is sold next?",
     choices={"six": "Seat 6.", "one": "Seat 1.", "four": "Seat 4.", "none": "None."},
     happened=lambda seen: finders.last_answer(seen, {"seat 6": "six", "seat 4": "four", "seat 1": "one"}),
-    why="The hall went on from the photo. It does not know what it sold after that.",
+    why="The hall resumed from its checkpoint, which does not contain the later sales.",
     process="Hall",
 )
 LOST = Prediction(
     id="lost",
-    question="Ann has bought a seat, and the answer was lost. She tries again. How many seats does she pay for?",
+    question="Ann buys a seat, but the reply is lost, so she retries. How many seats does she pay for?",
     choices={
         "one": "One: the hall notices that it is Ann again.",
-        "two": "Two.",
+        "two": "Two: the hall sells her another.",
         "none": "None: an error means no sale.",
     },
     happened=asked_again,
-    why="To the hall a repeated question looks like a new one.",
+    why="To the hall, a retry looks like a new request.",
     process="Hall",
 )
 TWICE = Prediction(
     id="twice",
-    question="Order 17 got seat 1. The OS process is killed. Then order 17 is sent once more. What comes back?",
+    question="Order 17 got seat 1. The sandbox is killed, and order 17 is sent again. What is the reply?",
     choices={
-        "next": "Seat 2.",
-        "error": "An error: this order was handled already.",
+        "next": "Seat 2, a new ticket.",
+        "error": "An error: this order was already handled.",
         "same": "Seat 1, the same ticket.",
     },
     happened=lambda seen: finders.last_answer(seen, {"seat 1": "same", "seat 2": "next"}),
-    why="The sandbox found the number, and gave the answer that it had stored with it.",
+    why="The sandbox recognised the request id, and returned the reply that it had stored with it.",
     process="Hall",
 )
 
 ORDERS = tuple(f"order {number}" for number in range(1, 9))
 STEPS = (*ORDERS[:3], Fault("kill"), *ORDERS[3:5], Fault("lose"), *ORDERS[5:])
+
+
+class SlowLinks(Fault):
+    """Replication lags, so a checkpoint that no reply waits for is lost with its node."""
+
+    def __str__(self):
+        return "the links between nodes become slow"
+
+    def strike(self, trial):
+        for one, other in combinations([node.name for node in trial.cluster.nodes()], 2):
+            trial.cluster.chaos.delay(one, other, 0.3)
+
+
+class HallFault(Fault):
+    """A fault that is described as the hall's, although its sandbox has no name."""
+
+    def __str__(self):
+        return str(Fault(self.kind, "hall"))
+
+
+SLOW, CRASH = SlowLinks("slow"), HallFault("crash", process="Hall")
+SIMULATED = {
+    1: (SLOW, *ORDERS[:2], HallFault("kill_node"), *ORDERS[2:4], HallFault("kill_node"), ORDERS[4]),
+    2: (ORDERS[0], Fault("kill"), ORDERS[1], Fault("lose"), ORDERS[2], HallFault("freeze"), *ORDERS[3:5]),
+    3: (Fault("lose"), *ORDERS, Fault("kill")),
+}
 
 
 def bad_evening(trial, steps):
@@ -88,7 +116,7 @@ def bad_evening(trial, steps):
         return box
 
     trial.run(trial.given, start, [step for step in steps if step in ORDERS], label="tickets", timeout=15)
-    trial.until(lambda: not trial.cluster.chaos.faults())
+    trial.until(lambda: not trial.cluster.chaos.faults() and trial.sandbox().info().status == "running")
     trial.state("Hall", "seats sold")
 
 
@@ -109,6 +137,14 @@ def books(condition):
     return found
 
 
+def one_number(seen):
+    """Find orders that were all treated as one: they share a ticket, although the hall lost no state."""
+    same = books(lambda orders, tickets, _sold: tickets == 1 < orders)(seen)
+    restarts = seen.of("sandbox_restarted")
+    early = [call for call in seen.calls if not restarts or call.completed < restarts[0].at]
+    return same if len(early) > 1 else None
+
+
 def forgotten(seen):
     """Find seats that were sold twice, or a program that had a sale stored after its answer, when it was gone."""
     if "CheckpointFailed" in str(seen.answers["tickets"]):
@@ -121,35 +157,43 @@ def incomplete(seen):
     return None if another else seen.calls[-1:]
 
 
+def balanced(seen):
+    """The invariants: every order has its own seat, and the hall has sold exactly those seats."""
+    seats = {f"seat {number + 1}" for number in range(seen.answers["seats sold"])}
+    holds = books(lambda orders, tickets, sold: orders == tickets == sold)(seen)
+    return holds if set(seen.answers["tickets"].values()) == seats else None
+
+
 EVENING = Exercise(
     id="evening",
     title="A bad evening",
     script=bad_evening,
     schedule=STEPS,
+    schedules=SIMULATED,
     needs_cluster=True,
     defines="evening",
-    passed=books(lambda orders, tickets, sold: orders == tickets == sold),
-    praise="Eight orders, eight tickets, eight seats in the book: nothing was lost, and nothing was sold twice.",
+    passed=balanced,
+    praise="Every order got its own seat, and the hall's count matches: nothing was lost, and nothing was sold twice.",
     mistakes=(
         Mistake(
             "one-number",
-            books(lambda orders, tickets, _sold: tickets == 1 < orders),
+            one_number,
             "All orders got the same ticket.",
-            "To the hall they were one order, handed in eight times. What differs from order to order?",
+            "To the hall, they were all retries of one order. What differs from order to order?",
             {"request_id=order": 'request_id="box office"'},
         ),
         Mistake(
             "not-stored",
             forgotten,
-            "The hall had confirmed a seat, and forgot it when its OS process was killed.",
-            "A customer was told “sold” before that was stored. When may an answer leave?",
+            "The hall confirmed a seat, and forgot it after a failure.",
+            "A customer was told “sold” before the sale was stored on other nodes. When may a reply be sent?",
             {'durability="reply"': 'durability="interval"'},
         ),
         Mistake(
             "sold-twice",
             books(lambda orders, _tickets, sold: sold > orders),
-            "The book has more seats sold than there were orders. Somebody pays for two.",
-            "An answer was lost, and the order was sent again. How could the hall have recognised it?",
+            "The hall sold more seats than there were orders, so a customer pays for two.",
+            "An order reached the hall more than once. How could the hall have recognised the retry?",
             {"request_id=order": "idempotent=True"},
         ),
         Mistake(
@@ -159,21 +203,112 @@ EVENING = Exercise(
                 if "NoConnection" in str(seen.answers["tickets"])
                 else None
             ),
-            "An answer was lost, and your program does not know whether that seat was sold. It ended there.",
-            "With a number on the order it could simply ask again.",
+            "A reply was lost, and your function stopped without knowing whether that seat was sold.",
+            "With an idempotency key on the order, the call could safely be retried.",
             {", request_id=order": ""},
         ),
         Mistake(
             "incomplete",
             incomplete,
-            "Your program did not return a ticket for each order.",
-            "The dictionary `tickets` is complete when the loop has ended. Return it there, and as it is.",
+            "Your function did not return a ticket for every order.",
+            "The dictionary `tickets` is complete only after the loop. Return it there, unchanged.",
             {"    return tickets": "        return tickets"},
         ),
     ),
     hints=(
-        "Two answers are missing: one is about storing, the other about recognising.",
-        "Section 2 begins with a word for the first one. For the second, look at what `orders` gives you.",
+        "Two values are missing: one stores each sale in time, and the other lets the hall recognise a retry.",
+        "The start of section 2 names the first. For the second, look at what `orders` contains.",
+    ),
+)
+
+
+def crashing_hall(trial, steps):
+    """Sell a seat for each order. After each fault, retry the order before it."""
+    trial.run(trial.given, trial.start, returns=False)
+    order = None
+    for step in steps:
+        if isinstance(step, Fault):
+            step.strike(trial)
+        else:
+            order = step
+        if order is None:
+            continue
+        label = f"{order}, retried" if isinstance(step, Fault) else order
+        if isinstance(trial.call("Hall", "buy", label, timeout=30, request_id=order), Raised):
+            return
+
+
+def until_wrong(seen):
+    """Return the calls up to the first that breaks the invariant, or None if it holds.
+
+    The invariant: the nth order gets seat n, however often it is sent.
+    """
+    orders = []
+    for step in seen.steps:
+        if orders or step in ORDERS:
+            orders.append(step if step in ORDERS else orders[-1])
+    for number, (order, call) in enumerate(zip(orders, seen.calls, strict=False), 1):
+        if call.value != f"seat {len(set(orders[: orders.index(order)])) + 1}":
+            return seen.calls[:number]
+    return None
+
+
+def went_wrong(condition):
+    """Find a wrong reply for which `condition(seen, call)` holds, with the failures and restarts before it."""
+
+    def found(seen):
+        calls = until_wrong(seen)
+        if (
+            not calls
+            or not seen.of("process_exited") + seen.of("fault_injected")
+            or not condition(seen, calls[-1])
+        ):
+            return None
+        events = [*finders.lives(seen, "Hall"), *seen.of("fault_injected"), *seen.of("sandbox_restarted")]
+        return [*(event for event in events if event.at <= calls[-1].completed), *calls]
+
+    return found
+
+
+SURVIVOR = Exercise(
+    id="crash",
+    title="A hall that survives its own crash",
+    script=crashing_hall,
+    schedule=(*ORDERS[:2], CRASH, *ORDERS[2:4]),
+    schedules={
+        1: (ORDERS[0], CRASH, ORDERS[1], CRASH, ORDERS[2], Fault("kill"), ORDERS[3]),
+        2: (SLOW, *ORDERS[:2], HallFault("kill_node"), *ORDERS[2:4], CRASH, ORDERS[4]),
+    },
+    needs_cluster=True,
+    defines="open_hall",
+    passed=lambda seen: None if until_wrong(seen) else [*finders.died(seen, "Hall"), *seen.calls],
+    praise="After every crash the hall continued with the next seat, and a retried order got its original ticket.",
+    mistakes=(
+        Mistake(
+            "stays-down",
+            went_wrong(lambda _seen, call: call.outcome != "ok"),
+            "After the failure, the hall did not serve the next order.",
+            "Both the child and its sandbox must be allowed to restart. Is either of them temporary?",
+            {"recover=True": 'restart="temporary"'},
+        ),
+        Mistake(
+            "fresh",
+            went_wrong(lambda seen, _call: finders.restarted(seen, "Hall")),
+            "The supervisor restarted the hall from init, so it forgot the seats that it had sold.",
+            "A supervisor never reads a checkpoint. What makes the whole sandbox restart instead?",
+            {"recover=True": "recover=False"},
+        ),
+        Mistake(
+            "not-stored",
+            went_wrong(lambda seen, _call: seen.of("sandbox_restarted")),
+            "The sandbox restarted, but its checkpoint was missing a confirmed sale.",
+            "Recovery restores only what was stored. When may a reply be sent?",
+            {'durability="reply"': "every=None"},
+        ),
+    ),
+    hints=(
+        "You need two things: every confirmed sale in a checkpoint, and a crash that restores that checkpoint.",
+        "The checkpoint is the same as in section 4. Give the child recover=True, or its supervisor max_restarts=0.",
     ),
 )
 
@@ -190,4 +325,4 @@ CHART = ChartQuestion(
     "checkpoint for each of these sales.",
 )
 
-QUESTIONS = (FUSE, BOOK, NEXT, LOST, TWICE, EVENING, CHART)
+QUESTIONS = (FUSE, BOOK, NEXT, LOST, TWICE, EVENING, SURVIVOR, CHART)

@@ -15,8 +15,8 @@ from superlearner import LocalSandboxManager
 from superlearner.teaching.authoring.exercise_script import run_source, standalone
 from superlearner.teaching.authoring.selftest import cases
 from superlearner.teaching.check import Exercise, Recall, judge
-from superlearner.teaching.grading.trial import observe, script_of
 from superlearner.teaching.lesson import find_lesson, find_lessons
+from superlearner.teaching.schedules import try_work
 
 LESSONS = Path(__file__).parents[2] / "lessons"
 CASES = [
@@ -63,7 +63,7 @@ WRONG = [
     ("05", "cards", {'self_(), "knock", state': '"knock", state'}, "TypeError: send_after() missing"),
     ("05", "cards", {'{**state, "wait"': '{"bank": state["bank"], "wait"'}, "cards died: KeyError: 'door'"),
     ("05", "cards", {'state["wait"] * 2': '"2"'}, "cards died: InvalidSpec: seconds='2' must be a number"),
-    ("05", "cards", {'state["wait"] * 2': 'state["wait"] + 0.1'}, "knocks again too soon"),
+    ("05", "cards", {'state["wait"] * 2': 'state["wait"] + 0.1'}, "retries too often"),
 ]
 
 
@@ -75,7 +75,7 @@ def test_what_is_told_is_the_cause_and_not_what_came_of_it(manager, number, id, 
         assert right in source
         source = source.replace(right, wrong)
     given = run_source(source, f"<{id}: {told}>")[exercise.defines]
-    verdict = judge(exercise, observe(script_of(exercise), given, manager))
+    verdict = judge(exercise, try_work(exercise, given, manager))
     assert told in verdict.message
     if died := re.search(r"(\w+) died: ", verdict.message):
         assert died[1] in [getattr(step, "name", None) for step in verdict.evidence]
