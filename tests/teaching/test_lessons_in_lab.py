@@ -55,15 +55,18 @@ WATCH = f"""cell => {{
         if (stage && ({IN_VIEW})(stage)) seen[stage.querySelector(".sentence").textContent] ??= stage.dataset.mode;
     }}, 20);
 }}"""
-#: The y values that BokehJS draws in a cell, by the key of their point.
-PLOTTED = """cell => {
-    const points = {};
-    for (const plot of cell.querySelectorAll(".sl-plot[data-ready]")) {
-        const {key, y} = plot.bokeh.model.document.get_model_by_name("points").data;
-        key.forEach((one, row) => one && (points[one] ??= []).push(y[row]));
-    }
+#: For each plot in a cell, the y values that BokehJS draws, by the key of their point.
+PLOTTED = """cell => [...cell.querySelectorAll(".sl-plot")].map(plot => {
+    const points = {}, data = plot.bokeh?.model.document.get_model_by_name("points").data;
+    data?.key.forEach((key, row) => key && (points[key] ??= []).push(data.y[row]));
     return points;
-}"""
+})"""
+#: The plots are filled one after another, so a new point is complete only when all of them have it.
+NEW_POINT = f"""([cell, known]) => {{
+    const plots = ({PLOTTED})(cell);
+    const key = Object.keys(plots[0] ?? {{}}).find(key => !known.includes(key));
+    return key && plots.every(plot => key in plot) && [key, plots.map(plot => plot[key])];
+}}"""
 
 
 @pytest.fixture(scope="module")
@@ -130,29 +133,29 @@ def wait_until_in_view(locator) -> None:
     locator.page.wait_for_function(IN_VIEW, arg=locator.element_handle(), timeout=10_000)
 
 
-def measured(cell, count: int) -> dict[str, list]:
-    """Wait until the panel is idle and its chart has at least `count` points."""
-    cell.page.wait_for_function(
-        f"cell => Object.keys(({PLOTTED})(cell)).length >= {count}", arg=cell.element_handle()
-    )
-    cell.get_by_role("button", name="Cancel", disabled=True).wait_for()
-    return cell.evaluate(PLOTTED)
-
-
 def use_sliders(cell) -> None:
     """Move each slider to its end, which must plot a different result; then fill in the curve."""
-    points = measured(cell, 1)
-    [previous] = points.values()
+    page, handle, results = cell.page, cell.element_handle(), {}
+    idle = cell.get_by_role("button", name="Cancel", disabled=True)
+
+    def next_result() -> list:
+        key, values = page.wait_for_function(NEW_POINT, arg=[handle, list(results)]).json_value()
+        results[key] = values
+        idle.wait_for()
+        return values
+
+    previous = next_result()
     sliders = cell.get_by_role("slider").all()
     assert sliders
     for slider in sliders:
         slider.press("End")
-        before, points = points, measured(cell, len(points) + 1)
-        [new] = points.keys() - before.keys()
-        assert set(points[new]) != set(previous), new
-        previous = points[new]
+        result = next_result()
+        assert result != previous, results
+        previous = result
     cell.get_by_role("button", name="Run all").click()
-    measured(cell, len(points) + 3)
+    filled = f"cell => ({PLOTTED})(cell).some(plot => Object.keys(plot).length >= {len(results) + 3})"
+    page.wait_for_function(filled, arg=handle)
+    idle.wait_for()
 
 
 @pytest.mark.parametrize("number", FAILURES)
@@ -228,7 +231,7 @@ def test_a_lesson_runs_on_a_simulated_cluster_without_linux(tmp_path, monkeypatc
                     case _ if "sl.connect()" in source:
                         cell.get_by_text("This cluster is simulated").wait_for()
                     case _ if "sweep(" in source:
-                        measured(cell, 1)
+                        page.wait_for_function(NEW_POINT, arg=[cell.element_handle(), []])
                         assert not cell.get_by_role("button", name="Repeat on a real cluster").is_visible()
                         page.screenshot(path=tmp_path / "chart.png")
             tour, _ = next(play(page, url, "00_start_here"))
