@@ -108,6 +108,8 @@ def check_lessons(folder: Path | None, *, run: bool, as_json: bool) -> None:
     report(problems, as_json=as_json, key="problems")
     if problems:
         raise LessonsBroken(f"{fmt.count(len(problems), 'problem')} found in the lessons.")
+    if run and not as_json:
+        click.echo("Every cell, prediction and exercise ran as expected.", err=True)
 
 
 @lessons.command("pack")

@@ -413,7 +413,7 @@ def compare(
     choice, evidence = happened
     changed = usual not in (None, choice)
     why = prediction.why if not changed else _REPAIRED if choice in prediction.repaired else _CHANGED
-    came = f"{prediction.choices[choice]} {why}"
+    came = f"{as_sentence(prediction.choices[choice])} {why}"
     if predicted is None or predicted is ...:
         text = (
             f"What happened: {came} It is not judged without a prediction: "
@@ -429,8 +429,17 @@ def compare(
     if choice == predicted:
         text = f"As you predicted. {came}"
         return Verdict(prediction.id, "passed", text, tuple(evidence), changed=changed)
-    text = f"You predicted: {prediction.choices[predicted]} What happened: {came}"
+    text = f"You predicted: {as_sentence(prediction.choices[predicted])} What happened: {came}"
     return Verdict(prediction.id, "wrong", text, tuple(evidence), changed=changed)
+
+
+def as_sentence(text: str) -> str:
+    """Add a full stop to a choice that ends in a word or a number.
+
+    >>> as_sentence("30"), as_sentence("It restarts.")
+    ('30.', 'It restarts.')
+    """
+    return f"{text}." if text[-1:].isalnum() else text
 
 
 def read(finder: Callable[[Observation], T], seen: Observation) -> T | None:

@@ -24,7 +24,7 @@ LESSON = find_lesson("08")
         ('sl.lesson("08_where_should_it_live"', 'sl.lesson("08_where"', "is another lesson: this one is"),
         (", ...)", ")", "the starter of services has no ..."),
         ("def open_services", "def open_service", "must define open_services, but this cell does not"),
-        ("## 1. The empty node", "![Nodes](nodes.png)", "the notebook would not find the picture 'nodes.png'"),
+        ("## 1. The empty node", "![Nodes](nodes.png)", "the image 'nodes.png' does not exist"),
     ],
 )  # fmt: skip
 def test_a_mistake_is_named_with_its_line(tmp_path, right, wrong, said):

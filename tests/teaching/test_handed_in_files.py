@@ -160,6 +160,13 @@ def test_doubtful_attribution_is_reported(tmp_path, progress_file):
     assert (len(merged.learners), [step.done for step in merged.steps()], merged.warnings) == (1, [1, 1], [])
 
 
+@pytest.mark.parametrize(
+    "file", ["ada_101_assignsubmission_file_/progress.csv", "ada_LATE_101_5002_progress-1.csv"]
+)
+def test_suffixes_of_learning_platforms_are_not_part_of_a_name(tmp_path, file):
+    assert Classroom([write(tmp_path / file)]).learners[0].names == ["ada"]
+
+
 def test_gradebook_has_a_row_per_learner_and_names_stay_text(tmp_path):
     for name in ("=1+1", "007", "Zoë"):
         write(tmp_path / f"{name}.csv")

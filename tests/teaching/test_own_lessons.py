@@ -114,7 +114,7 @@ def test_check_names_the_line_in_an_imported_module(lesson):
 def test_a_sound_lesson_runs_with_its_modules_and_records_no_progress(lesson):
     lessons("build")
     checked = lessons("check", "--run")
-    assert (checked.exit_code, checked.output) == (0, "")
+    assert (checked.exit_code, checked.stdout) == (0, "")
     assert not list(added_folder().parent.glob("progress*"))
 
 
@@ -142,7 +142,20 @@ def test_a_wrong_solution_fails_the_check(lesson):
     checked = lessons("check", "--run", lesson)
     assert checked.exit_code == 1
     assert checked.stdout.startswith(f"{NAME}/lesson.md:")
-    assert "hall, solution: passed (mistake: None) was expected, got wrong" in checked.stdout
+    assert "the solution must get the verdict 'passed', but got 'wrong'" in checked.stdout
+
+
+@pytest.mark.slow
+def test_crash_in_a_helper_module_is_reported_at_its_line(lesson):
+    (lesson / "till.py").write_text("def is_full(sold):\n    return sold == SEETS\n")
+    change(
+        lesson / "lesson.md",
+        "import superlearner as sl",
+        "import superlearner as sl\nfrom till import is_full",
+    )
+    change(lesson / "lesson.md", "if sold == 3", "if is_full(sold)")
+    [problem] = dry_run.simulated_complaints([Lesson(lesson)])
+    assert problem.startswith(f"{NAME}/till.py:2: in the exercise 'hall', the solution must")
 
 
 @pytest.mark.slow

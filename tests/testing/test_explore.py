@@ -458,3 +458,9 @@ def test_a_plan_is_simplified_to_one_early_simple_fault():
         plan, boundaries, lambda rest: any(s.moment.occurrence >= 3 for s in rest)
     )
     assert simplest == (Strike(process, Moment(0, 3)),)
+
+
+def test_misspelled_target_is_answered_with_the_valid_ones():
+    report = explore(counting(durable=True), faults=["kill_sandbox:conter"])
+    assert report.outcome == "nothing_explored"
+    assert "counter" in str(report).partition("Its targets:")[2]

@@ -17,8 +17,9 @@ from typing import Any
 from superlearner.teaching.authoring.exercise_script import plain
 from superlearner.teaching.authoring.lint import place_in_checks
 from superlearner.teaching.authoring.selftest import Case, cases
-from superlearner.teaching.check import Exercise, Prediction, judge
+from superlearner.teaching.check import Exercise, Observation, Prediction, judge
 from superlearner.teaching.grading.kernel_history import NOTEBOOK
+from superlearner.teaching.grading.learner_traceback import FRAME
 from superlearner.teaching.lesson import InvalidLesson, Lesson
 from superlearner.testing import VirtualCluster
 
@@ -112,13 +113,28 @@ class DryRun:
             ),
         )
         try:
-            complaint = case.complaint(judge(watched, replace(case, exercise=watched).observe(cluster)))
+            seen = replace(case, exercise=watched).observe(cluster)
+            complaint = case.complaint(judge(watched, seen))
         except Exception as error:
             yield self._explain(error, place)
             return
         if complaint is not None:
             own = [error for error in raised if type(error).__module__ == "builtins"]
-            yield self._explain(own[0], place) if own else f"{place}: {complaint}"
+            yield self._explain(own[0], place) if own else f"{self._crash_place(seen) or place}: {complaint}"
+
+    def _crash_place(self, seen: Observation) -> str | None:
+        """Return the line in one of the lesson's modules where a process crashed.
+
+        Code that travels by value loses its file name, so frames are matched by function name and line.
+        """
+        crashes = (str(event.detail.get("traceback", "")) for event in seen.of("process_exited"))
+        for _, number, function in reversed(FRAME.findall(next(filter(None, crashes), ""))):
+            for path in sorted(self._lesson.folder.glob("*.py")):
+                for node in ast.walk(ast.parse(path.read_bytes())):
+                    named = isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) and node.name == function
+                    if named and any(getattr(part, "lineno", 0) == int(number) for part in ast.walk(node)):
+                        return f"{self._lesson.name}/{path.name}:{number}"
+        return None
 
     def _exercise_place(self, exercise: Exercise) -> str:
         line = next(cell.line for cell in self._cells if cell.exercise == exercise.id)

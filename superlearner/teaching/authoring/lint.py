@@ -53,8 +53,8 @@ def _text_problems(lesson: Lesson) -> Iterator[str]:
         for picture in _PICTURE.findall(line):
             if not any((folder / picture).exists() for folder in (lesson.folder, notebooks_of(lesson))):
                 yield (
-                    f"{lesson.name}/lesson.md:{number}: the notebook would not find the picture {picture!r}: put it "
-                    f"into {lesson.folder}, and write its path from there."
+                    f"{lesson.name}/lesson.md:{number}: the image {picture!r} does not exist: put it "
+                    f"into {lesson.folder}, and use a path relative to that folder."
                 )
         if re.match(r"#+[^\S \t]", line):
             yield (

@@ -41,9 +41,10 @@ class Case:
         """Say what is wrong with `verdict` on this case; None when it is the right one."""
         if verdict.outcome in self.outcomes and verdict.mistake == self.mistake:
             return None
-        wanted = f"{' or '.join(self.outcomes)} (mistake: {self.mistake})"
-        got = f"{verdict.outcome} (mistake: {verdict.mistake}): {verdict.message}"
-        return f"{self.exercise.id}, {self.name}: {wanted} was expected, got {got}"
+        case = f"example of the mistake {self.mistake!r}" if self.mistake else self.name
+        wanted = "be recognised as that mistake" if self.mistake else f"get the verdict {self.outcomes[0]!r}"
+        got = f"{verdict.outcome!r}" + (f" for the mistake {verdict.mistake!r}" if verdict.mistake else "")
+        return f"in the exercise {self.exercise.id!r}, the {case} must {wanted}, but got {got}: {verdict.message}"
 
 
 def cases(lesson: Lesson) -> Iterator[Case]:

@@ -16,6 +16,8 @@ from superlearner.teaching.export.rows import Course, Row, course_order, merge, 
 COLUMNS = ("name", "learner", "last export", "done", "exercises passed", "solutions shown", "files")
 #: File names that do not identify a learner, such as ``progress (2)``.
 _GENERIC = re.compile(r"(progress|me)[\s_()\d-]*(copy)?", re.IGNORECASE)
+#: What browsers, Moodle and Canvas append to a name.
+_SUFFIX = re.compile(r"\s*\(\d+\)$|_\d+_assignsubmission_.*|(_LATE)?_\d+_\d+_.*")
 #: Text that starts with a letter, and that spreadsheets still convert.
 _CONVERTED = re.compile(
     r"true|false|(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*[ /-]?\d+", re.IGNORECASE
@@ -39,7 +41,7 @@ class Learner:
 def _name_of(file: str) -> str:
     path = PurePath(file)
     name = path.parent.name.removesuffix(".zip") if _GENERIC.fullmatch(path.stem) else path.stem
-    return re.sub(r"\s*\(\d+\)$", "", name) or path.stem
+    return _SUFFIX.sub("", name) or path.stem
 
 
 def group(files: Mapping[str, Sequence[Row]], *, by_folder: bool = False) -> list[Learner]:

@@ -15,7 +15,7 @@ from superlearner.core.history import Event
 
 #: The file of code that was sent by value.
 _SENT = "<dynamic-code>"
-_FRAME = re.compile(r'File "([^"]*)", line (\d+), in (\S+)')
+FRAME = re.compile(r'File "([^"]*)", line (\d+), in (\S+)')
 
 
 def line_of_error(error: BaseException, given: Any) -> str:
@@ -36,7 +36,7 @@ def line_of_event(event: Event, given: Any) -> str:
     >>> line_of_event(Event("process_exited", detail={"traceback": trace}), Hall)
     'return self.seats'
     """
-    for file, number, function in reversed(_FRAME.findall(str(event.detail.get("traceback", "")))):
+    for file, number, function in reversed(FRAME.findall(str(event.detail.get("traceback", "")))):
         for code in set(_codes(given)):
             lines = [line for *_, line in code.co_lines() if line]
             same = code.co_name == function and file in (_SENT, code.co_filename)

@@ -12,6 +12,7 @@ from superlearner.teaching.check import (
     Observation,
     Prediction,
     Verdict,
+    as_sentence,
     compare,
     read,
 )
@@ -97,7 +98,7 @@ class Predictions:
         chosen = self._context.memory.choose(prediction.id, choice)
         self._context.save_prediction(prediction.id, key=chosen.key, at=chosen.at)
         self._mark(prediction, "predicted")
-        said = f"You predict: {prediction.choices[choice]}"
+        said = f"You predict: {as_sentence(prediction.choices[choice])}"
         judged = self._context.memory.verdicts.get(prediction.id)
         if judged and judged.evidence and (known is None or known.key != choice):
             return f"{said} The experiment has already run: run it again for this choice to count."

@@ -170,7 +170,14 @@ class _Search:
                 "nothing_explored", "Put the steps to be tested inside `with cluster.chaos.explored():`."
             )
         if not baseline.boundaries:
-            return self.report("nothing_explored", "None of the selected faults applies to this scenario.")
+            possible = {
+                fault for boundary in self._play((), lambda _: True).boundaries for fault in boundary.faults
+            }
+            targets = ", ".join(sorted({target for _, target in possible})) or "none"
+            return self.report(
+                "nothing_explored",
+                f"None of the selected faults applies to this scenario. Its targets: {targets}.",
+            )
         self._boundaries = baseline.boundaries
         for run in self._faulty_runs(selected):
             if run.failure is not None:

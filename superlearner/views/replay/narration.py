@@ -74,6 +74,12 @@ def _fault(event: Event, who: str) -> str | None:
         case {"fault": "pause_node" | "pause_sandbox"}:
             seconds = event.detail.get("seconds")
             return f"{who if event.sandbox else node} freezes{f' for {seconds:g} s' if seconds else ''}."
+        case {"fault": "lose_reply"}:
+            return f"A reply from node {event.node} is lost with its connection."
+        case {"fault": "slow_replication", "seconds": seconds}:
+            return f"Replicas from node {event.node} now take {seconds:g} s to arrive."
+        case {"fault": "lose_message" | "duplicate_message" as fault}:
+            return f"A message to {who} is {'lost' if fault == 'lose_message' else 'duplicated'}."
         case {"fault": "partition", "groups": groups}:
             return f"A partition separates {' from '.join(map(ends, groups))}."
         case {"fault": "drop", "one_way": True, "a": a, "b": b, "probability": share} if "*" not in {a, b}:
