@@ -187,7 +187,7 @@ class TestChildren:
     @pytest.mark.parametrize(
         ("start", "arguments", "error", "words"),
         [
-            ("os:system", ["true"], sl.InvalidSpec, "no child"),
+            ("os:system", ["true"], sl.InvalidSpec, "cannot be a child"),
             ("no_such_module:Name", [], sl.InvalidSpec, "cannot be imported"),
             (COUNTER, [1, 2, 3], StartFailed, "argument"),
         ],

@@ -99,7 +99,7 @@ def hardware() -> str:
     cpu = re.search(r"^model name\s*: (.+)$", Path("/proc/cpuinfo").read_text(), re.MULTILINE)
     memory = psutil.virtual_memory().total / 2**30
     return (
-        f"{os.cpu_count()} cores of {cpu.group(1) if cpu else 'an unknown processor'}, {memory:.0f} GB, "
+        f"{os.cpu_count()} cores of {cpu.group(1) if cpu else 'an unknown CPU'}, {memory:.0f} GB, "
         f"Linux, Python {platform.python_version()}, Dask {version('dask')}"
     )
 
