@@ -1,6 +1,7 @@
-"""Runs the benchmarks that the manual quotes and rewrites its table: ``python tests/benchmarks/page.py``.
+"""Runs the benchmarks that the manual quotes and rewrites its table: ``python tests/benchmarks/page.py [NAME ...]``.
 
-The table is in ``docs/performance.md``, and the README repeats its headlines. Run this on an idle machine.
+The table is in ``docs/performance.md``, and the README repeats its headlines. With names, only those rows are
+measured again. Run this on an idle machine.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ import os
 import platform
 import re
 import statistics
+import sys
 from importlib.metadata import version
 from pathlib import Path
 from typing import Any
@@ -113,13 +115,20 @@ def machine(busy: float) -> str:
 
 
 def main() -> None:
-    """Measure, and write both pages."""
+    """Measure the named benchmarks, or all of them, and write both pages."""
+    names = sys.argv[1:] or list(SHOWN)
+    if unknown := set(names) - set(SHOWN):
+        sys.exit(f"Unknown benchmark: {', '.join(unknown)}. Choose from {', '.join(SHOWN)}.")
+    rows = {
+        name: line
+        for line, name in re.findall(r"^(\|.* `(\w+)` \|\n)", PAGE.read_text("utf-8"), re.MULTILINE)
+    }
     measurements, busy = Measurements(None), []
-    table = HEADING
-    for name in SHOWN:
+    for name in names:
         busy.append(psutil.cpu_percent(interval=1))
-        table += row(name, measurements.figure(name))
-        print(table.splitlines()[-1], flush=True)
+        rows[name] = row(name, measurements.figure(name))
+        print(rows[name], end="", flush=True)
+    table = HEADING + "".join(rows[name] for name in SHOWN if name in rows)
     page = within(PAGE.read_text("utf-8"), f"{machine(statistics.mean(busy))}\n{table}")
     PAGE.write_text(page, encoding="utf-8")
     README.write_text(within(README.read_text("utf-8"), headlines(page)), encoding="utf-8")

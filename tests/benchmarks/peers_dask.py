@@ -14,7 +14,7 @@ from typing import Any
 import psutil
 from distributed import Client, LocalCluster, Security
 from distributed.core import Server, rpc
-from measuring import IN_FLIGHT, idle_share, latency, processor_time, proportional, start_time
+from measuring import idle_share, latency, processor_time, proportional, start_time
 
 
 def _cluster(**options: Any) -> LocalCluster:
@@ -128,22 +128,25 @@ def actor(direct: bool) -> Iterator[dict[str, float]]:
 
 
 def in_flight(actors: int, direct: bool) -> Iterator[float]:
-    """A thousand calls sent before the first answer is read, three times; their order is not kept.
+    """Throughput at the number of calls in flight that suits Dask best; their order is not kept.
 
-    Dask opens a connection for each call that waits; a first round, not measured, opens them.
+    Dask opens a connection for each call in flight, so it slows down with many. An unmeasured round opens them.
     """
     with _cluster() as cluster, Client(cluster, direct_to_workers=direct) as client:
         made = [client.submit(Counter, actor=True, pure=False).result() for _ in range(actors)]
 
-        def burst() -> None:
-            for answer in [made[n % actors].increment() for n in range(IN_FLIGHT)]:
-                answer.result()
+        def throughput(window: int, calls: int) -> float:
+            began = time.perf_counter()
+            for first in range(0, calls, window):
+                for reply in [made[n % actors].increment() for n in range(first, first + window)]:
+                    reply.result()
+            return calls / (time.perf_counter() - began)
 
-        burst()
-        began = time.perf_counter()
-        for _ in range(3):
-            burst()
-        yield 3 * IN_FLIGHT / (time.perf_counter() - began)
+        results = []
+        for window in (1, 4, 16, 64):
+            throughput(window, 64)
+            results.append(throughput(window, 256))
+        yield max(results)
 
 
 if __name__ == "__main__":

@@ -95,7 +95,7 @@ def _neighbour(part: str) -> dict[str, Figure]:
 
 _LATENCY = "One call after the other; Ray's and xoscar's are not encrypted."
 _IN_FLIGHT = (
-    "Ours keep the order of each caller, Dask's do not; Dask and Ray send bursts of 1,000 from one caller."
+    "Ours and Ray's send bursts of 1,000; Dask gets its best burst size, and does not keep their order."
 )
 _LISTS = "Over HTTP, all 300 on one page; every node is asked each time."
 _DURABLE = (
