@@ -61,7 +61,7 @@ def event_table(events: list[Event]) -> str:
     7  –     process_exited  –     shop     –      counter  killed
     >>> print(event_table([Event("fault_injected", seq=8, detail={"signal": "SIGKILL"})]))
     #  time  what            node  sandbox  epoch  process  why
-    8  –     fault_injected  –     –        –      –        A fault on purpose: SIGKILL to the scheduler.
+    8  –     fault_injected  –     –        –      –        Fault injected: SIGKILL to the scheduler.
     """
     header = ("#", "time", "what", "node", "sandbox", "epoch", "process", "why")
     return fmt.table(header, [tuple(map(_cell, _row(event))) for event in events])

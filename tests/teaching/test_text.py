@@ -42,5 +42,5 @@ def test_its_cells_are_those_of_jupytext(text):
 
 def test_options_that_cannot_be_read_are_named(tmp_path):
     (tmp_path / "lesson.md").write_text("```{code-cell}\n:tags: [a\nx\n```")
-    with pytest.raises(InvalidLesson, match="options of a cell"):
+    with pytest.raises(InvalidLesson, match="options of this cell"):
         Lesson(tmp_path).cells()
