@@ -412,7 +412,7 @@ def test_a_crash_shows_the_lines_of_the_user_alone(cluster, fresh):
     one_sentence(caught.value)
     assert "in handle_call" in caught.value.__notes__[0]
     with pytest.raises(sl.ProcessDied, match="an error that cannot travel"):
-        sandbox.call("answers", "unpicklable error")
+        sandbox.call("answers", "unpicklable error", timeout=60)  # pickling it imports this module
     with pytest.raises(sl.ProcessDied, match="SystemExit: 3"):
         sandbox.call("answers", "exit")
 
