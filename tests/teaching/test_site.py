@@ -142,9 +142,9 @@ print(len(lessons), "lessons, wrong verdicts:", [said for one in lessons for sai
 #: A handler that never ends.
 NEVER_ENDS = """
 from superlearner.otp import GenServer, child, supervisor
-from superlearner.testing.virtual import endless
+from superlearner.testing.virtual import runaway_handlers
 
-endless.LIMIT = 1
+runaway_handlers.LIMIT = 1
 
 
 class Endless(GenServer):

@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+import asyncio
 import queue
 import re
 import subprocess
 import sys
 import time
+from contextlib import contextmanager
 from pathlib import Path
 
 import lab
 import pytest
 from jupyter_client.manager import run_kernel
+from jupyter_core.utils import ensure_event_loop
 
 pytestmark = pytest.mark.slow
 
@@ -50,8 +53,19 @@ def messages_until_silence(client):
     pytest.fail("the kernel keeps sending")
 
 
+@contextmanager
+def kernel():
+    """Run a kernel, then close the event loop that jupyter_client would otherwise leave open."""
+    try:
+        with run_kernel() as client:
+            yield client
+    finally:
+        ensure_event_loop().close()
+        asyncio.set_event_loop(None)
+
+
 def test_an_unwatched_dashboard_goes_quiet_and_catches_up_after_a_heartbeat():
-    with run_kernel() as client:
+    with kernel() as client:
         printed = []
         reply = client.execute_interactive(
             DASHBOARD,
