@@ -44,7 +44,7 @@ def play(sources: list[str], **options) -> list[tuple[str, str]]:
     # Not `execute()`: that keeps an event loop for the life of the interpreter.
     asyncio.run(client.async_execute())
     return [
-        (cell.source, "".join(output.data["text/plain"] for output in cell.outputs if "data" in output))
+        (cell.source, "\n".join(output.data["text/plain"] for output in cell.outputs if "data" in output))
         for cell in notebook.cells
     ]
 
