@@ -76,4 +76,4 @@ def test_a_channel_to_a_node_sends_them_and_takes_their_answers_apart():
             await channel.close()
 
     run(work())
-    assert seen == ["calls"]
+    assert seen == ["call", "calls"]  # the first leaves immediately

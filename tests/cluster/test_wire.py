@@ -18,6 +18,7 @@ from hypothesis import strategies as st
 from tornado.iostream import IOStream, StreamClosedError
 
 from superlearner.cluster.dask_compat.encoding import MessageReader, encode
+from superlearner.cluster.dask_compat.streams import plain_writer, sole_reader
 from superlearner.cluster.wire.faulty_comm import FaultyTCP
 
 PLAIN = st.recursive(
@@ -134,6 +135,29 @@ def test_dask_itself_understands_what_is_written_and_is_understood():
             assert await ours.read() == message
             dask.abort()
             ours.abort()
+
+    run(work())
+
+
+def test_one_of_dasks_own_connections_can_switch_to_the_fast_path_with_messages_unread():
+    async def work():
+        accepted: asyncio.Queue = asyncio.Queue()
+        async with listen("tcp://127.0.0.1:0", accepted.put) as listener:
+            dask = await connect(listener.contact_address)
+            ours = await accepted.get()
+            messages = ["first", (1, b"x" * 100_000), *((n, b"small") for n in range(3000))]
+            for message in messages:
+                await dask.write(message)
+            assert await ours.read() == "first"
+            read, write = sole_reader(ours), plain_writer(ours)
+            assert [await read() for _ in messages[1:]] == messages[1:]
+            write(("reply", b"body"))
+            assert await dask.read() == ("reply", b"body")
+            dask.abort()
+            with pytest.raises(CommClosedError):
+                await read()
+            with pytest.raises(CommClosedError):
+                write("into the void")
 
     run(work())
 

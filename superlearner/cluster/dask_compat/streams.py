@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import time
-from typing import TYPE_CHECKING
+from collections.abc import Awaitable, Callable
+from functools import partial
+from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from distributed.batched import BatchedSend
@@ -30,6 +32,26 @@ async def drain(comm: Comm) -> None:
     stream = getattr(comm, "stream", None)
     if stream is not None and stream.writing():
         await stream.write(b"")
+
+
+def plain_writer(comm: Comm) -> Callable[[Any], None] | None:
+    """Return a function that writes a message of msgpack types synchronously; None if the comm has none."""
+    if hasattr(comm, "write_plain"):
+        return comm.write_plain
+    from superlearner.cluster.dask_compat import tcp
+
+    return partial(tcp.write_plain, comm) if tcp.has_fast_path(comm) else None
+
+
+def sole_reader(comm: Comm) -> Callable[[], Awaitable[Any]]:
+    """Return a function that reads the next message. It may read ahead, so nothing else may read from the comm."""
+    if hasattr(comm, "write_plain"):  # the comms of this package have their own fast path
+        return comm.read
+    from superlearner.cluster.dask_compat import encoding, tcp
+
+    return (
+        partial(tcp.read, comm, encoding.MessageReader(comm.stream)) if tcp.has_fast_path(comm) else comm.read
+    )
 
 
 def out_of_band(data: memoryview) -> object:

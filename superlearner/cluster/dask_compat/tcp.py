@@ -1,16 +1,17 @@
-"""The parts of Dask's TCP transport from which another comm backend is built."""
+"""The parts of Dask's TCP transport from which another comm backend is built, and a fast path for Dask's own comms."""
 
 # ruff: noqa: E402 - the check gives a better error than the imports
 from __future__ import annotations
 
 import socket
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from contextlib import suppress
 from functools import partial
 from ssl import SSLError
 from typing import Any
 
-from superlearner.cluster.dask_compat.encoding import MessageReader
-from superlearner.cluster.dask_compat.features import TRANSPORT
+from superlearner.cluster.dask_compat.encoding import MessageReader, encode
+from superlearner.cluster.dask_compat.features import FAST_FRAMES, TRANSPORT
 
 TRANSPORT.require()
 
@@ -29,7 +30,19 @@ from distributed.comm.tcp import (
 from tornado.iostream import StreamClosedError
 from tornado.tcpserver import TCPServer
 
-__all__ = ["TCP", "TLS", "BaseTCPBackend", "connector", "listener", "mark_closed", "read", "serialize"]
+__all__ = [
+    "TCP",
+    "TLS",
+    "BaseTCPBackend",
+    "connector",
+    "has_fast_path",
+    "listener",
+    "mark_closed",
+    "read",
+    "serialize",
+    "write_pieces",
+    "write_plain",
+]
 
 
 def connector(scheme: str, make_comm: Callable[..., TCP], *, encrypted: bool) -> Any:
@@ -87,6 +100,25 @@ async def read(comm: TCP, reader: MessageReader | None, deserializers: Any = Non
         # The read stopped within a message, so the position in the stream is unknown.
         comm.abort()
         raise
+
+
+def has_fast_path(comm: object) -> bool:
+    """Return whether `comm` is an open comm of Dask's, with which `read` and `write_plain` can be used."""
+    return FAST_FRAMES.available and type(comm) in (TCP, TLS) and comm.stream is not None  # type: ignore[attr-defined]
+
+
+def write_plain(comm: TCP, message: Any) -> None:
+    """Write a message of msgpack types synchronously; raise as `encode` and `write_pieces` do."""
+    write_pieces(comm, encode(message))
+
+
+def write_pieces(comm: TCP, pieces: Iterable[bytes | memoryview]) -> None:
+    """Write an encoded message; raise `CommClosedError` if this end is closed."""
+    if comm.stream is None:
+        raise CommClosedError(f"in {comm}: closed")
+    with suppress(StreamClosedError):  # the other side has closed; the reader reports it
+        for piece in pieces:
+            comm.stream.write(piece)
 
 
 async def serialize(

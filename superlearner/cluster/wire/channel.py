@@ -23,7 +23,7 @@ from collections.abc import Callable, Coroutine, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
 from superlearner.cluster.dask_compat.servers import events_request
-from superlearner.cluster.dask_compat.streams import disable_offload
+from superlearner.cluster.dask_compat.streams import disable_offload, plain_writer, sole_reader
 from superlearner.cluster.wire.batching import batch_calls
 from superlearner.cluster.wire.chunks import ChunkReceiver, ChunkSender, find_parcel
 from superlearner.cluster.wire.unix_socket import NearbyComm, connect_nearby
@@ -101,7 +101,7 @@ class Writer:
         #: Decides which messages are written at once.
         self._turn = Turn(self._flush)
         #: Writes synchronously, where the comm can; otherwise a task writes.
-        self._write = getattr(comm, "write_plain", None)
+        self._write = plain_writer(comm)
         self._writing: asyncio.Task[None] | None = None
         self._chunks = ChunkSender()
         #: What the task writes before the queue.
@@ -219,10 +219,10 @@ async def _read_all(
         comm.receive_with(receive)
         await asyncio.wait((comm.ended,))
         return False
-    receiver = ChunkReceiver(receive)
+    receiver, read = ChunkReceiver(receive), sole_reader(comm)
     try:
         while True:
-            batch = await comm.read()
+            batch = await read()
             if batch.__class__ is dict:
                 writer.on_transfer(batch, receiver)
                 await asyncio.sleep(0)  # `read` does not yield while chunks keep arriving

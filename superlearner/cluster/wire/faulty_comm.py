@@ -10,13 +10,12 @@ import asyncio
 import weakref
 from collections import deque
 from collections.abc import Awaitable
-from contextlib import suppress
 from functools import partial
 from typing import Any
 
 from dask.sizeof import sizeof
 from distributed.comm import CommClosedError
-from tornado.iostream import IOStream, StreamClosedError
+from tornado.iostream import IOStream
 
 from superlearner.cluster.dask_compat import tcp
 from superlearner.cluster.dask_compat.encoding import MessageReader, encode
@@ -124,14 +123,10 @@ class FaultyTCP(tcp.TCP):
             This end is closed.
         """
         pieces = encode(message)
-        if not self._can_send:
-            self._hold(sum(map(len, pieces)), [memoryview(piece) for piece in pieces])
-        elif self.stream is None:
-            raise CommClosedError(f"in {self}: closed")
+        if self._can_send:
+            tcp.write_pieces(self, pieces)
         else:
-            with suppress(StreamClosedError):  # the other side has closed; the reader reports it
-                for piece in pieces:
-                    self.stream.write(piece)
+            self._hold(sum(map(len, pieces)), [memoryview(piece) for piece in pieces])
 
     async def _capture_and_hold(self, msg: Any, serializers: Any, on_error: str | None) -> int:
         size, chunks = await tcp.serialize(self, msg, serializers, on_error)
@@ -147,12 +142,8 @@ class FaultyTCP(tcp.TCP):
             raise CommClosedError(f"in {self}: dropped by an injected fault")
 
     def _send(self, chunks: list[memoryview]) -> None:
-        stream = self.stream
-        if stream is None:
-            return
-        with suppress(StreamClosedError):  # the other side has closed; the reader reports it
-            for chunk in chunks:
-                stream.write(chunk)
+        if self.stream is not None:
+            tcp.write_pieces(self, chunks)
 
     # -- Reading --------------------------------------------------------------------------------------
 
