@@ -4,10 +4,12 @@ the options set by change_supervisor.
 
 from __future__ import annotations
 
+import builtins
 import copyreg
 import importlib
 import io
 import pickle
+import sys
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
@@ -57,21 +59,27 @@ def dumps(value: Any, arrays: list[pickle.PickleBuffer] | None = None) -> bytes:
         return False
 
     callback = None if arrays is None else is_small
-    file = io.BytesIO()
-    try:
-        pickler = pickle.Pickler(file, protocol=5, buffer_callback=callback)
-        pickler.dispatch_table = reducers = CheckedReducers(copyreg.dispatch_table)
-        pickler.dump(value)
-        reducers.check_cycles(value)
-        return file.getvalue()
-    except Unloadable:
-        raise
-    except Exception:  # pickling may raise any exception
-        file.close()
+    if _has_name(type(value)):  # otherwise plain pickle would search the import path, only to fail
         try:
-            return _by_value(cloudpickle.Pickler, value, arrays, callback)
-        except Exception:
-            return _by_value(ModulesByName, value, arrays, callback)
+            with io.BytesIO() as file:
+                pickler = pickle.Pickler(file, protocol=5, buffer_callback=callback)
+                pickler.dispatch_table = reducers = CheckedReducers(copyreg.dispatch_table)
+                pickler.dump(value)
+                reducers.check_cycles(value)
+                return file.getvalue()
+        except Exception as error:  # pickling may raise any exception
+            if isinstance(error, Unloadable):
+                raise
+    try:
+        return _by_value(cloudpickle.Pickler, value, arrays, callback)
+    except Exception:
+        return _by_value(ModulesByName, value, arrays, callback)
+
+
+def _has_name(cls: type) -> bool:
+    """Return whether a class is built in or may be found in its module, unlike one that arrived by value."""
+    module = sys.modules.get(cls.__module__)
+    return module is builtins or cls.__qualname__.partition(".")[0] in getattr(module, "__dict__", ())
 
 
 def _by_value(cls: Any, value: Any, arrays: list[pickle.PickleBuffer] | None, callback: Any) -> bytes:

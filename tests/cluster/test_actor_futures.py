@@ -87,6 +87,16 @@ def test_only_a_queued_call_can_be_cancelled(cluster, tmp_path, durable):
     assert log.items[20:] == [1, 3]
 
 
+def test_a_lone_durable_call_is_retried_when_its_actor_is_killed(cluster, fresh, tmp_path):
+    log, gate = cluster.actor(Log, name=fresh, durable=True), tmp_path / "gate"
+    warm(log)
+    running = log.add(1, gate)
+    entered(gate)
+    cluster.chaos.kill_sandbox(fresh)
+    gate.touch()
+    assert (running.result(20), log.items[20:]) == (1, [1])
+
+
 def test_a_method_that_turns_slow_delays_no_earlier_reply(cluster, fresh, tmp_path):
     log, gate = cluster.actor(Log, name=fresh), tmp_path / "gate"
     warm(log)

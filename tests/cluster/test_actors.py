@@ -62,6 +62,12 @@ class Counter:
     def os_pid(self):
         return os.getpid()
 
+    def divide(self, by):
+        if by == 0:
+            self.kills()
+        self.n += 1
+        return self.n
+
     def kills(self):
         os.kill(os.getpid(), signal.SIGKILL)
 
@@ -447,6 +453,15 @@ def test_a_call_that_always_kills_a_durable_actor_fails_alone(cluster, fresh, me
     with pytest.raises(errors.ProcessDied):
         killing.result()
     assert [call.result() for call in queued] == [2, 3]
+
+
+def test_a_quick_method_that_kills_a_durable_actor_does_not_fail_the_calls_before_it(cluster, fresh):
+    counter = cluster.actor(Counter, name=fresh, durable=True)
+    assert [counter.divide(1).result() for _ in range(20)] == [*range(1, 21)]
+    *before, killing, after = (counter.divide(by) for by in (1, 1, 1, 0, 1))
+    with pytest.raises(errors.ProcessDied):
+        killing.result()
+    assert [call.result() for call in (*before, after)] == [21, 22, 23, 24]
 
 
 def test_a_durable_actor_that_cannot_be_saved_is_not_created(cluster, fresh):

@@ -64,8 +64,8 @@ class ActorCalls(Protocol):
     ) -> Coroutine[Any, Any, MethodResult]:
         """Send a request to an actor; a method call is repeated only if it has an id."""
 
-    def submit_call(self, future: ActorFuture[Any], sandbox: str, request: Invoke) -> bool:
-        """Send a method call without an id on a faster path than `call_actor`; return False if there is none."""
+    def submit_call(self, future: ActorFuture[Any], sandbox: str, request: Invoke, id: str | None) -> bool:
+        """Send a method call on a faster path than `call_actor`; return False if there is none."""
 
     def command(self, sandbox: str, verb: str, argument: Any) -> Awaitable[Any]:
         """Send a command to an actor's sandbox, which handles it even while a method runs."""
@@ -98,7 +98,7 @@ class FromSandbox:
             return kernel.call(target, request, None, self.process.pid)
         return kernel.call_once(target, request, None, self.process.pid, request_id)
 
-    def submit_call(self, future: ActorFuture[Any], sandbox: str, request: Invoke) -> bool:
+    def submit_call(self, future: ActorFuture[Any], sandbox: str, request: Invoke, id: str | None) -> bool:
         """Return False: there is no faster path."""
         return False
 
@@ -266,14 +266,14 @@ class Actor:
             id, acknowledged = self._request_ids.take(future)
             future._request_id = id  # noqa: SLF001
             if type(request) is Invoke:
-                request = replace(request, acknowledged=acknowledged)
+                request = Invoke(request.method, request.arguments, request.ticket, acknowledged)
         way.in_flight[future] = self
         try:
             if futures or self._held.unsent:
                 prepare = partial(_without_futures, request, futures, way)
                 future._held = True  # noqa: SLF001
                 work = self._held.send(prepare, partial(self._send_held, future))
-            elif id is None and type(request) is Invoke and way.submit_call(future, self._sandbox, request):
+            elif type(request) is Invoke and way.submit_call(future, self._sandbox, request, id):
                 return
             else:
                 work = way.call_actor(self._sandbox, request, id)

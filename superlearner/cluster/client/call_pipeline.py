@@ -16,16 +16,16 @@ from superlearner.sandbox.protocol.statuses import OK
 
 
 class CallPipeline:
-    """Passes method calls without a request id from any thread to `transport`, in order."""
+    """Passes method calls from any thread to `transport`, in order."""
 
     def __init__(self, transport: ClusterTransport, loop: asyncio.AbstractEventLoop) -> None:
         self._transport, self._loop = transport, loop
         self._queue: deque[_Call] = deque()
         self._scheduled = False
 
-    def submit(self, future: ActorFuture[object], sandbox: str, body: Payload) -> None:
-        """Send a call, whose outcome completes `future`."""
-        self._queue.append(_Call(self._transport, future, sandbox, body))
+    def submit(self, future: ActorFuture[object], verb: str, sandbox: str, body: Payload) -> None:
+        """Send a ``call``, or a ``once`` call, which has a request id; its outcome completes `future`."""
+        self._queue.append(_Call(self._transport, future, verb, sandbox, body))
         if not self._scheduled:
             self._scheduled = True
             self._loop.call_soon_threadsafe(self._send_queued)
@@ -39,16 +39,17 @@ class CallPipeline:
 class _Call:
     """The `Waiter` of one call. Unless the first attempt succeeds, the transport's retry rules take over."""
 
-    __slots__ = ("_body", "_future", "_sandbox", "_ticket", "_transport")
+    __slots__ = ("_body", "_future", "_position", "_sandbox", "_transport", "_verb")
 
     def __init__(
-        self, transport: ClusterTransport, future: ActorFuture[object], sandbox: str, body: Payload
+        self, transport: ClusterTransport, future: ActorFuture[object], verb: str, sandbox: str, body: Payload
     ) -> None:
-        self._transport, self._future, self._sandbox, self._body = transport, future, sandbox, body
+        self._transport, self._future = transport, future
+        self._verb, self._sandbox, self._body = verb, sandbox, body
 
     def send(self) -> None:
-        self._ticket = self._transport.submit(self, "call", self._sandbox, PROCESS, self._body)
-        if self._ticket.place is None:
+        self._position = self._transport.submit(self, self._verb, self._sandbox, PROCESS, self._body)
+        if self._position.place is None:
             self._hand_over(None)
 
     def done(self) -> bool:
@@ -61,7 +62,7 @@ class _Call:
         if response[0] != OK:
             self._hand_over(response)
             return
-        self._ticket.finish()
+        self._position.finish()
         try:
             outcome = payload.loads(response[1], "the reply")
         except NotSerializable as error:
@@ -73,8 +74,18 @@ class _Call:
         self._hand_over(error)
 
     def _hand_over(self, attempt: Response | BaseException | None) -> None:
+        if self._future.cancelled():  # a retry would execute it
+            self._position.finish()
+            return
         work = self._transport.request(
-            "call", self._sandbox, PROCESS, self._body, timeout=None, ticket=self._ticket, attempt=attempt
+            self._verb,
+            self._sandbox,
+            PROCESS,
+            self._body,
+            timeout=None,
+            idempotent=self._verb == "once",
+            position=self._position,
+            attempt=attempt,
         )
         # The task may be cancelled before it begins.
-        self._future._run(work).add_done_callback(self._ticket.finish)  # noqa: SLF001 - not for its users
+        self._future._run(work).add_done_callback(self._position.finish)  # noqa: SLF001 - not for its users

@@ -23,14 +23,14 @@ class Lane:
     in_flight: int = 0
     place: Any = None
     #: Those that wait to be sent or resent, oldest first.
-    unsent: deque[Ticket] = field(default_factory=deque)
+    unsent: deque[Position] = field(default_factory=deque)
 
 
-class Ticket:
+class Position:
     """The position of one request among those to its sandbox; `finish` must be called.
 
     >>> lanes = {}
-    >>> first, second = Ticket(lanes, "shop"), Ticket(lanes, "shop")
+    >>> first, second = Position(lanes, "shop"), Position(lanes, "shop")
     >>> first.take("alpha"), second.take("beta")
     (True, False)
     >>> second.queue(); first.queue()  # alpha has rejected it
@@ -64,8 +64,8 @@ class Ticket:
             self._queued = False
             lane.unsent.popleft()
             # All at once, so that they share a batch; their tasks resume in this order.
-            for ticket in lane.unsent:
-                if not ticket._wake():  # noqa: SLF001 - of the same class
+            for position in lane.unsent:
+                if not position._wake():  # noqa: SLF001 - of the same class
                     break
         return True
 
@@ -73,7 +73,7 @@ class Ticket:
         """Hold later requests back until this one is sent or resent."""
         if not self._queued:
             self._queued = True
-            insort(self._lane.unsent, self, key=lambda ticket: ticket._number)  # noqa: SLF001
+            insort(self._lane.unsent, self, key=lambda position: position._number)  # noqa: SLF001
             self._land()
 
     async def wait(self) -> None:

@@ -320,11 +320,14 @@ class Session:
         )
         return send() if request_id is None else self._in_turn(sandbox, send)
 
-    def submit_call(self, future: ActorFuture[Any], sandbox: str, request: Invoke) -> bool:
-        """Send a method call without an id through the pipeline; return False if there is none."""
+    def submit_call(self, future: ActorFuture[Any], sandbox: str, request: Invoke, id: str | None) -> bool:
+        """Send a method call through the pipeline; return False if there is none, or the call must wait its turn."""
         if self._pipeline is None or self._closed or self._runner.forked:
             return False
-        self._pipeline.submit(future, sandbox, validation.serialized_message(request))
+        if id is not None and len(self.in_flight) > 1:  # see `_in_turn`
+            return False
+        verb, message = ("call", request) if id is None else ("once", (None, id, request))
+        self._pipeline.submit(future, verb, sandbox, validation.serialized_message(message))
         return True
 
     async def command(self, sandbox: str, verb: str, argument: Any) -> Any:

@@ -20,7 +20,7 @@ from superlearner.cluster.client.event_handlers import EventHandler, EventHandle
 from superlearner.cluster.client.long_waits import LongWaits
 from superlearner.cluster.client.offers import OfferHandler, OfferHandlers
 from superlearner.cluster.client.routes import NodeRoutes
-from superlearner.cluster.client.send_order import Lane, Ticket
+from superlearner.cluster.client.send_order import Lane, Position
 from superlearner.cluster.wire.addresses import EXEMPT, can_break
 from superlearner.cluster.wire.channel import (
     CHANNEL_OP,
@@ -446,15 +446,15 @@ class ClusterTransport:
 
     # -- Sandboxes -------------------------------------------------------------------------------------
 
-    def submit(self, waiter: Waiter, verb: str, sandbox: str, target: Any, body: Payload) -> Ticket:
-        """Send a request once, without a timeout, if that is possible now; if not, its ticket has no place."""
-        ticket, place = Ticket(self._lanes, sandbox), self._instance_addresses.get(sandbox)
+    def submit(self, waiter: Waiter, verb: str, sandbox: str, target: Any, body: Payload) -> Position:
+        """Send a request once, without a timeout, if that is possible now; if not, its position has no `place`."""
+        position, place = Position(self._lanes, sandbox), self._instance_addresses.get(sandbox)
         channel = None if place is None else self._nodes.ready(place.address)
-        if place is not None and isinstance(channel, Channel) and ticket.take(place):
+        if place is not None and isinstance(channel, Channel) and position.take(place):
             channel.submit(waiter, verb, sandbox, place.epoch, target, body, None)
         else:
-            ticket.queue()
-        return ticket
+            position.queue()
+        return position
 
     async def request(
         self,
@@ -465,12 +465,12 @@ class ClusterTransport:
         *,
         timeout: float | None,
         idempotent: bool = False,
-        ticket: Ticket | None = None,
+        position: Position | None = None,
         attempt: Response | BaseException | None = None,
     ) -> Any:
         """Send a request to a sandbox at its current address, and return the response.
 
-        Requests to one sandbox arrive in order. To continue one from `submit`, pass its `ticket`, and the outcome of
+        Requests to one sandbox arrive in order. To continue one from `submit`, pass its `position`, and the outcome of
         its `attempt` if it was sent.
 
         Raises
@@ -485,7 +485,7 @@ class ClusterTransport:
         deadline = None if timeout is None else asyncio.get_running_loop().time() + timeout
         stale: InstanceAddress | None = None
         first, doubt, deaths = attempt is None, False, 0
-        ticket = ticket or Ticket(self._lanes, sandbox)
+        position = position or Position(self._lanes, sandbox)
         try:
             while True:
                 # Fast path: address and channel are known, so only the response is awaited.
@@ -493,11 +493,11 @@ class ClusterTransport:
                 channel = None if place is None else self._nodes.ready(place.address)
                 try:
                     if attempt is not None:
-                        place, response, attempt = ticket.place, attempt, None
+                        place, response, attempt = position.place, attempt, None
                         if isinstance(response, BaseException):
                             raise response
                         status, answer = response
-                    elif first and place is not None and channel is not None and ticket.take(place):
+                    elif first and place is not None and channel is not None and position.take(place):
                         first = False
                         status, answer = await channel.request(
                             verb, sandbox, place.epoch, target, body, timeout, limit=timeout
@@ -506,7 +506,7 @@ class ClusterTransport:
                         first = False
                         async with asyncio.timeout_at(deadline):
                             patience = None if timeout is None else 0.8 * timeout
-                            place, channel = await self._connect_in_turn(ticket, sandbox, stale, patience)
+                            place, channel = await self._connect_in_turn(position, sandbox, stale, patience)
                         status, answer = await channel.request(
                             verb, sandbox, place.epoch, target, body, timeout, deadline=deadline
                         )
@@ -542,19 +542,19 @@ class ClusterTransport:
                 raise doubted(error, _named(sandbox, target)) from error
             raise
         finally:
-            ticket.finish()
+            position.finish()
 
     async def _connect_in_turn(
-        self, ticket: Ticket, sandbox: str, stale: InstanceAddress | None, patience: float | None
+        self, position: Position, sandbox: str, stale: InstanceAddress | None, patience: float | None
     ) -> tuple[InstanceAddress, NodeChannel]:
         """Connect as `connect_to_sandbox` does, and wait until the request would overtake no earlier one."""
-        ticket.queue()
+        position.queue()
         cluster = self.cluster_id
         place, channel = await self.connect_to_sandbox(sandbox, stale, patience)
-        while not ticket.take(place):
+        while not position.take(place):
             if self._instance_addresses.get(sandbox) == place:
                 with self._long_waits.watch(sandbox):
-                    await ticket.wait()
+                    await position.wait()
             if self.cluster_id != cluster:
                 raise cluster_replaced(sandbox)
             if self._instance_addresses.get(sandbox) != place:

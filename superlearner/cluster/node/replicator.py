@@ -64,7 +64,8 @@ class Replicator:
             for node, address in self._peers.silent.choose(reachable, needed=writer is None or not written)
         ]
         try:
-            await asyncio.sleep(0)  # lets the requests be sent, so that peers work while the file is written
+            if asked:  # let the requests be sent, so that peers work while the file is written
+                await asyncio.sleep(0)
             if writer is None:
                 copies = Copies()
             else:

@@ -22,6 +22,7 @@ from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.durability.conditional_writes import Head, Requests, Tagged
 from superlearner.core.durability.retention import Version
 from superlearner.errors import StaleEpoch
+from superlearner.sandbox.protocol.frames import packed
 from superlearner.sandbox.state_files import FILED, StateFolder
 
 T = TypeVar("T")
@@ -40,7 +41,7 @@ def read_head(bucket: Bucket, folder: str) -> Head | None:
 
 
 def _pack(head: Head) -> bytes:
-    return sealed(msgpack.packb([head.epoch, [version.plain() for version in head.versions], head.lost]))
+    return sealed(packed([head.epoch, [version.plain() for version in head.versions], head.lost]))
 
 
 def _unpack(data: bytes) -> Head | None:

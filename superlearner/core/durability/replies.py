@@ -41,9 +41,13 @@ class GroupCommit:
         self._due = False
         self._under_way = False
 
+    def idle(self) -> bool:
+        """Return whether the outcome of every answer so far is known."""
+        return not (self._due or self._under_way)
+
     def answered(self) -> bool:
         """Note an answer that waits; tell whether a checkpoint is to be taken now."""
-        now = not (self._due or self._under_way)
+        now = self.idle()
         self._due = True
         return now
 

@@ -36,6 +36,8 @@ class CheckpointedResponses:
         self._loop = loop
         self._write, self._save = write, save
         self._commit = GroupCommit()
+        #: Returns whether the instance has confirmed all responses so far.
+        self.all_confirmed = self._commit.idle
         #: Callbacks that wait for the next checkpoint, and for the one that is being stored.
         self._after_next: list[Callable[[], None]] = []
         self._after_current: list[Callable[[], None]] = []

@@ -96,6 +96,8 @@ class OnceCalls:
     def __init__(self, memory: RequestMemory, encode: Encode) -> None:
         _hosts[id(asyncio.get_running_loop())] = self
         self.memory = memory
+        #: Returns whether the sandbox is durable, and its instance has confirmed all responses so far.
+        self.all_confirmed: Callable[[], bool] = lambda: False
         self._encode = encode
         self._waiting: dict[str, list[asyncio.Future[Response]]] = {}
         #: Replies sent by handlers that are still running: they are recorded when the new state is there.

@@ -411,6 +411,7 @@ class Host:
             self._checkpointed = CheckpointedResponses(self._loop, self.write, self._checkpointer.save_soon)
             write_durable, kernel.on_reset = self._checkpointed.write, report_reset
             kernel.save_then = self._checkpointed.save_then
+            once_calls.all_confirmed = self._checkpointed.all_confirmed
         self._commands = CommandRunner(self._rt, once_calls.memory, encoder, self.write, write_durable)
         self._calls = CallDispatcher(
             kernel,

@@ -17,6 +17,7 @@ from typing import Any
 
 from superlearner.otp._process import CALL, Process, Sender
 from superlearner.sandbox.host.batched_calls import MAX_BATCH, BatchedCall
+from superlearner.sandbox.host.deduplication import OnceSender
 
 #: Seconds within which a method is quick, and for which the event loop blocks at most.
 _QUICK, _BLOCK = 0.0002, 0.002
@@ -87,10 +88,14 @@ class QuickCalls:
         return any(request is started for started in self._requests[: self._started])
 
     def _is_quick(self, request: Any, sender: Sender) -> bool:
-        # Not durable calls: if one kills the process, the node must know which. Nor an actor's calls to itself.
+        if self._method_of(request) not in self._quick:
+            return False
+        if type(sender) is OnceSender:
+            # If a durable call kills the process, the node must know which: so no earlier response may be unsent.
+            return not self._process.mailbox and sender.calls is not None and sender.calls.all_confirmed()
+        # Not an actor's calls to itself.
         kind = type(sender)
-        plain = kind is BatchedCall or (kind is Sender and sender.pid != self._process.kernel.outside)
-        return plain and self._method_of(request) in self._quick
+        return kind is BatchedCall or (kind is Sender and sender.pid != self._process.kernel.outside)
 
     def _start(self, request: Any) -> None:
         self._requests, self._started, self._stop = [request], 0, False
