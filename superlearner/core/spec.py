@@ -185,7 +185,8 @@ class Checkpoint:
     every: float | None = 1.0
     #: Messages between checkpoints. None: no count-based checkpoints.
     messages: int | None = None
-    #: The number of replicas on other nodes, in addition to the one on the sandbox's own node.
+    #: The number of replicas on other nodes, in addition to the one on the sandbox's own node. With
+    #: ``durability="reply"`` and state in an object store, that store takes their place.
     copies: int = 2
     #: The number of versions that each node keeps, so that a bad one has a fallback.
     keep: int = 3

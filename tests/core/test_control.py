@@ -113,6 +113,13 @@ def test_what_has_changed_is_named_once():
     assert sim.state.take_changes() == (set(), set(), set())
 
 
+@pytest.mark.parametrize(("durability", "peers"), [("interval", 2), ("reply", 0)])
+def test_an_object_store_replaces_the_replicas_of_a_durable_sandbox(durability, peers):
+    policy = ControlPolicy(object_store=True)
+    sim = running("alpha", "beta", "gamma", policy=policy, checkpoint=Checkpoint(durability=durability))
+    assert len(sim.state.heirs("shop")) == peers
+
+
 def test_a_start_carries_epoch_sources_peers_and_serials():
     sim = cluster("alpha", "beta")
     sim.create("shop", node="beta")

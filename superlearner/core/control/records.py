@@ -147,6 +147,15 @@ class ControlPolicy:
     tombstones: int = 100_000
     #: The number of events kept for `ControlState.story`.
     story: int = 1_000
+    #: Whether checkpoints are kept in an object store.
+    object_store: bool = False
+
+    def copies(self, spec: SandboxSpec) -> int:
+        """Return how many other nodes hold replicas of a sandbox's checkpoints.
+
+        A durable reply waits for the object store in any case, so replicas would delay it and add no safety.
+        """
+        return 0 if self.object_store and spec.checkpoint.durability == "reply" else spec.checkpoint.copies
 
 
 class Waiter(NamedTuple):

@@ -96,7 +96,7 @@ class Registry:
 
     def mark_short(self, work: Work) -> None:
         """Index a sandbox by whether it has fewer peers than it should have."""
-        if work.phase in OWNED and len(work.peers) < work.record.spec.checkpoint.copies:
+        if work.phase in OWNED and len(work.peers) < self.policy.copies(work.record.spec):
             self.short[work.id] = None
         else:
             self.short.pop(work.id, None)

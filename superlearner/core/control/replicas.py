@@ -84,7 +84,7 @@ class Copies:
 
     def choose_peers(self, work: Work, node: str | None, keep: tuple[str, ...] = ()) -> tuple[str, ...]:
         """Return the peers for a sandbox on `node`: the living ones of `keep`, then others."""
-        copies = work.record.spec.checkpoint.copies
+        copies = self._registry.policy.copies(work.record.spec)
         kept = tuple(peer for peer in keep if peer in self._nodes.records and peer != node)[:copies]
         if len(kept) == copies:
             return kept

@@ -93,7 +93,7 @@ def _check_indexes(registry: Registry, nodes: Nodes, copies: Copies) -> Iterator
         if gone := {node for node, _key in found} - set(nodes.records):
             yield None, f"The index {name} names nodes that are not there: {sorted(gone)}."
     ranking = Ranking(node.load for node in nodes.records.values())
-    short = {w.id for w in works if w.phase in OWNED and len(w.peers) < w.record.spec.checkpoint.copies}
+    short = {w.id for w in works if w.phase in OWNED and len(w.peers) < registry.policy.copies(w.record.spec)}
     rows: dict[str, tuple[Any, Any]] = {
         "short": (set(registry.short), short),
         "count of starts": ({registry.starting}, {sum(w.phase == "starting" for w in works)}),
