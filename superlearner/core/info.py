@@ -139,7 +139,8 @@ class LeaseInfo:
 
     #: When the node last joined or renewed the lease: Unix time in seconds.
     heard_at: float
-    #: When it is certain to have expired, unless a heartbeat renews it: Unix time in seconds.
+    #: When it is certain to have expired, unless a heartbeat renews it: Unix time in seconds. It equals `heard_at`
+    #: while no lease can be granted, because the scheduler cannot write to its object store.
     ends_at: float
     #: Whether the node has sent no heartbeat for half of the lease.
     suspected: bool = False

@@ -233,3 +233,17 @@ def test_what_a_sample_has_brought_comes_with_the_next_event_too():
         return [len(injected.faults), measured.faults, joined.faults]
 
     assert asyncio.run(told()) == [1, (), ()]
+
+
+def test_an_event_reverts_what_only_a_sample_had_brought():
+    async def statuses() -> list[str]:
+        plane = Plane()
+        plane.create("shop")
+        publisher = plane.snapshots
+        publisher.set_store_expired(expired=True)
+        measured = publisher.measure("alpha", {"at": 2.0})
+        publisher.set_store_expired(expired=False)
+        recorded = publisher.take_changes([Event("alert_resolved", 100)])
+        return [rows.sandboxes["shop"].status for rows in (measured, recorded)]
+
+    assert asyncio.run(statuses()) == ["suspended", "running"]

@@ -185,6 +185,30 @@ def test_an_outage_gives_not_durable_and_an_alert_and_credentials_stay_private(d
     assert not any(secret in repr(shown) for secret in (KEY, SECRET))
 
 
+def test_a_long_outage_suspends_sandboxes_and_they_resume_with_their_memory(dask, url, s3_endpoint):
+    with (
+        Proxy(s3_endpoint) as proxy,
+        sl.connect(dask().address, state_dir=url, storage_options=options(proxy.endpoint)) as cluster,
+    ):
+        actor, sandbox = cluster.actor(ledger(), name="ledger", durable=True), cluster.sandbox("ledger")
+        actor.add("before").result()
+        before = sandbox.info()
+        assert before.checkpoint.nodes == (before.node,)  # the bucket is its replica
+        proxy.fault = lambda *_: 503
+        wait_until(lambda: sandbox.info().status == "suspended")
+        assert all(node.lease.ends_at <= time.time() for node in cluster.nodes())
+        assert "object store" in sandbox.info().reason
+        waiting = actor.add("during")
+        with pytest.raises(TimeoutError, match="cannot write to its object store"):
+            waiting.result(1)
+        proxy.fail()
+        waiting.result(scaled(30))
+        after = sandbox.info()
+        assert (after.status, after.reason, after.pid) == ("running", None, before.pid)
+        assert all(node.lease.ends_at > node.lease.heard_at for node in cluster.nodes())
+        assert actor.read().result()[0] == ["before", "during"]
+
+
 def test_the_preload_refuses_a_store_that_ignores_conditions(dask, url, s3_endpoint):
     with Proxy(s3_endpoint) as proxy:
         proxy.fault = lambda *_: "ignore conditions"

@@ -112,7 +112,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         elif self._directory is not None:
             self._directory.lock()
         lease, partition = setting.get("lease"), setting.get("partition")
-        self.begin(ControlPolicy(lease=lease, partition=partition))
+        self.begin(ControlPolicy(lease=lease, partition=partition, object_store=self._store is not None))
         if (store := self._store) is not None:
             self.grants.grant_until = lambda: store.owned_until
             store.on_failure = self._on_store_failure
@@ -183,10 +183,11 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         self.use_directory(store)
 
     def _on_store_failure(self) -> None:
-        """Raise or resolve the store's alert; called in the store's thread."""
+        """Publish that the store has failed or recovered; called in the store's thread."""
 
         def judge() -> None:
-            if not self._stopping:
+            if not self._stopping and self._store is not None:
+                self.snapshots.set_store_expired(expired=self._store.expired)
                 self.alert_monitor.judge()
 
         if not self._stopping:

@@ -14,7 +14,7 @@ from superlearner.core.health.alerts import Alert
 from superlearner.core.health.scores import ClusterScore
 from superlearner.core.health.thresholds import Thresholds
 from superlearner.core.history import Event
-from superlearner.core.info import CheckpointInfo, NodeInfo, NodeStatus, SandboxInfo
+from superlearner.core.info import CheckpointInfo, LeaseInfo, NodeInfo, NodeStatus, SandboxInfo
 from superlearner.core.link_faults import FaultRecord, frozen
 from superlearner.core.snapshot import trees
 from superlearner.core.snapshot.cluster import ClusterSnapshot
@@ -70,6 +70,15 @@ class SnapshotPublisher:
         self._trees: dict[str, TreeRows] = {}
         self._quiet_trees: set[str] = set()
         self._until_full = 0
+        #: When the scheduler's ownership of its object store expired, and with it all leases; None while it has not.
+        self._expired_at: float | None = None
+
+    def set_store_expired(self, *, expired: bool) -> None:
+        """Show all leases as expired and all running sandboxes as suspended, or stop doing so."""
+        if expired != (self._expired_at is not None):
+            self._expired_at = self._plane.now() if expired else None
+            self._nodes |= self._plane.state.nodes.keys()
+            self._sandboxes |= self._plane.state.sandboxes.keys()
 
     # -- With events -----------------------------------------------------------------------------------
 
@@ -88,7 +97,7 @@ class SnapshotPublisher:
         if self._until_full and all(event.kind in _FREQUENT for event in events):
             self.snapshot = replace(self.snapshot, seq=seq)
             return Rows(self._plane.now())
-        # Also what a sample has brought meanwhile: no journal has that.
+        # Also what a sample has brought meanwhile, as no journal has that; and what has changed back since then.
         rows = replace(self._changes(self._recorded), trees=self._tree_rows())
         self._nodes.clear()
         self._sandboxes.clear()
@@ -135,28 +144,33 @@ class SnapshotPublisher:
 
     # -- Rows ------------------------------------------------------------------------------------------
 
-    def _changes(self, before: ClusterSnapshot | None = None) -> Rows:
-        """Return the rows that differ from a snapshot, else from the newest, without trees and measurements."""
-        state, before = self._plane.state, before or self.snapshot
+    def _changes(self, *earlier: ClusterSnapshot) -> Rows:
+        """Return the rows that differ from the newest snapshot or an `earlier` one, without trees and measurements."""
+        state, known = self._plane.state, (self.snapshot, *earlier)
         nodes, sandboxes, groups = state.take_changes()
         self._nodes |= nodes
-        if self.faults != before.faults:
-            self._nodes |= {name for name in state.nodes if frozen(name, (*before.faults, *self.faults))}
+        for before in known:
+            if self.faults != before.faults:
+                self._nodes |= {name for name in state.nodes if frozen(name, (*before.faults, *self.faults))}
         self._sandboxes |= sandboxes
         self._groups |= groups
-        reachable, known = state.reach
+        reachable, members = state.reach
         cluster = replace(
-            self._run, address=plain_address(self._plane.address), reachable=reachable, known=known
+            self._run, address=plain_address(self._plane.address), reachable=reachable, known=members
         )
         return Rows(
             at=self._plane.now(),
-            cluster=None if cluster == before.cluster else cluster,
-            nodes=_changed(before.node_rows, {name: self._node(name) for name in self._nodes}),
-            sandboxes=_changed(before.sandbox_rows, {id: self._sandbox(id) for id in self._sandboxes}),
-            groups=_changed(before.group_rows, {id: state.group(id) for id in self._groups}),
-            faults=None if self.faults == before.faults else self.faults,
-            alerts=None if self.alerts == before.alerts else self.alerts,
-            health=None if self.health == before.health else self.health,
+            cluster=None if all(cluster == one.cluster for one in known) else cluster,
+            nodes=_changed(
+                [one.node_rows for one in known], {name: self._node(name) for name in self._nodes}
+            ),
+            sandboxes=_changed(
+                [one.sandbox_rows for one in known], {id: self._sandbox(id) for id in self._sandboxes}
+            ),
+            groups=_changed([one.group_rows for one in known], {id: state.group(id) for id in self._groups}),
+            faults=None if all(self.faults == one.faults for one in known) else self.faults,
+            alerts=None if all(self.alerts == one.alerts for one in known) else self.alerts,
+            health=None if all(self.health == one.health for one in known) else self.health,
         )
 
     def _tree_rows(self) -> dict[str, TreeRows | None]:
@@ -180,7 +194,11 @@ class SnapshotPublisher:
         status: NodeStatus = "down"
         if record is not None:
             status = "draining" if record.load.draining else "suspected" if record.suspected else "up"
-        silent = record is not None and (record.suspected or frozen(name, self.faults))
+        lease = None  # while it is renewed, it would change all the time
+        if record is not None and (record.suspected or frozen(name, self.faults)):
+            lease = self._plane.state.lease_of(name)
+        elif record is not None and self._expired_at is not None:
+            lease = LeaseInfo(self._expired_at, self._expired_at)
         return NodeInfo(
             name=name,
             address=facts["address"],
@@ -189,8 +207,7 @@ class SnapshotPublisher:
             health="critical" if record is None else "healthy",
             memory_limit=facts["memory"],
             labels=facts["labels"],
-            # While it asks for its lease again and again, that would change all the time.
-            lease=self._plane.state.lease_of(name) if record and silent else None,
+            lease=lease,
             reason=facts.get("reason") if record is None else None,
             joined_at=facts["joined_at"],
         )
@@ -207,11 +224,13 @@ class SnapshotPublisher:
             move=state.move_of(record.id),
             unsaved=self.unsaved.of(record.id),
         )
+        if self._expired_at is not None and info.status == "running":
+            info = replace(info, status="suspended", reason="the scheduler cannot write to its object store")
         return info if info.checkpoint is not None else replace(info, checkpoint=self._plane.left(record.id))
 
 
 def _changed(
-    before: Mapping[str, object], rows: Mapping[str, T] | Mapping[str, T | None]
+    known: Sequence[Mapping[str, object]], rows: Mapping[str, T] | Mapping[str, T | None]
 ) -> dict[str, T | None]:
-    """Return those of the rows that differ from the ones before."""
-    return {key: row for key, row in rows.items() if before.get(key) != row}
+    """Return those of the rows that differ from a known version."""
+    return {key: row for key, row in rows.items() if any(before.get(key) != row for before in known)}

@@ -170,7 +170,7 @@ def of_store(url: str, failure: str | None, *, expired: bool = False) -> list[Co
         else "No sandbox starts, and all will be suspended if its ownership of the store expires"
     )
     summary = (
-        f"The scheduler cannot write to {url}: {failure}. {effect}. Stored checkpoints are safe, but a destroy, stop "
+        f"The scheduler cannot write to {url}: {failure}. {effect}. Stored checkpoints are safe, but a destroy "
         "or reload made during the outage is undone if the scheduler exits before it can write again."
     )
     return [Condition(Subject("unsaved_state", resource="store"), "critical", summary)]

@@ -159,9 +159,13 @@ def lease(held: LeaseInfo | None, tz: tzinfo | None = None) -> str:
     >>> from datetime import UTC
     >>> lease(LeaseInfo(0.0, 3.1)), lease(LeaseInfo(0.0, 43_384.12, suspected=True), UTC), lease(None)
     ('held', 'expires 12:03:04.120', '–')
+    >>> lease(LeaseInfo(5.0, 5.0))
+    'expired'
     """
     if held is None:
         return fmt.UNKNOWN
+    if held.ends_at <= held.heard_at:
+        return "expired"
     return f"expires {fmt.clock(held.ends_at, tz)}" if held.suspected else "held"
 
 
