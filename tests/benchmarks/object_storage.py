@@ -26,13 +26,11 @@ class Counter:
         self.count += 1
 
 
-def milliseconds(work, times=200):
-    seen = []
+def milliseconds(work, times):
     for _ in range(times):
         began = time.perf_counter()
         work()
-        seen.append(1e3 * (time.perf_counter() - began))
-    return statistics.median(seen)
+        yield 1e3 * (time.perf_counter() - began)
 
 
 def durable_calls() -> Iterator[dict[str, float]]:
@@ -53,11 +51,14 @@ def durable_calls() -> Iterator[dict[str, float]]:
         store = S3Store(BUCKET, endpoint=endpoint, client_options={"allow_http": True}, **keys)
         counter = cluster.actor(Counter, name="counter", durable=True)
         for _ in range(5):
+            calls, puts = [], []
+            # Alternating blocks: both see the same machine load, and the PUTs still run back to back with warm caches.
+            for _ in range(10):
+                calls += milliseconds(lambda: counter.add().result(), 40)
+                puts += milliseconds(lambda: store.put("bare", bytes(1000)), 40)
+            bursts = milliseconds(lambda: [f.result() for f in [counter.add() for _ in range(500)]], 5)
             yield {
-                "call": milliseconds(lambda: counter.add().result()),
-                "in flight": milliseconds(
-                    lambda: [f.result() for f in [counter.add() for _ in range(500)]], 5
-                )
-                / 500,
-                "put": milliseconds(lambda: store.put("bare", bytes(1000))),
+                "call": statistics.median(calls),
+                "in flight": statistics.median(bursts) / 500,
+                "put": statistics.median(puts),
             }
