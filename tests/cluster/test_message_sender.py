@@ -9,7 +9,7 @@ import pytest
 from cluster_kit import run
 
 from superlearner.cluster.client.transport import InstanceAddress
-from superlearner.cluster.node.message_receiver import MessageReceiver
+from superlearner.cluster.node.message_receiver import FENCED, MessageReceiver
 from superlearner.cluster.node.message_router import MAX_SENDERS, MessageRouter, OutgoingMessages
 from superlearner.cluster.node.message_sender import (
     HIGH_WATER,
@@ -21,6 +21,7 @@ from superlearner.cluster.node.message_sender import (
 from superlearner.cluster.wire.channel import ChannelClosed
 from superlearner.errors import NoSandbox
 from superlearner.sandbox.pickling.payload import loads
+from superlearner.sandbox.protocol.statuses import process_died
 
 
 class Box:
@@ -248,6 +249,85 @@ async def _with_ids(world, why):
 @pytest.mark.parametrize("why", ["the connection is lost", "its OS process died", "its lease ran out"])
 def test_a_call_with_an_id_is_sent_again(why):
     _with_ids(why=why)
+
+
+@in_a_world
+async def _retried_during_a_move(world, code):
+    world.send("once", "first", number=1)
+    await world.settle()
+    world.box.answer_all(2, [code, False, "it has failed"])
+    world.move()
+    world.send("once", "second", number=2)  # it is refused, and the retry of the first call follows it
+    await world.settle()
+    assert sorted(body for _, body in world.box.got) == ["first", "second"]
+    world.box.answer_all()
+    await world.settle()
+    assert world.answers == {1: [0, b"done"], 2: [0, b"done"]}
+    assert world.sender.idle
+
+
+@pytest.mark.parametrize("code", ["process_died", "no_connection"])
+def test_no_call_is_lost_when_a_retry_and_a_refusal_cross(code):
+    _retried_during_a_move(code=code)
+
+
+@in_a_world
+async def _refused_late(world):
+    world.send("ask", "first", number=1)
+    await world.settle()
+    world.move()
+    world.send("ask", "second", number=2)
+    await world.settle()
+    world.box.quiet = True
+    world.send("ask", "third", number=3)
+    await asyncio.sleep(0)
+    await asyncio.sleep(0)
+    world.box.quiet = False
+    world.old.answer_all(2, ["stale_epoch", True, "fenced"])
+    await world.settle()
+    world.box.answer_all()
+    await world.settle()
+    assert world.answers == {number: [0, b"done"] for number in (1, 2, 3)}
+
+
+def test_a_request_that_is_refused_after_later_ones_is_sent_again():
+    _refused_late()
+
+
+@in_a_world
+async def _retried_at_random(world, seed):
+    chance, boxes, sent = random.Random(seed), [world.box], []
+    for number in range(1, 200):
+        match chance.randrange(10):
+            case 0:
+                world.move()
+                boxes.append(world.box)
+            case 1:
+                chance.choice(boxes[-2:]).answer_all(2, process_died("killed", "counter", bystander=True))
+            case 2:
+                chance.choice(boxes[-2:]).answer_all(2, FENCED)
+            case 3 if chance.random() < 0.3:
+                world.route.cut()
+            case 3 | 4 | 5:
+                await asyncio.sleep(0)
+            case 6:
+                world.send("cast", b"", target=number)
+            case _:
+                sent.append(number)
+                world.send("once", b"", number, target=number)
+    await world.settle()
+    for box in boxes:
+        box.answer_all()
+    await world.settle()
+    assert world.answers == {number: [0, b"done"] for number in sent}
+    casts = [number for box in boxes for number in box.order if number not in sent]
+    assert casts == sorted(set(casts))
+    assert world.sender.idle
+
+
+@pytest.mark.parametrize("seed", range(50))
+def test_every_call_with_an_id_gets_its_reply_once_the_faults_end(seed):
+    _retried_at_random(seed=seed)
 
 
 @in_a_world

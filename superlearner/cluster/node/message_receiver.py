@@ -110,8 +110,9 @@ class MessageReceiver:
         return generation <= self._refused.get(stream, 0)
 
     def _refuse(self, stream: int, generation: int, seq: int) -> None:
-        if not self._is_over(stream, generation):
-            self._refused[stream] = generation
+        # A request of an earlier generation may be refused late, after it has waited for the host.
+        if generation != (latest := self._refused.get(stream, 0)):
+            self._refused[stream] = max(generation, latest)
             self._push(("refused", stream, generation, seq))
 
     def _tell_accepted(self) -> None:
@@ -125,13 +126,13 @@ class MessageReceiver:
         seq, status, body = answer
         self._open.pop((stream, seq), None)
         self._watches.pop((stream, seq), None)
+        if status == REFUSED and Refusal.of(body).code == StaleEpoch.code:
+            self._refuse(stream, generation, seq)
+            return
         if not self._may_answer():
             if self._defer(functools.partial(self._answer, instance, source, stream, generation, answer)):
                 return
             status, body = REFUSED, FENCED
-        if status == REFUSED and Refusal.of(body).code == StaleEpoch.code:
-            self._refuse(stream, generation, seq)
-            return
         # A reply, or the end of a monitored process, must not overtake earlier messages of the same process.
         respond = functools.partial(self._push, ("answer", stream, seq, status, body))
         if instance.outgoing is None:

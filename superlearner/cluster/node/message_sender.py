@@ -5,7 +5,7 @@ elsewhere) or is lost.
 
 - A refused message certainly had no effect. The receiver also refuses all later messages of the same *generation*,
   which is a counter of the sender's attachments to an address. The sender takes them back and sends them again, in
-  order, to the new address.
+  order, to the new address. So within a generation, messages must be sent in the order of their sequence numbers.
 - A message sent on a connection that broke may have had an effect. A call fails with `NoConnection`; a message
   without response is not tracked further. Neither is sent again.
 - A call with a request id takes effect once, however often it arrives, so it is sent again, even after the OS
@@ -53,7 +53,18 @@ Locate = Callable[[str, InstanceAddress | None, float | None], Awaitable[tuple[I
 class Message:
     """One message to another sandbox."""
 
-    __slots__ = ("body", "deadline", "deaths", "may_have_run", "number", "route", "seq", "target", "verb")
+    __slots__ = (
+        "body",
+        "deadline",
+        "deaths",
+        "generation",
+        "may_have_run",
+        "number",
+        "route",
+        "seq",
+        "target",
+        "verb",
+    )
 
     def __init__(self, verb: str, number: int, target: Any, body: bytes, deadline: float | None) -> None:
         self.verb = verb
@@ -64,8 +75,9 @@ class Message:
         self.deadline = deadline
         #: Its sequence number in the sender.
         self.seq = 0
-        #: The channel on which it was sent.
+        #: The channel on which it was sent, and the generation.
         self.route: PeerChannel | None = None
+        self.generation = 0
         #: Whether an earlier attempt may have had an effect, so that no later refusal is definite.
         self.may_have_run = False
         #: How often the OS process has died during this request.
@@ -241,7 +253,7 @@ class MessageSender:
                 self._stale = None
                 self._generation += 1
                 queue, self._queue = self._queue, {}
-                for message in queue.values():
+                for _, message in sorted(queue.items()):
                     if self._channel is None:
                         self._queue[message.seq] = message
                     else:
@@ -281,7 +293,7 @@ class MessageSender:
             else:
                 self._wait(message)
             return
-        message.route = self._channel
+        message.route, message.generation = self._channel, self._generation
         if message.number:
             self._sent[message.seq] = message
         else:
@@ -303,17 +315,18 @@ class MessageSender:
         ended = outcome(status, body)
         message.may_have_run = message.may_have_run or leaves_doubt(ended)
         message.deaths += ended == "died"
-        match decide(ended, idempotent=True, deaths=message.deaths):
-            case "again" if self._channel is not None:
-                self._send(message)
-            case "again":
-                self._wait(message)
-            case "elsewhere":
-                self._channel, self._stale = None, self._place
-                self._wait(message)
-            case _:
-                return False
+        if decide(ended, idempotent=True, deaths=message.deaths) not in ("again", "elsewhere"):
+            return False
+        self._retry(message)
         return True
+
+    def _retry(self, message: Message) -> None:
+        """Send a message again. An open channel is used even if its node is fenced, since that refuses it in order."""
+        if self._channel is None:
+            self._wait(message)
+        else:
+            message.seq = next(self._seqs)
+            self._send(message)
 
     def accepted(self, seq: int) -> None:
         """Handle the confirmation that all casts and sends up to `seq` have arrived."""
@@ -323,15 +336,21 @@ class MessageSender:
         self._end_if_done()
 
     def refused(self, generation: int, seq: int) -> None:
-        """Take back a message that was sent to an old address, and all later ones."""
-        if generation != self._generation or self._channel is None:
-            return
-        back = [m for m in (*self._posts, *self._sent.values()) if m.seq >= seq]
-        self._posts = deque(m for m in self._posts if m.seq < seq)
-        self._channel, self._stale = None, self._place
+        """Take back a message that was sent to an old address, and all later ones of its generation.
+
+        That may be an earlier generation: a request that has waited for its host is refused late.
+        """
+
+        def is_refused(message: Message) -> bool:
+            return message.generation == generation and message.seq >= seq
+
+        back = list(filter(is_refused, (*self._posts, *self._sent.values())))
+        self._posts = deque(itertools.filterfalse(is_refused, self._posts))
+        if generation == self._generation and self._channel is not None:
+            self._channel, self._stale = None, self._place
         for message in sorted(back, key=lambda m: m.seq):
             self._sent.pop(message.seq, None)
-            self._wait(message)
+            self._retry(message)
         self._signal_room()
         self._end_if_done()
 
@@ -347,7 +366,7 @@ class MessageSender:
         for message in sorted(lost, key=lambda message: message.seq):
             if message.verb == "once":
                 message.may_have_run = True
-                self._wait(message)
+                self._retry(message)
             else:
                 self._done(message, REFUSED, _LOST)
         self._end_if_done()
