@@ -50,6 +50,8 @@ _NESTED = ("client_kwargs", "config", "client_options", "retry_config")
 _QUICK, _BULK = 3.0, 120.0
 #: Seconds during which a request is retried. It is short, so that a caller gets `NotDurable` rather than a timeout.
 _RETRY = 1.5
+#: Seconds before each retry of an upload that got 409, which obstore does not retry.
+_CONFLICT_BACKOFF = (0.05, 0.2, 0.5)
 #: The probe runs this many races at once, each between this many writers.
 _RACES, _RACERS = 8, 3
 #: A probe's objects were abandoned, as in an outage or a crash, once they are this much older than another probe's.
@@ -195,8 +197,16 @@ class Bucket:
     def upload(self, key: str, content: bytes | Path) -> None:
         """Write an object of any size, unconditionally."""
         store = self._quick if isinstance(content, bytes) and len(content) < 2**20 else self._bulk
+        from obstore.exceptions import AlreadyExistsError
+
+        put = partial(store.put, key, content, chunk_size=8 * 2**20, max_concurrency=4)
         with _os_errors():
-            store.put(key, content, chunk_size=8 * 2**20, max_concurrency=4)
+            for backoff in _CONFLICT_BACKOFF:  # after a 409, S3 wants a multipart upload started again
+                with suppress(AlreadyExistsError):
+                    put()
+                    return
+                time.sleep(backoff)
+            put()
 
     def download(self, key: str) -> Iterator[bytes]:
         """Yield an object of any size in blocks; raise `FileNotFoundError` if it is missing."""
