@@ -859,7 +859,8 @@ class NotDurable(SuperlearnerError):
     definite = False
     advice = (
         "The request was executed, but its effect is lost if the sandbox restarts before a checkpoint succeeds. "
-        "Until then, other calls fail too, including reads. Afterwards, a retry with the same request_id is safe."
+        "Until then, other calls fail too, including reads. Afterwards, a retry with the same request_id is safe. "
+        "A new call, such as any call of an actor's method, may repeat the effect, so read the state first."
     )
 
     #: The sandbox or process that was called.

@@ -91,17 +91,17 @@ class CheckpointInfo:
     size: int
     #: Unix time in seconds.
     at: float
-    #: The nodes that hold a replica. If empty, the control plane keeps the checkpoint until a node does.
+    #: The nodes that hold a replica. If empty, only the control plane, the state directory or the bucket has it.
     nodes: tuple[str, ...] = ()
 
 
 @immutable
 class Checkpoints:
-    """The checkpoints of a sandbox that its nodes hold."""
+    """The checkpoints of a sandbox on its nodes, and in the state directory or the bucket."""
 
     #: Newest first.
     found: tuple[CheckpointInfo, ...] = ()
-    #: The nodes that did not respond, with the reason: they may hold more.
+    #: The nodes that did not respond, and the directory or bucket if it did not, with the reason: they may hold more.
     failed: Mapping[str, str] = field(default_factory=dict)
 
 
@@ -139,8 +139,8 @@ class LeaseInfo:
 
     #: When the node last joined or renewed the lease: Unix time in seconds.
     heard_at: float
-    #: When it is certain to have expired, unless a heartbeat renews it: Unix time in seconds. It equals `heard_at`
-    #: while no lease can be granted, because the scheduler cannot write to its object store.
+    #: When it is certain to have expired, unless a heartbeat renews it (`heard_at` while the scheduler cannot write
+    #: to its object store): Unix time in seconds.
     ends_at: float
     #: Whether the node has sent no heartbeat for half of the lease.
     suspected: bool = False

@@ -21,7 +21,7 @@ from s3_kit import BUCKET, KEY, SECRET, Proxy, options
 
 import superlearner as sl
 from superlearner.cluster.storage.bucket import Bucket
-from superlearner.errors import NotDurable, StartFailed, SuperlearnerError
+from superlearner.errors import CheckpointFailed, NotDurable, StartFailed, SuperlearnerError
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 
@@ -164,10 +164,12 @@ def test_an_outage_gives_not_durable_and_an_alert_and_credentials_stay_private(d
 
         cluster.actor(ledger(), name="old")
         proxy.fault = lambda *_: 503
-        with pytest.raises(NotDurable, match=r"503.*It was destroyed"):
+        with pytest.raises(NotDurable, match=r"The change to 'old'.*503.*It was destroyed"):
             cluster.destroy_sandbox("old")
         with pytest.raises(NotDurable, match="503") as refused:
             actor.add("unconfirmed").result(scaled(30))
+        with pytest.raises(CheckpointFailed, match=r"nothing was restored.*503"):
+            cluster.sandbox("ledger").restore(1, 1)
         with pytest.raises(StartFailed, match="503"):
             cluster.actor(ledger(), name="new", durable=True)
         wait_until(lambda: {alert.sandbox for alert in cluster.alerts("firing")} >= {None, "ledger"})
@@ -185,6 +187,40 @@ def test_an_outage_gives_not_durable_and_an_alert_and_credentials_stay_private(d
     assert not any(secret in repr(shown) for secret in (KEY, SECRET))
 
 
+@pytest.mark.parametrize("place", ["bucket", "directory"])
+def test_stored_checkpoints_are_listed_when_no_node_has_them(dask, url, s3_endpoint, tmp_path, place):
+    class Fragile:
+        value = None
+
+        def set(self, value):
+            self.value = value
+
+        def __setstate__(self, state):
+            assert state.get("value") != "bad"
+            vars(self).update(state)
+
+    store = {"state_dir": url, "storage_options": options(s3_endpoint)}
+    store, first = store if place == "bucket" else {"state_dir": tmp_path / "state"}, dask(workers=["alpha"])
+    with sl.connect(first.address, **store) as cluster:
+        for name in ("restored", "reset"):
+            actor = cluster.actor(Fragile, name=name, durable=True)
+            for value in ("good", "bad"):
+                actor.set(value).result()
+    first.kill()
+    with sl.connect(dask(workers=["beta"]).address, **store) as cluster:
+        wait_until(lambda: {sandbox.status for sandbox in cluster.sandboxes()} == {"failed"})
+        listed = cluster.sandbox("restored").checkpoints()
+        assert (listed.failed, {one.nodes for one in listed.found}) == ({}, {()})
+        for one in listed.found[1:]:
+            with suppress(SuperlearnerError):  # a periodic checkpoint may have the bad value too
+                cluster.sandbox("restored").restore(one.epoch, one.seq)
+                break
+        assert cluster.actor("restored").value == "good"
+        cluster.sandbox("reset").reset()
+        assert cluster.actor("reset").value is None
+        assert all(one.epoch > 1 for one in cluster.sandbox("reset").checkpoints().found)
+
+
 def test_a_long_outage_suspends_sandboxes_and_they_resume_with_their_memory(dask, url, s3_endpoint):
     with (
         Proxy(s3_endpoint) as proxy,
@@ -198,6 +234,8 @@ def test_a_long_outage_suspends_sandboxes_and_they_resume_with_their_memory(dask
         wait_until(lambda: sandbox.info().status == "suspended")
         assert all(node.lease.ends_at <= time.time() for node in cluster.nodes())
         assert "object store" in sandbox.info().reason
+        assert cluster.health().score == 0
+        assert list(sandbox.checkpoints().failed) == [url]
         waiting = actor.add("during")
         with pytest.raises(TimeoutError, match="cannot write to its object store"):
             waiting.result(1)
@@ -255,6 +293,8 @@ def test_a_frozen_scheduler_that_wakes_up_commits_nothing(dask, url, s3_endpoint
                 stale.add("stale").result(5)
             with pytest.raises(SuperlearnerError):
                 former.actor(ledger(), name="other", durable=True)
+            with pytest.raises(NotDurable, match="on this scheduler only"):
+                former.destroy_sandbox("ledger")
             assert actor.read().result()[0] == ["before", "after"]
             bucket = Bucket(url, store["storage_options"])
             stored = b"".join(bucket.read(key).value or b"" for key in bucket.keys(""))

@@ -131,6 +131,9 @@ def test_a_successor_reads_the_newest_checkpoints(place, size):
     files.trim("shop", 3)
     successor = place.start(registry, 2)
     assert successor.newest("shop") == (1, 4)
+    listed = registry.checkpoints("shop")
+    assert [(one.epoch, one.seq) for one in listed] == [(1, 4), (1, 3), (1, 2)]
+    assert (size <= listed[0].size < size + 200, registry.checkpoints("unknown")) == (True, [])
     assert contents(successor.others("shop", ())) == contents(versions[:0:-1])
     assert contents(successor.others("shop", {(1, 4), (1, 2)})) == contents(versions[2:3])
 
@@ -247,6 +250,17 @@ def test_a_commit_survives_conflicts_throttling_and_a_lost_response(store, proxy
     left = proxy.fail(*faults, when="/head")
     files.put(store.version(1, 2), 3)
     assert (left, [version.seq for version in files.others("shop", ())]) == ([], [2, 1])
+
+
+@slow
+@pytest.mark.parametrize(
+    ("size", "request_part"), [(200_000, ".checkpoint"), (9 * 2**20, "partNumber=2"), (9 * 2**20, "POST")]
+)
+def test_an_upload_survives_conflicts(store, proxy, size, request_part):
+    files, version = store.start(store.registry(), 1), store.version(1, 1, size)
+    left = proxy.fail(409, 409, when=request_part)
+    files.put(version, 2)
+    assert (left, contents(files.others("shop", ()))) == ([], contents([version]))
 
 
 @slow

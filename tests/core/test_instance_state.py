@@ -228,6 +228,14 @@ def test_only_a_running_instance_restores_a_checkpoint_that_there_is():
         node.run(node.state.restore(2, 1))
 
 
+def test_a_restore_that_cannot_read_the_checkpoints_changes_nothing():
+    node = running()
+    node.outcomes[to_do.FetchVersions] = [to_do.Interrupted("the store is down", "shop")]
+    with pytest.raises(CheckpointFailed, match="nothing was restored, as the store is down"):
+        node.run(node.state.restore(2, 1))
+    assert node.state.status == "running"
+
+
 def test_a_checkpoint_from_which_nothing_starts_leaves_the_state_as_it_was():
     node = running()
     node.run(node.state.checkpoint())

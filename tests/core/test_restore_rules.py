@@ -192,6 +192,7 @@ def test_reset_ignores_all_earlier_checkpoints(group):
     last = sim.state.sandboxes["shop"].epoch
     cause = sim.reset("shop")
     assert sim.orders == [StartInstance.match(above=last, floor=None, expects=None)]
+    assert sim.state.discarded("shop") == last
     sim.rest()
     assert sim.values[cause].status == "running"
 

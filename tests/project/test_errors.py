@@ -395,7 +395,8 @@ ERRORS = [
         (
             "The request was executed, but its effect is lost if the sandbox restarts before a checkpoint "
             "succeeds. Until then, other calls fail too, including reads. Afterwards, a retry with the same "
-            "request_id is safe."
+            "request_id is safe. A new call, such as any call of an actor's method, may repeat the effect, so read the "
+            "state first."
         ),
     ),
     (

@@ -457,7 +457,7 @@ class CheckpointList(Result):
     checkpoints: list[CheckpointInfo]
     total: int
     failures: list[NodeFailure] = Field(
-        description="Nodes that did not respond; they may hold more checkpoints."
+        description="Nodes, or the state directory or bucket, that did not respond; they may hold more checkpoints."
     )
 
 

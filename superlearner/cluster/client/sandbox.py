@@ -396,7 +396,7 @@ class Sandbox(HasMode[Mode]):
 
     @awaitable_if_async
     def checkpoints(self, timeout: float = 3.0) -> Checkpoints:
-        """Return the checkpoints stored on the nodes, newest first; nodes that did not respond are listed."""
+        """Return the checkpoints on the nodes and in ``state_dir``, newest first, and which did not respond."""
         return self._session.ask("checkpoints", sandbox=self.id, timeout=seconds(timeout))
 
     @awaitable_if_async

@@ -263,7 +263,7 @@ class AlertMonitor:
         used = figures.get("memory")
         return SandboxFacts(
             record.id,
-            record.status,
+            "suspended" if self._plane.snapshots.is_suspended(record) else record.status,
             node=record.node,
             reason=None if record.reason is None else in_words(record.reason),
             responsive=figures.get("responsive") if running else None,

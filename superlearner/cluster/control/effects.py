@@ -48,9 +48,9 @@ from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.health.alert_rules import of_outdated, of_registry, of_store, of_unreadable
 from superlearner.core.health.alerts import Condition
 from superlearner.core.history import Event
-from superlearner.core.info import CheckpointInfo
+from superlearner.core.info import CheckpointInfo, Checkpoints
 from superlearner.core.spec import SandboxSpec
-from superlearner.errors import StaleEpoch, SuperlearnerError
+from superlearner.errors import NotDurable, StaleEpoch, SuperlearnerError
 
 logger = logging.getLogger(__name__)
 #: Seconds before a command is repeated after its connection broke.
@@ -198,6 +198,31 @@ class Effects:
             with suppress(OSError):
                 await asyncio.wrap_future(self._store.saved())
         return self._store.failure and f"it could not be written to {self._store.path}: {self._store.failure}"
+
+    async def require_stored(self, id: str, change: str) -> None:
+        """Raise `NotDurable` if the object store lacks a `change` of a sandbox or group that has taken effect."""
+        if self._store is None or (reason := await self.registry_saved()) is None:
+            return
+        error = NotDurable(id, reason)
+        error.template = "The change to {target!q} is not durable: {reason!s}."
+        error.advice = (
+            f"It was {change} on this scheduler only; repeat that on the one that owns the store."
+            if self._store.deposed
+            else f"It was {change}, and this is stored as soon as the store accepts writes again. If the scheduler "
+            "exits before that, the change is undone: check it afterwards."
+        )
+        raise error
+
+    async def stored_checkpoints(self, sandbox: str, timeout: float) -> Checkpoints:
+        """List a sandbox's checkpoints in the state directory or the object store."""
+        if self._directory is None:
+            return Checkpoints()
+        try:
+            async with asyncio.timeout(timeout):
+                return Checkpoints(tuple(await asyncio.to_thread(self._directory.checkpoints, sandbox)))
+        except OSError as error:
+            why = str(error) or f"it did not respond within {timeout:g} s"
+            return Checkpoints(failed={str(self._directory.path): why})
 
     def keep_left(self, version: CheckpointVersion) -> None:
         """Keep the last checkpoint of a sandbox whose node is being closed."""

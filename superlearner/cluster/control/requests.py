@@ -70,7 +70,6 @@ from superlearner.errors import (
     InvalidSpec,
     NoConnection,
     NoSandbox,
-    NotDurable,
     SandboxDown,
     SandboxFailed,
     SuperlearnerError,
@@ -115,8 +114,11 @@ class ServedPlane(ActorOwner, FaultTarget, Protocol):
     def keeps_state(self) -> bool:
         """Whether there is a state directory or an object store."""
 
-    async def registry_saved(self) -> str | None:
-        """Wait until an object store has all changes so far; if an attempt fails, return why."""
+    async def require_stored(self, id: str, change: str) -> None:
+        """Raise `NotDurable` if the object store lacks a change that has taken effect."""
+
+    async def stored_checkpoints(self, sandbox: str, timeout: float) -> Checkpoints:
+        """List a sandbox's checkpoints in the state directory or the object store."""
 
     def inventory(self) -> dict[str, Any]:
         """Return everything held for sandboxes."""
@@ -303,7 +305,7 @@ class Requests:
     async def destroy(self, sandbox: str) -> None:
         """Destroy a sandbox; return once nothing of it is left."""
         await self._ask("destroy", DestroyRequested, sandbox)
-        await self._require_stored(sandbox, "destroyed")
+        await self._plane.require_stored(sandbox, "destroyed")
 
     async def restart(self, sandbox: str) -> SandboxInfo:
         """Restart a sandbox; return once it runs."""
@@ -335,15 +337,23 @@ class Requests:
         return stored
 
     async def checkpoints(self, sandbox: str, timeout: float) -> Checkpoints:
-        """Return a sandbox's checkpoints on all nodes."""
+        """Return a sandbox's checkpoints on all nodes, and in the state directory or the object store."""
         await self.sandbox(sandbox)
-        answers, failed = await self._ask_nodes("held", sandbox, timeout=timeout)
+        state = self._plane.state
+        keep, discarded = state.sandboxes[sandbox].spec.checkpoint.keep, state.discarded(sandbox)
+        (answers, failed), stored = await asyncio.gather(
+            self._ask_nodes("held", sandbox, timeout=timeout),
+            self._plane.stored_checkpoints(sandbox, timeout),
+        )
         found: dict[tuple[int, int], CheckpointInfo] = {}
         for node, held in answers.items():
             for epoch, seq, size, at in held:
                 known = found.get((epoch, seq), CheckpointInfo(epoch, seq, size, at))
                 found[epoch, seq] = replace(known, nodes=(*known.nodes, node))
-        return Checkpoints(tuple(found[version] for version in sorted(found, reverse=True)), failed)
+        for one in stored.found[:keep]:  # a directory may have more files, which are about to be reused
+            found.setdefault((one.epoch, one.seq), one)
+        newest_first = tuple(found[key] for key in sorted(found, reverse=True) if key[0] > discarded)
+        return Checkpoints(newest_first, {**failed, **stored.failed})
 
     async def restore(self, sandbox: str, epoch: int, seq: int) -> dict[str, Any]:
         """Restart a sandbox from one of its checkpoints; return the new checkpoint with the same content."""
@@ -389,7 +399,7 @@ class Requests:
         status, _ = answer
         if status == OK:
             await self._wait_record(sandbox, epoch, lambda record: record.spec.application == application)
-            await self._require_stored(sandbox, "reloaded")
+            await self._plane.require_stored(sandbox, "reloaded")
         return answer
 
     async def sandboxes(self, node: str | None = None, status: str | None = None) -> list[SandboxInfo]:
@@ -421,7 +431,7 @@ class Requests:
     async def destroy_group(self, group: str) -> None:
         """Destroy a group with its members; return once nothing of them is left."""
         await self._ask("destroy-group", GroupDestroyRequested, group)
-        await self._require_stored(group, "destroyed")
+        await self._plane.require_stored(group, "destroyed")
 
     async def groups(self) -> list[GroupInfo]:
         """Return the groups, by id."""
@@ -646,16 +656,6 @@ class Requests:
     async def _ask(self, what: str, event: type[ControlEvent], *fields: Any) -> Any:
         """Send an event with a new cause to the control machine; return the answer."""
         return await self._plane.ask(event(*fields, cause=self._plane.new_cause(what), at=self._plane.now()))
-
-    async def _require_stored(self, id: str, change: str) -> None:
-        """Raise `NotDurable` if the object store lacks a change that has taken effect."""
-        if (reason := await self._plane.registry_saved()) is not None:
-            error = NotDurable(id, reason)
-            error.advice = (
-                f"It was {change}, and this is stored as soon as the store accepts writes again. If the scheduler "
-                "exits before that, the change is undone: check it afterwards."
-            )
-            raise error
 
     async def _on_instance(self, address: str, sandbox: str, epoch: int, method: str, *args: Any) -> Any:
         """Call a method of an instance; raise `NoConnection` if its node is lost."""

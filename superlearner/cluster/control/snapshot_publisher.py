@@ -80,6 +80,10 @@ class SnapshotPublisher:
             self._nodes |= self._plane.state.nodes.keys()
             self._sandboxes |= self._plane.state.sandboxes.keys()
 
+    def is_suspended(self, record: SandboxRecord) -> bool:
+        """Return whether a sandbox would be running, if the ownership of the object store had not expired."""
+        return self._expired_at is not None and record.status == "running"
+
     # -- With events -----------------------------------------------------------------------------------
 
     def note_node(self, name: str) -> None:
@@ -224,7 +228,7 @@ class SnapshotPublisher:
             move=state.move_of(record.id),
             unsaved=self.unsaved.of(record.id),
         )
-        if self._expired_at is not None and info.status == "running":
+        if self.is_suspended(record):
             info = replace(info, status="suspended", reason="the scheduler cannot write to its object store")
         return info if info.checkpoint is not None else replace(info, checkpoint=self._plane.left(record.id))
 

@@ -30,6 +30,7 @@ from superlearner.core.control.saved_registry import KeptGroup, KeptSandbox
 from superlearner.core.durability import conditional_writes as rules
 from superlearner.core.durability.conditional_writes import Head, NotOwner, Requests, Root, Tagged
 from superlearner.core.durability.retention import Version
+from superlearner.core.info import CheckpointInfo
 from superlearner.core.spec import SandboxSpec
 from superlearner.errors import InvalidSpec
 
@@ -96,6 +97,11 @@ class BucketRegistry:
         self._committer = threading.Thread(
             target=self._keep_committing, name="superlearner-store", daemon=True
         )
+
+    @property
+    def deposed(self) -> bool:
+        """Whether it has lost the store permanently."""
+        return self.failure == _DEPOSED
 
     def lock(self) -> None:
         """Take over the store, which may mean waiting out its previous owner, and read the registry.
@@ -200,6 +206,12 @@ class BucketRegistry:
         """Return when the newest checkpoint of an earlier run was taken; None if there is none."""
         return self._stored_at.get(sandbox)
 
+    def checkpoints(self, sandbox: str) -> list[CheckpointInfo]:
+        """List a sandbox's checkpoints, newest first; raise `OSError` if the store does not respond."""
+        entry = self._entries.get(sandbox)
+        head = None if entry is None else read_head(self._bucket, entry.folder)
+        return [CheckpointInfo(*one.version, one.size, one.at) for one in (head.versions if head else ())]
+
     def save_sandbox(self, kept: KeptSandbox) -> None:
         """Store a sandbox's spec, epoch and status."""
         id = kept.spec.id
@@ -297,9 +309,7 @@ class BucketRegistry:
                 saved = self._saved if self._dirty else None
                 closing, self._dirty = self._closing, False
                 registry, uploads, garbage = self._snapshot(), dict(self._uploads), list(self._garbage)
-            failure = (
-                self.failure if self.failure == _DEPOSED else self._commit(registry, uploads, closing=closing)
-            )
+            failure = self.failure if self.deposed else self._commit(registry, uploads, closing=closing)
             if failure is None:
                 with self._changed:
                     self._uploads = {key: one for key, one in self._uploads.items() if key not in uploads}

@@ -9,6 +9,7 @@ from typing import Protocol
 from superlearner.core.control.saved_registry import KeptGroup, KeptSandbox
 from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.durability.retention import Version
+from superlearner.core.info import CheckpointInfo
 
 Location = str | os.PathLike[str]
 
@@ -53,6 +54,9 @@ class Registry(Protocol):
 
     def stored_at(self, sandbox: str) -> float | None:
         """Return when a sandbox's newest checkpoint was stored; None if there is none."""
+
+    def checkpoints(self, sandbox: str) -> list[CheckpointInfo]:
+        """List a sandbox's checkpoints, newest first, without reading their states; it blocks, in any thread."""
 
     def save_sandbox(self, kept: KeptSandbox) -> None:
         """Store a sandbox's spec, epoch and status."""

@@ -32,6 +32,7 @@ from superlearner.cluster.storage.file_format import checkpoint_name, open_priva
 from superlearner.cluster.storage.staged_files import StagedFiles, read_newest, recover
 from superlearner.cluster.wire.processes import machine_id
 from superlearner.core.control.saved_registry import KeptGroup, KeptSandbox
+from superlearner.core.info import CheckpointInfo
 from superlearner.core.spec import validate_id
 from superlearner.errors import InvalidSpec, SuperlearnerError
 
@@ -213,6 +214,15 @@ class StateDirectory:
         return next(
             ((folder / checkpoint_name(newest)).stat().st_mtime for newest in stored_versions(folder)), None
         )
+
+    def checkpoints(self, sandbox: str) -> list[CheckpointInfo]:
+        """List a sandbox's checkpoints, newest first, with the sizes and times of their files."""
+        folder, found = self.folder(sandbox), []
+        for version in stored_versions(folder):
+            with contextlib.suppress(FileNotFoundError):  # superseded meanwhile
+                status = (folder / checkpoint_name(version)).stat()
+                found.append(CheckpointInfo(*version, status.st_size, status.st_mtime))
+        return found
 
     def save_group(self, kept: KeptGroup) -> None:
         """Store a group's spec, members and status."""

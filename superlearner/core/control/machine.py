@@ -246,6 +246,10 @@ class ControlState:
         """Return the nodes that get its checkpoints, one of which takes it over when its own is lost."""
         return self._nodes.addresses(self._registry.work[sandbox].peers)
 
+    def discarded(self, sandbox: str) -> int:
+        """Return the epoch up to which a reset has discarded a sandbox's checkpoints; 0 if there was none."""
+        return self._registry.work[sandbox].above
+
     def move_target(self, sandbox: str, node: str) -> str | None:
         """Return the address of the node to which a sandbox would move now; None if it would not."""
         work = self._registry.work.get(sandbox)

@@ -127,7 +127,11 @@ def sandbox_score(box: SandboxFacts, samples: Sequence[Sample], limits: Threshol
 
     >>> sandbox_score(SandboxFacts("shop", "running", memory=0.95), [], Thresholds()).score
     25
+    >>> sandbox_score(SandboxFacts("shop", "suspended"), [], Thresholds()).score
+    0
     """
+    if box.status == "suspended":
+        return Score(box.id, 0, advice=(f"Sandbox {box.id} is suspended: check the alerts for the cause.",))
     if box.status in {"failed", "lost", "stopped"}:
         advice = f"Sandbox {box.id} is {box.status}: check its event log for the cause, then restart it."
         return Score(box.id, 0, advice=(advice,))

@@ -244,7 +244,10 @@ class InstanceState:
     def _restore(self, epoch: int, seq: int) -> Steps[dict[str, Any]]:
         if self.status != "running":
             raise CheckpointFailed(self.spec.id, f"the sandbox is {self.status}")
-        version = yield from find(self._order, self.checkpoints, (epoch, seq))
+        try:
+            version = yield from find(self._order, self.checkpoints, (epoch, seq))
+        except Interrupted as error:
+            raise CheckpointFailed(self.spec.id, f"nothing was restored, as {error.reason}") from None
         if version is None:
             raise CheckpointFailed(self.spec.id, f"there is no checkpoint {seq} of epoch {epoch}")
         started = yield from self._restart(f"{RESTORED} {seq} of epoch {epoch}", version)
