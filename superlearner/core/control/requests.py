@@ -113,8 +113,8 @@ class Requests:
             return
         if work.phase not in ("failed", "stopped"):
             error = InvalidSpec(
-                f"The sandbox {work.id!r} is {work.status}, and only one that has failed or exited can be reset; "
-                "nothing was changed. To discard its state anyway, destroy it and create it again."
+                f"The sandbox {work.id!r} is {work.status}, and only a failed or stopped one can be reset; nothing was "
+                "changed. To discard its state anyway, destroy it and create it again."
             )
             self._outbox.add(Refuse(event.cause, error))
             return
