@@ -83,12 +83,13 @@ class AsyncRuntime:
         """Stop all processes in reverse start order; kill the rest after `timeout` seconds."""
         root = self.root
         root.signal(self.kernel.outside, reason, by_link=True)
+        # Not `asyncio.timeout`: before Python 3.11.3 it raises `CancelledError` in a task that was cancelled earlier.
+        timer = None if timeout is None else self.kernel.loop.call_later(timeout, root.die, "killed")
         try:
-            async with asyncio.timeout(timeout):
-                await self.ended.wait()
-        except TimeoutError:
-            root.die("killed")
             await self.ended.wait()
+        finally:
+            if timer is not None:
+                timer.cancel()
         return self.reason
 
     def mark_all_dead(self, blocking: Blocking) -> None:
