@@ -46,7 +46,7 @@ def sample(at: float, cpu: float, **sandboxes: tuple[float, float | None]) -> di
 
 
 @pytest.fixture(scope="module")
-def page(tmp_path_factory):
+def shared_page(tmp_path_factory):
     """Twenty seconds of two nodes; for eight of them beta was not measured, and in the end it is lost."""
     nodes = {name: NodeInfo(name, f"tls://{name}", 1, "up", "healthy") for name in ("alpha", "beta")}
     sandboxes = {
@@ -100,6 +100,14 @@ def saved(record: Record, folder: Path) -> str:
 
 def figure(page, name: str):
     return page.locator(".figure", has_text=name)
+
+
+@pytest.fixture
+def page(shared_page):
+    """The page as it was first loaded, whatever an earlier test has done with it."""
+    shared_page.reload()
+    shared_page.get_by_role("slider").wait_for()
+    return shared_page
 
 
 def go_to(page, share: float) -> None:
