@@ -25,6 +25,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 from superlearner.cluster.dask_compat.servers import events_request
 from superlearner.cluster.dask_compat.streams import disable_offload, plain_writer, sole_reader
 from superlearner.cluster.wire.batching import batch_calls
+from superlearner.cluster.wire.cancellation import cancel_only_while_waiting
 from superlearner.cluster.wire.chunks import ChunkReceiver, ChunkSender, find_parcel
 from superlearner.cluster.wire.unix_socket import NearbyComm, connect_nearby
 from superlearner.otp._deadlines import Deadline, Deadlines
@@ -193,7 +194,8 @@ async def open_comm(
     from superlearner.cluster.wire import faulty
 
     faulty.register()
-    return await connect(address, timeout=timeout, **connection_args)
+    connecting = connect(address, timeout=timeout, **connection_args)
+    return await cancel_only_while_waiting(connecting, lambda comm: comm.abort())
 
 
 async def has_control_plane(address: str, connection_args: dict[str, Any], *, timeout: float) -> bool:
@@ -243,6 +245,8 @@ class Channel:
         self._pending: dict[int, Waiter] = {}
         self._writer = Writer(comm, pack)
         self._reader = asyncio.create_task(self._read(), name="superlearner-channel-reader")
+        # A task that is cancelled before its first step runs no `finally`.
+        self._reader.add_done_callback(lambda _: self._release())
         self._loop = asyncio.get_running_loop()
         #: True once no request can be sent.
         self.closed = False
@@ -374,16 +378,20 @@ class Channel:
         try:
             await _read_all(self.comm, self._writer, self._receive)
         finally:
-            self.closed, self.leaving = True, False
-            self.comm.abort()
-            self._writer.cancel()
-            pending, self._pending = self._pending, {}
-            for future in pending.values():
-                if not future.done():
-                    future.set_exception(ChannelClosed())
-                    future.exception()  # no complaint if whoever waited has just been cancelled
-            for limits in self._limits.values():
-                limits.close()
+            self._release()
+
+    def _release(self) -> None:
+        """Close the comm and fail the requests in flight; safe to repeat."""
+        self.closed, self.leaving = True, False
+        self.comm.abort()
+        self._writer.cancel()
+        pending, self._pending = self._pending, {}
+        for future in pending.values():
+            if not future.done():
+                future.set_exception(ChannelClosed())
+                future.exception()  # no complaint if whoever waited has just been cancelled
+        for limits in self._limits.values():
+            limits.close()
 
     async def wait_closed(self) -> None:
         """Wait until the channel is closed, by either side."""
