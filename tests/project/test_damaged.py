@@ -14,7 +14,7 @@ from pathlib import Path
 
 import msgpack
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 import superlearner as sl
@@ -123,10 +123,11 @@ CONNECTION = {
 
 
 @given(damaged_json(CONNECTION))
+@example(json.dumps({**CONNECTION, "pid": -1}).encode())
 def test_a_connection_file(text):
     # Not `find_connection`: it would remove the directory that the file names.
     with suppress(ValueError, TypeError, KeyError):
-        assert ConnectionInfo.parse(text.decode(errors="replace")).pid >= 0
+        assert ConnectionInfo.parse(text.decode(errors="replace")).pid > 0
 
 
 @pytest.fixture(scope="module")

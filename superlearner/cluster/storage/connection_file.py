@@ -94,6 +94,8 @@ class ConnectionInfo:
         kinds = {"address": str, "pid": int, "started": float, "tls": dict}
         if not all(isinstance(getattr(read, name), kind) for name, kind in kinds.items()):
             raise TypeError("a field is of another type")
+        if read.pid <= 0:
+            raise ValueError("the process id is not positive")
         return read
 
 
