@@ -24,6 +24,7 @@ paths = st.lists(words | st.just("{}"), min_size=1, max_size=4).map(
 )
 
 
+@pytest.mark.slow
 @given(paths, st.data())
 def test_what_was_filled_in_is_found_again(path, data):
     route = Route.parse(path)

@@ -187,6 +187,7 @@ def test_what_is_no_page_is_told_so(server):
     assert (answer.status, answer.code) == (400, "bad_request")
 
 
+@pytest.mark.slow
 def test_a_jupyter_server_shows_the_cluster_too(jupyter, world):
     assert jupyter.fetch("/dashboard").body.decode().count(JUPYTER_TOKEN) == 0
 

@@ -19,6 +19,7 @@ import lab
 from superlearner.errors import ClusterNotFound
 
 pytestmark = [
+    pytest.mark.slow,
     pytest.mark.browser,
     pytest.mark.skipif(
         lab.chromium() is None and not os.environ.get("CI"), reason="there is no Chromium here"
@@ -90,7 +91,6 @@ def opened(browser, server):
         context.close()
 
 
-@pytest.mark.slow
 def test_a_reader_finds_reads_and_copies_with_the_keyboard(opened):
     page = opened(permissions=["clipboard-read", "clipboard-write"])
     heard: list[str] = []
@@ -119,7 +119,7 @@ def test_a_reader_finds_reads_and_copies_with_the_keyboard(opened):
     assert heard == [], "the page asks for nothing, and nothing in it fails"
 
 
-@pytest.mark.parametrize("scheme", ["light", pytest.param("dark", marks=pytest.mark.slow)])
+@pytest.mark.parametrize("scheme", ["light", "dark"])
 def test_everything_can_be_read_and_nothing_runs_over_the_edge(opened, scheme):
     page = opened(color_scheme=scheme)
     page.evaluate("document.querySelectorAll('details').forEach((one) => (one.open = true))")

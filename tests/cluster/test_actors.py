@@ -400,6 +400,7 @@ def test_a_broken_call_raises_and_is_not_repeated(cluster, fresh, pipe):
     assert counter.n == 0
 
 
+@pytest.mark.slow
 def test_what_cannot_be_saved_is_named_at_once_and_while_it_lasts(cluster, fresh, caplog):
     class Till:
         def __init__(self):

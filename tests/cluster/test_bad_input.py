@@ -479,6 +479,7 @@ def limited():
         yield manager.create_sandbox("answers", child(Answers, name="answers"))
 
 
+@pytest.mark.slow
 def test_a_reply_above_the_limit_is_refused_and_the_memory_comes_back(limited):
     answers = limited
     host = psutil.Process(answers.info().pid)

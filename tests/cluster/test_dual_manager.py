@@ -321,7 +321,8 @@ manager.promote({id!r})
 """
 
 
-@pytest.mark.parametrize("arrives", [True, pytest.param(False, marks=pytest.mark.slow)])
+@pytest.mark.slow
+@pytest.mark.parametrize("arrives", [True, False])
 def test_a_program_that_dies_over_a_promotion_leaves_one_sandbox(cluster, fresh, tmp_path, arrives):
     keys = ("tls_ca_file", "tls_client_key", "tls_client_cert")
     security = {"require_encryption": True} | {name: getattr(cluster.security, name) for name in keys}

@@ -255,6 +255,7 @@ def test_a_single_node_keeps_what_was_answered_in_the_state_directory():
         assert box.call("ledger", "all", PATIENCE, idempotent=True) == [0, 1, 2]
 
 
+@pytest.mark.slow
 def test_a_state_is_written_once_that_is_possible_though_no_message_arrives(cluster, fresh, shared_cluster):
     counter = cluster.create_sandbox(fresh, "superlearner.cli.demo_app:Counter")
     folder = Path(shared_cluster.directory) / "state" / "sandboxes" / fresh

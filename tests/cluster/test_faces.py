@@ -108,6 +108,7 @@ time.sleep(60)""",
     assert not alive
 
 
+@pytest.mark.slow
 def test_a_cluster_starts_where_the_path_of_the_temporary_folder_is_too_long_for_sockets(tmp_path):
     folder = tmp_path / ("a-folder-of-the-batch-system" * 4)
     folder.mkdir()
@@ -166,6 +167,7 @@ def test_a_dask_cluster_started_by_hand_carries_sandboxes(tmp_path):
             cluster.add_node("fourth")
 
 
+@pytest.mark.slow
 def test_a_cluster_that_is_stopped_to_be_started_again_keeps_what_came_after_the_last_checkpoint(
     monkeypatch, tmp_path
 ):

@@ -185,6 +185,7 @@ def test_a_copy_whose_source_has_gone_is_not_stored(tmp_path, far_apart):
     run(work())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("trouble", ["lost", "full", "source"])
 def test_the_file_of_a_dropped_state_is_deleted_at_once_after_trouble(
     tmp_path, far_apart, no_collections, monkeypatch, trouble
@@ -212,6 +213,7 @@ def test_the_file_of_a_dropped_state_is_deleted_at_once_after_trouble(
     run(work())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("reachable", [True, False])
 def test_the_state_directory_has_what_no_other_node_takes(tmp_path, reachable):
     async def work():

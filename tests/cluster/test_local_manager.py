@@ -115,6 +115,7 @@ time.sleep(60)
 """
 
 
+@pytest.mark.slow
 def test_a_manager_whose_program_is_killed_leaves_no_process_and_its_state(tmp_path):
     code = OWNER.format(tests=str(Path(__file__).parent), path=str(tmp_path / "state"))
     with subprocess.Popen([sys.executable, "-c", code], stdout=subprocess.PIPE, text=True) as owner:
@@ -213,6 +214,7 @@ class TestAStateDirectory:
         assert (broken / "spec").exists()
         assert not (broken / ".new-left").exists()
 
+    @pytest.mark.slow
     @pytest.mark.parametrize("damage", [Path.unlink, lambda spec: spec.write_bytes(b"half a fi")])
     def test_keeps_a_new_sandbox_apart_from_the_state_of_an_unreadable_one(self, tmp_path, damage):
         counted(tmp_path, 1)
@@ -253,6 +255,7 @@ class TestAStateDirectory:
             if not manager.alerts("firing"):
                 firing()
 
+    @pytest.mark.slow
     def test_keeps_the_state_of_a_sandbox_that_cannot_start_for_now(self, tmp_path, monkeypatch):
         modules = tmp_path / "modules"
         modules.mkdir()
@@ -354,6 +357,7 @@ class TestAStateDirectory:
             assert manager.group("site").members == ("shop",)
 
 
+@pytest.mark.slow
 def test_an_interrupted_start_leaves_nothing_behind():
     code = """
 import signal, threading, psutil

@@ -43,6 +43,7 @@ def test_figures_come_as_one_json_object_with_their_peers(tmp_path):
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.slow
 def test_every_figure_is_listed_and_can_be_measured():
     """Whatever is listed names a function that is there; the peers' may need packages that are not."""
     code = (

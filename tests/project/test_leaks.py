@@ -52,9 +52,8 @@ LEAKS = {
 }
 
 
-@pytest.mark.parametrize(
-    "kind", [pytest.param(one, marks=[pytest.mark.slow] * (one != "thread")) for one in LEAKS]
-)
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", LEAKS)
 def test_a_module_that_leaves_something_behind_fails(kind: str, tmp_path: Path):
     done = run_pytest(tmp_path, LEAKS[kind])
     assert done.returncode == 1, done.stdout

@@ -127,6 +127,7 @@ WORKER = """
 """
 
 
+@pytest.mark.slow
 def test_the_death_of_the_worker_ends_all_of_its_hosts():
     program = textwrap.dedent(WORKER.format(path=sys.path))
     with subprocess.Popen([sys.executable, "-c", program], stdout=subprocess.PIPE, text=True) as worker:

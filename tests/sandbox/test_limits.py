@@ -147,6 +147,7 @@ class StuckAtStart(Counter):
         time.sleep(60)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "app",
     [supervisor([child(SlowToStart)]), supervisor([child(StuckAtStart)]), "never_imported:app"],

@@ -24,6 +24,7 @@ def running(monkeypatch):
     template._process.wait(30)
 
 
+@pytest.mark.slow
 def test_a_template_forks_the_servers_of_nodes_until_it_is_killed(running, tmp_path, monkeypatch):
     (tmp_path / "beside.py").write_text("answer = 42")
     monkeypatch.syspath_prepend(tmp_path)

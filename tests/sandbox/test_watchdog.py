@@ -72,6 +72,7 @@ def never_returns() -> None:
         time.sleep(0.01)
 
 
+@pytest.mark.slow
 @on_a_node
 async def test_the_output_shows_which_handler_blocks(node):
     box = await node.start(unresponsive_after=0.5)

@@ -71,6 +71,7 @@ WRONG = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("number", "id", "replaced", "told"), WRONG)
 def test_what_is_told_is_the_cause_and_not_what_came_of_it(manager, number, id, replaced, told):
     lesson = find_lesson(number, LESSONS)

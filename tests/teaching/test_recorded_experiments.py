@@ -115,6 +115,7 @@ class NoCluster:
     """A cluster that is never asked."""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lesson", RECORDED, ids=lambda lesson: lesson.name)
 def test_no_order_of_predictions_experiments_and_checks_earns_a_false_verdict(lesson, tmp_path, monkeypatch):
     questions, seen = lesson.questions(), RECORDED[lesson]

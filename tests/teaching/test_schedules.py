@@ -192,6 +192,7 @@ def test_a_loop_that_begins_after_a_fault_is_ended_and_named(monkeypatch):
     assert "never end?" in seen.broken_off
 
 
+@pytest.mark.slow
 def test_one_interrupt_ends_a_loop_in_a_simulated_night(monkeypatch):
     given = shop((BOTH, f"{RESCUED}while True: pass\n"))
     press = threading.Timer(3, signal.raise_signal, [signal.SIGINT])

@@ -72,6 +72,7 @@ def short_patience(monkeypatch):
     monkeypatch.setattr(observing, "STEP_TIMEOUT", 0.5)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("short_patience")
 @pytest.mark.parametrize(
     ("app", "said"),
@@ -102,6 +103,7 @@ def test_the_learners_own_process_is_named_when_another_one_waits_for_it():
     assert said.startswith("'hall', your Loops, hangs: 'ann' did not answer 'buy' within 0.5 s.")
 
 
+@pytest.mark.slow
 def test_an_interrupt_gives_the_prompt_back_and_nothing_goes_on(tmp_path):
     program = textwrap.dedent("""
         import sys

@@ -230,6 +230,7 @@ def test_what_became_of_a_prediction_stands_beside_its_process(manager):
     q.clean_up()
 
 
+@pytest.mark.slow
 def test_an_experiment_waits_for_an_event_and_puts_it_into_words(manager):
     q = Questions(find_lesson("01_a_process_that_dies"), Progress(), manager)
     with q.experiment("process") as seen:
@@ -239,6 +240,7 @@ def test_an_experiment_waits_for_an_event_and_puts_it_into_words(manager):
     q.clean_up()
 
 
+@pytest.mark.slow
 def test_an_experiment_leaves_out_what_an_earlier_step_has_left_behind(manager):
     q = Questions(find_lesson("01_a_process_that_dies"), Progress(), manager)
     old, used = q.start(Hall, "old"), q.start(Hall, "used")

@@ -115,12 +115,14 @@ def verdict_on(name: str, replacements: dict[str, str], seed: int = 0):
         return judge(exercise, try_work(exercise, given, cluster))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", CORRECT)
 def test_a_correct_solution_passes_however_it_is_built(name):
     verdict = verdict_on(name, CORRECT[name])
     assert verdict.outcome == "passed", verdict.message
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", WRONG)
 def test_a_solution_that_breaks_an_invariant_fails(name):
     replacements, mistake = WRONG[name]

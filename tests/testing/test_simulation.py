@@ -20,7 +20,7 @@ CAUGHT_WITHIN = 200
 
 
 @pytest.mark.parametrize(
-    "first", [pytest.param(n, marks=[pytest.mark.slow] * (n >= 160)) for n in range(0, SEEDS, 40)]
+    "first", [pytest.param(n, marks=[pytest.mark.slow] * (n > 0)) for n in range(0, SEEDS, 40)]
 )
 def test_every_promise_is_kept_whatever_breaks(first: int):
     for seed in range(first, first + 40):
@@ -39,6 +39,7 @@ def test_every_promise_is_kept_by_a_thousand_nodes():
     assert report.events["sandbox_restarted"] > 200
 
 
+@pytest.mark.slow
 def test_the_faults_reach_what_they_are_for():
     kinds, outcomes = set(), set()
     for seed in range(60):
@@ -86,10 +87,11 @@ BROKEN = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("undo", "broken"),
     [
-        pytest.param(undone.migrations_fall_back, {invariants.MIGRATED}, marks=pytest.mark.slow),
+        (undone.migrations_fall_back, {invariants.MIGRATED}),
         (undone.lost_replicas_are_forgotten, {invariants.FORWARD}),
         (undone.durable_sandboxes_fall_back, {invariants.DURABLE, invariants.FORWARD}),
         (undone.crashed_processes_restart_fresh, {invariants.DURABLE, invariants.FORWARD}),

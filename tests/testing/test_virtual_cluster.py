@@ -280,6 +280,7 @@ def test_a_live_one_follows_the_time_on_the_wall(monkeypatch):
         assert now(cluster) - ahead < 100.0
 
 
+@pytest.mark.slow
 def test_a_live_one_goes_on_while_the_program_around_it_waits():
     async def notebook():
         with VirtualCluster(live=True) as cluster:
