@@ -4,12 +4,14 @@ import itertools
 import socket
 from collections.abc import Iterator
 from contextlib import ExitStack
+from unittest import mock
 
 import pytest
 
 import superlearner as sl
 from superlearner.cluster.local.launch import start_daemon, stop_daemon
 from superlearner.cluster.storage.connection_file import ConnectionInfo
+from superlearner.cluster.wire import channel
 from superlearner.cluster.wire.names import node_names
 
 #: Modules that leave a cluster as good as they found it, and so have one together: to start one takes seconds.
@@ -82,6 +84,12 @@ def cluster(request: pytest.FixtureRequest) -> Iterator[sl.Cluster]:
 def fresh() -> str:
     """An id that no other test uses."""
     return f"shop-{next(_ids)}"
+
+
+@pytest.fixture
+def no_unix_socket(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Clients in this process call nodes as they would from another machine."""
+    monkeypatch.setattr(channel, "connect_nearby", mock.AsyncMock(return_value=None))
 
 
 @pytest.fixture

@@ -190,7 +190,10 @@ def test_nothing_answered_is_lost_with_its_node():
 @pytest.mark.slow
 @ALL_ROUNDS
 @pytest.mark.parametrize("names", [["left", "middle", "right"], ["only"]], ids=len)
-def test_nothing_answered_is_lost_without_a_state_directory(tmp_path, names):
+def test_nothing_answered_is_lost_without_a_state_directory(tmp_path, names, request):
+    if len(names) > 1:
+        request.getfixturevalue("no_unix_socket")
+
     async def work(address):
         async with sl.connect(address, asynchronous=True) as cluster:
             await kill_under_a_stream(cluster, lambda: sl.connect(address, asynchronous=True))

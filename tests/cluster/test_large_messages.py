@@ -8,7 +8,6 @@ import stat
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
-from unittest import mock
 
 import dask
 import numpy as np
@@ -18,7 +17,7 @@ from cluster_kit import run
 from distributed.core import Server
 
 import superlearner as sl
-from superlearner.cluster.wire import channel, faulty
+from superlearner.cluster.wire import faulty
 from superlearner.cluster.wire.channel import Channel, ServedChannel
 from superlearner.cluster.wire.chunks import CHUNK, WINDOW
 from superlearner.errors import MessageTooLarge, NotSerializable, ReplyEvicted
@@ -81,9 +80,9 @@ def shared_memory(pid):
 
 
 @pytest.fixture(params=["unix socket", "tls", "relay"])
-def client(request, cluster, monkeypatch):
+def client(request, cluster):
     if request.param == "tls":
-        monkeypatch.setattr(channel, "connect_nearby", mock.AsyncMock(return_value=None))
+        request.getfixturevalue("no_unix_socket")
     with (
         dask.config.set({"superlearner.relay": "always" if request.param == "relay" else "never"}),
         sl.connect(cluster.address, security=cluster.security) as connected,

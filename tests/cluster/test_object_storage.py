@@ -23,7 +23,7 @@ import superlearner as sl
 from superlearner.cluster.storage.bucket import Bucket
 from superlearner.errors import CheckpointFailed, NotDurable, StartFailed, SuperlearnerError
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(300), pytest.mark.usefixtures("no_unix_socket")]
 
 
 def ledger():

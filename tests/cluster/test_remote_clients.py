@@ -15,6 +15,7 @@ import superlearner as sl
 from superlearner.cluster.client import routes
 from superlearner.cluster.client.actor import Actor
 from superlearner.cluster.wire import relay
+from superlearner.cluster.wire.unix_socket import NearbyComm
 
 
 class Log:
@@ -117,6 +118,25 @@ def test_relayed_calls_keep_their_order_and_guarantees(no_route):
             await calls[0]
             tunnel.break_connections()
             assert sorted(await asyncio.gather(*calls)) == list(range(502, 702))
+
+    run(work())
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("same_machine", [True, False])
+def test_a_client_uses_each_workers_own_unix_socket_if_it_can(same_machine, request):
+    if not same_machine:
+        request.getfixturevalue("no_unix_socket")
+
+    async def work():
+        with dask.config.set({"superlearner.relay": "never"}):
+            async with dask_cluster(2) as there, sl.connect(there, asynchronous=True) as cluster:
+                for node in await cluster.nodes():  # they share this process
+                    log = await cluster.actor(Log, node.name, node=node.name)
+                    assert await log.label == node.name
+                    channel = cluster._session.transport._nodes.ready(node.address)
+                    assert isinstance(channel.comm, NearbyComm) == same_machine
+                assert len(await cluster.nodes()) == 2
 
     run(work())
 

@@ -15,6 +15,7 @@ from superlearner import setting
 from superlearner.cluster.wire.addresses import can_break, is_gateway, location
 from superlearner.cluster.wire.channel import open_comm
 from superlearner.cluster.wire.relay import CLUSTER_ID_OP, open_relayed
+from superlearner.cluster.wire.unix_socket import note_nearby
 
 if TYPE_CHECKING:
     from distributed.comm import Comm
@@ -68,7 +69,9 @@ class NodeRoutes:
         comm = await open_comm(address, timeout, **args)
         try:
             await comm.write({"op": CLUSTER_ID_OP})
-            if await comm.read() == self._hello["cluster"]:
+            cluster, nearby = await comm.read()
+            if cluster == self._hello["cluster"]:
+                note_nearby(comm, nearby)
                 return comm
         except BaseException:
             comm.abort()

@@ -81,12 +81,15 @@ class NodePlugin(NodeAgent, WorkerPlugin):
 
     async def _start_agent(self, worker: Worker) -> None:
         self.memory_limit = min(MEMORY_LIMIT, servers.memory_limit(worker) or MEMORY_LIMIT)
-        servers.add_handlers(worker, rpc={CLUSTER_ID_OP: lambda: self.cluster_id}, stream={})
         self.dask_client = _client_opener(worker)
         await super().setup(worker)
+        servers.add_handlers(worker, rpc={CLUSTER_ID_OP: self._identify}, stream={})
         self._started = True
         self._renewer = Renewer(self)
         self._keep_renewer_running()
+
+    def _identify(self) -> tuple[str | None, tuple[str, bytes] | None]:
+        return self.cluster_id, self._nearby.address
 
     def on_lease_extended(self) -> None:
         """Also restart the renewer, if it was killed."""

@@ -20,7 +20,7 @@ from superlearner.cluster.wire.unix_socket import HANDSHAKE
 if TYPE_CHECKING:
     from distributed.comm import Comm
 
-#: RPC handlers: the scheduler's relay, and a node's reply with the id of its cluster.
+#: RPC handlers: the scheduler's relay, and a node's reply with the id of its cluster and its Unix socket.
 RELAY_OP = "superlearner_relay"
 CLUSTER_ID_OP = "superlearner_cluster_id"
 #: Seconds that the messages of a client that has disconnected may take to reach the node.

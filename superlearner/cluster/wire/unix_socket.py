@@ -1,8 +1,9 @@
-"""Connections to a node on the same machine, through a Unix socket instead of TLS.
+"""Connections to a node on the same machine, through a Unix socket instead of TCP.
 
-A node sends the name of its socket, and a key, in the handshake of its TLS connections. A client on the same machine
-then uses the socket for its requests; link faults act on it as on any other channel. The node closes connections whose
-first message is not the key, and clients connect only to sockets of their own user.
+A node tells its clients the name of its socket and a key: in the handshake of our own comm backends, or else together
+with the id of its cluster. A client on the same machine then uses the socket for its requests; link faults act on it as
+on any other channel. The node closes connections whose first message is not the key, and clients connect only to
+sockets of their own user.
 
 The name is in Linux's abstract namespace. So a killed node leaves no file behind, and a client in another network
 namespace, which could not reach the node's port on this machine either, does not find it.
@@ -132,6 +133,8 @@ class NearbyListener:
         self._serve = serve
         self._endpoint = endpoint
         self._key = secrets.token_bytes(_KEY)
+        #: The socket's name and key while it listens. The endpoint may be shared with other workers of this process.
+        self.address: tuple[str, bytes] | None = None
         self._server: asyncio.Server | None = None
         self._open: set[NearbyComm] = set()
         self._serving: set[asyncio.Task[None]] = set()
@@ -144,7 +147,7 @@ class NearbyListener:
         listener = DescriptorSocket(socket.AF_UNIX)
         listener.bind(f"\0{name}")
         self._server = await asyncio.get_running_loop().create_unix_server(self._accept, sock=listener)
-        self._endpoint.nearby = (name, self._key)
+        self.address = self._endpoint.nearby = (name, self._key)
 
     def _accept(self) -> FrameStream:
         node = self._endpoint.name
@@ -160,7 +163,7 @@ class NearbyListener:
     def _welcome(self, comm: NearbyComm, _key: Any) -> None:
         """Serve a connection whose key was right, once the link has let it pass."""
         comm.receive_with(None)
-        if self._endpoint.nearby is None:
+        if self.address is None:
             comm.abort()
             return
         task = asyncio.create_task(self._serve(comm))
@@ -169,12 +172,17 @@ class NearbyListener:
 
     async def close(self) -> None:
         """Close the socket and all connections."""
-        self._endpoint.nearby = None
+        self.address = self._endpoint.nearby = None
         if self._server is not None:
             self._server.close()
             for comm in self._open:
                 comm.abort()
             await asyncio.gather(*self._serving, return_exceptions=True)
+
+
+def note_nearby(comm: Any, address: tuple[str, bytes] | None) -> None:
+    """Record the `NearbyListener.address` of the node at the other end, for `connect_nearby`."""
+    comm.remote_info.setdefault(HANDSHAKE, {})["nearby"] = address
 
 
 async def connect_nearby(comm: Any) -> NearbyComm | None:
