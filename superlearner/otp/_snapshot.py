@@ -20,6 +20,7 @@ import cloudpickle
 
 from superlearner.errors import CheckpointFailed, StartFailed
 from superlearner.otp._class_host import ClassHost
+from superlearner.otp._class_pickles import ClassPickle, cache_of
 from superlearner.otp._kernel import Kernel
 from superlearner.otp._loadable import CheckedReducers, Unloadable
 from superlearner.otp._process import Process
@@ -59,7 +60,8 @@ def dumps(value: Any, arrays: list[pickle.PickleBuffer] | None = None) -> bytes:
         return False
 
     callback = None if arrays is None else is_small
-    if _has_name(type(value)):  # otherwise plain pickle would search the import path, only to fail
+    cls, known = type(value), None
+    if _has_name(cls):  # otherwise plain pickle would search the import path, only to fail
         try:
             with io.BytesIO() as file:
                 pickler = pickle.Pickler(file, protocol=5, buffer_callback=callback)
@@ -70,8 +72,10 @@ def dumps(value: Any, arrays: list[pickle.PickleBuffer] | None = None) -> bytes:
         except Exception as error:  # pickling may raise any exception
             if isinstance(error, Unloadable):
                 raise
+    elif type(cls) is type:
+        known = cache_of(cls).current(partial(_new_pickler, cloudpickle.Pickler))
     try:
-        return _by_value(cloudpickle.Pickler, value, arrays, callback)
+        return _by_value(cloudpickle.Pickler, value, arrays, callback, known)
     except Exception:
         return _by_value(ModulesByName, value, arrays, callback)
 
@@ -82,16 +86,29 @@ def _has_name(cls: type) -> bool:
     return module is builtins or cls.__qualname__.partition(".")[0] in getattr(module, "__dict__", ())
 
 
-def _by_value(cls: Any, value: Any, arrays: list[pickle.PickleBuffer] | None, callback: Any) -> bytes:
+def _new_pickler(cls: Any, file: io.BytesIO, callback: Any = None) -> Any:
+    # cloudpickle's table is a class attribute, which only __init__ reads.
+    pickler = cls.__new__(cls)
+    pickler.dispatch_table = CheckedReducers(cls.dispatch_table)
+    pickler.__init__(file, protocol=5, buffer_callback=callback)
+    return pickler
+
+
+def _by_value(
+    cls: Any,
+    value: Any,
+    arrays: list[pickle.PickleBuffer] | None,
+    callback: Any,
+    known: ClassPickle | None = None,
+) -> bytes:
     if arrays:  # left by the attempt before
         arrays.clear()
     with io.BytesIO() as file:
-        # cloudpickle's table is a class attribute, which only __init__ reads.
-        pickler = cls.__new__(cls)
-        pickler.dispatch_table = reducers = CheckedReducers(cls.dispatch_table)
-        pickler.__init__(file, protocol=5, buffer_callback=callback)
+        pickler = _new_pickler(cls, file, callback)
+        if known is not None:
+            known.prime(pickler, file)
         pickler.dump(value)
-        reducers.check_cycles(value)
+        pickler.dispatch_table.check_cycles(value)
         return file.getvalue()
 
 
