@@ -151,6 +151,18 @@ FIGURES = {
         against="bare_put_s3",
         note="A small durable actor call with its state in SeaweedFS on loopback. Target: ratio <= 3.",
     ),
+    "durable_call_s3_tcp": Figure(
+        "ms",
+        Source("object_storage", "durable_calls", part="call over TCP"),
+        against="bare_put_s3",
+        note="The same call without the node's Unix socket, as from another machine.",
+    ),
+    "conditional_put_s3": Figure(
+        "ms",
+        Source("object_storage", "durable_calls", part="conditional put"),
+        against="bare_put_s3",
+        note="A conditional PUT alone, after a pause of 2 ms as between two calls.",
+    ),
     "durable_calls_in_flight_s3": Figure(
         "ms",
         Source("object_storage", "durable_calls", part="in flight"),
