@@ -292,8 +292,9 @@ def test_a_reload_whose_effect_cannot_be_written_counts_for_the_next_start(tmp_p
         folder = tmp_path / "sandboxes" / "bank"
         folder.rename(tmp_path / "elsewhere")
         folder.touch()  # in its place
-        with pytest.raises(NotDurable):
+        with pytest.raises(NotDurable, match=r"The reload succeeded.*Check that this directory") as caught:
             box.reload(supervisor([child(LastEntry, id="ledger", name="ledger")]))
+        assert "request_id" not in str(caught.value)
         folder.unlink()
         (tmp_path / "elsewhere").rename(folder)
     with sl.LocalSandboxManager(tmp_path) as manager:

@@ -28,12 +28,13 @@ from superlearner.core.info import (
     SandboxInfo,
 )
 from superlearner.core.timeouts import seconds
-from superlearner.errors import InvalidSpec
+from superlearner.errors import InvalidSpec, NotDurable
 from superlearner.otp.application import to_send
 from superlearner.otp.supervisor import is_behaviour
 from superlearner.sandbox.host.actor import with_class
 from superlearner.sandbox.pickling import payload
 from superlearner.sandbox.protocol.responses import unpack
+from superlearner.sandbox.protocol.statuses import was_executed
 
 if TYPE_CHECKING:
     from superlearner.cluster.client.manager import Manager
@@ -513,7 +514,18 @@ class Sandbox(HasMode[Mode]):
             application=validation.serialized_application(app),
             timeout=timeout,
         )
-        return unpack(status, answer, self.id)
+        return self._reload_result(status, answer)
+
+    def _reload_result(self, status: int, answer: Any) -> Any:
+        try:
+            return unpack(status, answer, self.id)
+        except NotDurable as error:
+            outcome = "succeeded, so do not repeat it" if was_executed(status, answer) else "failed"
+            error.advice = error.advice.replace(
+                NotDurable.advice,
+                f"The reload {outcome}. Calls fail until a checkpoint succeeds; afterwards, check versions().",
+            )
+            raise
 
     async def _new_version(self, new_app: Any) -> Any:
         """Return the application to be sent; a plain class is the new class of an actor."""
@@ -528,7 +540,7 @@ class Sandbox(HasMode[Mode]):
         status, answer = await self._session.transport.ask(
             "roll_back", sandbox=self.id, version=version, timeout=60.0
         )
-        return unpack(status, answer, self.id)
+        return self._reload_result(status, answer)
 
     async def _on_instance(self, method: str) -> Any:
         body = payload.dumps(((), {}))
