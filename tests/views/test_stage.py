@@ -299,6 +299,12 @@ def test_a_frozen_node_says_what_will_move_and_when():
     assert text(state, now=12.0).startswith("alpha is frozen; shop will fail over in 2 s.")
 
 
+def test_a_lease_that_the_scheduler_cannot_renew_is_shown_as_expired():
+    state = stage(WELL.changed(Rows(at=12.0, nodes={"alpha": node("alpha", lease=LeaseInfo(11.0, 11.0))}), 2))
+    assert state["nodes"]["alpha"] == {"status": "up", "expired": True}
+    assert "alpha: up, lease expired" in text(state)
+
+
 SLOW = FaultRecord("delay-1", "delay", {"a": "alpha", "b": "beta", "seconds": 0.2}, 1.0)
 KNOWN = Alert(
     "node_failure-1", "node_failure", "critical", "firing", "Node beta is slow.", 1.0,

@@ -277,6 +277,8 @@ def _node(row: NodeInfo, snapshot: ClusterSnapshot, recent: Recent) -> dict[str,
         told["cut"], told["apart"] = list(apart), ends(apart)
     if row.lease is not None and (cold or row.lease.suspected) and status != "down":
         told["lease"] = [row.lease.heard_at, row.lease.ends_at]
+    elif row.lease is not None and row.lease.ends_at <= row.lease.heard_at and status != "down":
+        told["expired"] = True  # it sends heartbeats, but the scheduler can grant no lease
     if row.reason is not None:
         told["why"] = str(row.reason)
     return told
@@ -397,6 +399,8 @@ def text(state: State, now: float | None = None) -> str:
     processes = trees(state)
     for name, node in state["nodes"].items():
         words = [word_of(node)]
+        if node.get("expired"):
+            words.append("lease expired")
         if node.get("apart"):
             words.append(f"cut off from {node['apart']}")
         if node.get("why"):

@@ -116,8 +116,8 @@ class Scene {
   node(name, node) {
     const { x, y, w } = this.where.nodes[name], { now } = this.view, down = node.status === "down";
     const [heard, ends] = node.lease ?? [0, 0];
-    const left = down || node.status === "fenced" ? 0 : node.lease ? Math.max(0, Math.min(1, (ends - now) / (ends - heard))) : 1;
-    const lease = !node.lease ? "" : left ? `lease expires in ${Math.max(0, ends - now).toFixed(1)} s` : "lease expired";
+    const left = down || node.expired || node.status === "fenced" ? 0 : node.lease ? Math.max(0, Math.min(1, (ends - now) / (ends - heard))) : 1;
+    const lease = !node.lease && !node.expired ? "" : left ? `lease expires in ${Math.max(0, ends - now).toFixed(1)} s` : "lease expired";
     const state = node.frozen ? "frozen" : WORDS[node.status] ?? node.status;
     const apart = node.apart && !(this.view.compact && this.where.wide) ? `✕ cut off from ${node.apart}` : "";
     const words = [state, lease, apart].filter(Boolean).join(" · ");
