@@ -25,9 +25,8 @@ async def cancel_only_while_waiting(work: Coroutine[Any, Any, T], discard: Calla
     before = task.cancelling()
 
     def is_cancelled() -> bool:
-        return (
-            task.cancelling() > before
-        )  # false again once a timeout inside `work` has withdrawn its request
+        # False again once a timeout inside `work` has withdrawn its request.
+        return task.cancelling() > before
 
     try:
         result = await _drive(work, is_cancelled)
