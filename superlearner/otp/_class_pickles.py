@@ -21,28 +21,17 @@ from typing import Any
 
 import cloudpickle
 
+from superlearner.otp._code_pickler import is_dispatcher
+
 #: Maximum bytes of a class that is reused; comparing a larger one would save little.
 _MAX_SIZE = 2**16
 #: Uses in a row without a current pickle, after which a class is no longer cached.
 _MAX_MISSES = 4
 #: Objects whose pickle cannot change, unless that of an object in them does.
-_IMMUTABLE = frozenset(
-    {
-        *(
-            str,
-            bytes,
-            tuple,
-            frozenset,
-            range,
-            property,
-            classmethod,
-            staticmethod,
-            re.Pattern,
-            logging.Logger,
-        ),
-        *(types.CodeType, types.BuiltinFunctionType, types.GenericAlias, types.UnionType),
-    }
-)
+_IMMUTABLE = {
+    str, bytes, tuple, frozenset, range, property, classmethod, staticmethod, re.Pattern, logging.Logger,
+    types.CodeType, types.BuiltinFunctionType, types.GenericAlias, types.UnionType,
+}  # fmt: skip
 _FUNCTION_ATTRIBUTES = operator.attrgetter(
     "__code__", "__defaults__", "__kwdefaults__", "__annotations__", "__dict__",
     "__name__", "__qualname__", "__module__", "__doc__",
@@ -69,11 +58,10 @@ class ClassPickle:
 
     def is_current(self) -> bool:
         """Return whether pickling the class again would give the same result."""
+        if len(sys.modules) != self._modules:  # cloudpickle records the submodules that are imported
+            return False
         now = _contents(self._mutable)
-        same = len(now) == len(self._contents) and all(map(operator.is_, now, self._contents))
-        return (
-            same and len(sys.modules) == self._modules
-        )  # cloudpickle records the submodules that are imported
+        return len(now) == len(self._contents) and all(map(operator.is_, now, self._contents))
 
     def prime(self, pickler: Any, file: io.BytesIO) -> None:
         """Put a new pickler and its file into the state that they would have after pickling the class."""
@@ -96,7 +84,7 @@ def _mutable_parts(obj: Any, pickler: Any) -> list[Any]:
     if isinstance(obj, type | types.FunctionType):
         if pickler.reducer_override(obj) is NotImplemented or _is_builtin(obj):
             return []  # pickled by name
-        if isinstance(obj, types.FunctionType):
+        if isinstance(obj, types.FunctionType) and not is_dispatcher(obj):
             return [obj, obj.__globals__, obj.__dict__]
         if kind is type:
             return [obj]

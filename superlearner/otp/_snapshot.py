@@ -6,21 +6,18 @@ from __future__ import annotations
 
 import builtins
 import copyreg
-import importlib
 import io
 import pickle
 import sys
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from functools import partial
-from types import ModuleType
 from typing import Any, TypeAlias
-
-import cloudpickle
 
 from superlearner.errors import CheckpointFailed, StartFailed
 from superlearner.otp._class_host import ClassHost
 from superlearner.otp._class_pickles import ClassPickle, cache_of
+from superlearner.otp._code_pickler import CodePickler, ModulesByName
 from superlearner.otp._kernel import Kernel
 from superlearner.otp._loadable import CheckedReducers, Unloadable
 from superlearner.otp._process import Process
@@ -32,17 +29,6 @@ _VERSION = 1
 _LARGE_ARRAY = 2**20
 #: The pickle of a state; or a list of it and the large arrays that were left out of it.
 PickledState: TypeAlias = bytes | list[Any]
-
-
-class ModulesByName(cloudpickle.Pickler):  # type: ignore[misc]
-    """Pickles modules by name if they can be imported here: one that came by value may hold a lock by now."""
-
-    def reducer_override(self, obj: Any) -> Any:
-        """Import a module, as cloudpickle pickles by name what is imported."""
-        if isinstance(obj, ModuleType):
-            with suppress(Exception):  # else it stays by value
-                importlib.import_module(obj.__name__)
-        return super().reducer_override(obj)
 
 
 def dumps(value: Any, arrays: list[pickle.PickleBuffer] | None = None) -> bytes:
@@ -73,9 +59,9 @@ def dumps(value: Any, arrays: list[pickle.PickleBuffer] | None = None) -> bytes:
             if isinstance(error, Unloadable):
                 raise
     elif type(cls) is type:
-        known = cache_of(cls).current(partial(_new_pickler, cloudpickle.Pickler))
+        known = cache_of(cls).current(partial(_new_pickler, CodePickler))
     try:
-        return _by_value(cloudpickle.Pickler, value, arrays, callback, known)
+        return _by_value(CodePickler, value, arrays, callback, known)
     except Exception:
         return _by_value(ModulesByName, value, arrays, callback)
 

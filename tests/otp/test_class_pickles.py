@@ -168,6 +168,20 @@ def test_a_class_whose_changes_would_go_unnoticed_is_not_reused(value, change, p
     assert not primed.called
 
 
+def test_an_implementation_that_is_registered_later_is_saved():
+    names = notebook(
+        "import functools\n"
+        "@functools.singledispatch\n"
+        "def kind(value): return 'other'\n"
+        "class Sorter:\n    def sort(self): return kind(1)\n"
+        "sorter = Sorter()"
+    )
+    for _ in range(3):
+        assert load_elsewhere(_snapshot.dumps(names["sorter"])).sort() == "other"
+    exec("kind.register(int, lambda value: 'number')", names)
+    assert load_elsewhere(_snapshot.dumps(names["sorter"])).sort() == "number"
+
+
 def test_a_submodule_that_is_imported_later_is_recorded(monkeypatch):
     names = notebook("import json\nclass Reader:\n    def read(self): return json.later\nreader = Reader()")
     for _ in range(3):

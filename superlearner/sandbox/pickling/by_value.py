@@ -1,26 +1,28 @@
 """Pickles code by value: functions and classes of a notebook, and of modules beside it.
 
-Based on cloudpickle. This module adds functions wrapped by ``functools.cache`` or ``singledispatch``, a check of the
-Python version, and the sender's import folders: a sandbox on the same machine finds later imports of the code there.
+Based on `superlearner.otp._code_pickler`. This module adds a check of the Python version, and the sender's import
+folders: a sandbox on the same machine finds later imports of the code there.
 """
 
 from __future__ import annotations
 
-import functools
 import io
 import pickle
 import sys
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Collection
 from pathlib import Path
 from typing import Any
 
-import cloudpickle
-
-from superlearner.otp._snapshot import ModulesByName
+from superlearner.otp._code_pickler import (  # noqa: F401 - stored applications refer to the functions here
+    CodePickler,
+    ModulesByName,
+    _fill_cache,
+    _fill_dispatcher,
+    _new_cache,
+    _new_dispatcher,
+)
 from superlearner.sandbox.pickling.parcel import LARGE, Deferred
 
-Function = Callable[..., Any]
-_CACHED = type(functools.cache(len))
 _imports_from_senders = False
 
 
@@ -92,55 +94,15 @@ def _rebuild(version: tuple[int, int], folders: Collection[str], data: bytes, *b
     return pickle.loads(data, buffers=buffers)
 
 
-class _Pickler(cloudpickle.Pickler):  # type: ignore[misc]
-    """Also pickles wrapped functions by value; cloudpickle alone would pickle them by reference."""
+class _Pickler(CodePickler):
+    """Also refuses files that are open for writing."""
 
     def reducer_override(self, obj: Any) -> Any:
         if type(obj) is io.TextIOWrapper and obj not in (sys.stdout, sys.stderr) and obj.writable():
             # cloudpickle would send a StringIO, and writes to it would never reach the file.
             raise pickle.PicklingError("a file that is open for writing cannot be sent; pass its path")
-        wrapped = getattr(obj, "__wrapped__", None)
-        # Created empty and filled afterwards, as a function may call itself.
-        if isinstance(obj, _CACHED) and _is_by_value(wrapped):
-            return _new_cache, (obj.cache_parameters(),), wrapped, None, None, _fill_cache
-        if callable(getattr(obj, "dispatch", None)) and hasattr(obj, "registry") and _is_by_value(wrapped):
-            return _new_dispatcher, (), dict(obj.registry), None, None, _fill_dispatcher
         return super().reducer_override(obj)
 
 
 class _PicklerByName(_Pickler, ModulesByName):
     """Also pickles modules by name where it can."""
-
-
-def _is_by_value(function: Any) -> bool:
-    """Tell whether a function's module is pickled by value."""
-    module = getattr(function, "__module__", None)
-    return module in {"__main__", "__mp_main__"} or module in cloudpickle.list_registry_pickle_by_value()
-
-
-def _new_cache(parameters: Mapping[str, Any]) -> Any:
-    target: list[Function] = []
-
-    def call(*args: Any, **kwargs: Any) -> Any:
-        return target[0](*args, **kwargs)
-
-    cached = functools.lru_cache(**parameters)(call)
-    cached.target = target
-    return cached
-
-
-def _fill_cache(cached: Any, function: Function) -> None:
-    cached.target.append(function)
-    functools.update_wrapper(cached, function)
-
-
-def _new_dispatcher() -> Any:
-    def unfilled(*_: Any) -> Any: ...
-
-    return functools.singledispatch(unfilled)
-
-
-def _fill_dispatcher(dispatcher: Any, registry: Mapping[type, Function]) -> None:
-    for cls, function in registry.items():
-        dispatcher.register(cls, function)
-    functools.update_wrapper(dispatcher, registry[object])

@@ -338,7 +338,8 @@ def _by_value(value: Any, what: str, *, buffers: bool = False) -> object:
             explain(error)
             reason = _one_line(error)
             with _pickled_by_value(mine):
-                if where := unpicklable_path(value, functools.partial(cloudpickle.dumps, protocol=_PROTOCOL)):
+                attempt = functools.partial(by_value.with_code, protocol=_PROTOCOL, folders=())
+                if where := unpicklable_path(value, attempt):
                     reason += f" (it is at {where})"
             # Omit the pickler's traceback, which is long and adds nothing.
             raise NotSerializable(what, reason) from None
