@@ -137,6 +137,7 @@ except KeyboardInterrupt:
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("start", ["Cluster(nodes=1)", "connect(nodes=1)"])
 @pytest.mark.parametrize("seconds", ["0.1", pytest.param("0.7", marks=pytest.mark.slow)])
 def test_an_interrupted_start_leaves_nothing_behind(start, seconds):

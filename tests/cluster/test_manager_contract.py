@@ -18,7 +18,9 @@ from superlearner.otp import child, supervisor
 DURABLE = sl.Checkpoint(every=None, durability="reply")
 
 
-@pytest.fixture(scope="module", params=SUBJECTS)
+@pytest.fixture(
+    scope="module", params=[pytest.param(one, marks=[pytest.mark.slow] * ("dual" in one)) for one in SUBJECTS]
+)
 def subject(request) -> str:
     return request.param
 
@@ -427,7 +429,8 @@ class TestTheEnd:
             sandbox.info()
 
 
-@pytest.mark.parametrize("subject", [*SUBJECTS[1:-1], pytest.param("cluster", marks=pytest.mark.slow)])
+@pytest.mark.slow
+@pytest.mark.parametrize("subject", SUBJECTS[:-1])
 def test_a_closed_manager_leaves_nothing(subject, cluster):
     known = set(psutil.Process().children())
     with sl.Cluster(nodes=1) if subject == "cluster" else open_manager(subject, cluster) as opened:

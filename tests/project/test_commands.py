@@ -589,6 +589,7 @@ def test_simulate_prints_the_schedule_of_one_seed_and_plays_a_part_of_it(run):
     assert len(told["schedule"]["steps"]) == 2
 
 
+@pytest.mark.slow
 def test_simulate_plays_a_cluster_of_any_size(run):
     done = run("simulate", "--seed", "3", "--nodes", "60", "--sandboxes", "600")
     assert done.exit_code == 0, done.output

@@ -23,6 +23,8 @@ from superlearner.errors import CheckpointFailed
 from superlearner.sandbox.host import checkpointer
 from superlearner.sandbox.state_files import FILED, LARGE, StateFile, StateFolder, read_snapshot
 
+pytestmark = pytest.mark.slow
+
 BY_HAND = Checkpoint(every=None)
 
 
@@ -260,7 +262,6 @@ async def test_a_checkpoint_that_is_asked_for_replaces_that_of_a_child(node):
     assert (await box.instance.checkpoint())["seq"] == before + 1
 
 
-@pytest.mark.slow
 @with_files
 async def test_a_stalled_child_is_noticed_without_its_timeout_and_remembered_after_a_restart(node):
     box = await node.start(checkpoint=Checkpoint(every=0.02))

@@ -16,6 +16,8 @@ from superlearner.errors import StartFailed
 from superlearner.sandbox.instance.host_connection import load_frame
 from superlearner.sandbox.spawn.forkserver import ForkServer
 
+pytestmark = pytest.mark.slow
+
 
 def refuse():
     raise ValueError("no such plan")

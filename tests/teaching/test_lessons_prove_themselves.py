@@ -23,7 +23,7 @@ CASES = [
     pytest.param(
         case,
         id=f"{lesson.name}-{case.exercise.id}-{case.name}",
-        marks=(pytest.mark.slow, pytest.mark.rotating) if lesson.part == 2 else (),
+        marks=pytest.mark.rotating if lesson.part == 2 else (),
     )
     for lesson in find_lessons(LESSONS)
     for case in cases(lesson)
@@ -37,6 +37,7 @@ def manager():
         yield manager
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", CASES)
 def test_it_gets_the_verdict_that_its_author_meant(case, manager):
     assert case.complaint(judge(case.exercise, case.observe(manager))) is None

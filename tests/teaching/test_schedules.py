@@ -21,6 +21,8 @@ from superlearner.testing import VirtualCluster
 from superlearner.views.replay.storyboard import opened_state
 from superlearner.views.stage.layout import text
 
+pytestmark = pytest.mark.slow
+
 LESSONS = Path(__file__).parents[2] / "lessons"
 LESSON = find_lesson("12", LESSONS)
 SHOP = LESSON.questions()["shop"]
@@ -47,7 +49,7 @@ def shop(*replaced: tuple[str, str]):
 
 
 BROKEN = [
-    pytest.param(*case, id=case[1], marks=[] if case[1] == "second promise" else pytest.mark.slow)
+    pytest.param(*case, id=case[1])
     for case in (
         (('"hall", checkpoint=stored', '"hall"'), "first promise", "process hall/Hall crashes"),
         (
@@ -109,7 +111,6 @@ SHOPS = {
 }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("replaced", "outcome", "mistake"), SHOPS.values(), ids=SHOPS)
 def test_a_shop_is_judged_by_its_promises_however_it_is_built(replaced, outcome, mistake):
     with VirtualCluster() as cluster:
@@ -134,7 +135,6 @@ def test_a_search_that_never_enters_the_explored_block_is_an_error_of_the_lesson
         try_work(searching(Explore(("order 1",))), shop(), cluster)
 
 
-@pytest.mark.slow
 def test_a_loop_that_begins_after_an_explored_fault_is_stopped_and_named(monkeypatch, cluster):
     monkeypatch.setattr("superlearner.teaching.grading.fault_search.STEP_TIMEOUT", 0.5)
     given = shop((BOTH, f"{RESCUED}while True: pass\n"))
@@ -192,7 +192,6 @@ def test_a_loop_that_begins_after_a_fault_is_ended_and_named(monkeypatch):
     assert "never end?" in seen.broken_off
 
 
-@pytest.mark.slow
 def test_one_interrupt_ends_a_loop_in_a_simulated_night(monkeypatch):
     given = shop((BOTH, f"{RESCUED}while True: pass\n"))
     press = threading.Timer(3, signal.raise_signal, [signal.SIGINT])
@@ -209,7 +208,6 @@ def test_who_was_never_started_again_is_not_said_to_have_forgotten(q):
     assert "forgotten nothing" in q.hint().text
 
 
-@pytest.mark.slow
 def test_nobody_is_said_to_have_paid_whose_payment_failed(q):
     shown = q.check("shop", shop((BOTH, f'{RESCUED}ticket = "Please try again."\n')))
     assert "neither a seat nor an error" in shown.text

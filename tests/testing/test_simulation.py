@@ -286,6 +286,7 @@ def test_what_was_found_stays_fixed(mistake, broken, schedule, monkeypatch):
     )
 
 
+@pytest.mark.slow
 @settings(max_examples=60, deadline=None, derandomize=True)
 @given(schedules())
 def test_every_promise_is_kept_on_schedules_that_hypothesis_draws(schedule: Schedule):

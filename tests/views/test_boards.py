@@ -106,6 +106,7 @@ def test_a_panel_follows_a_kill_and_sends_the_death_although_it_is_over_at_once(
         assert "(real)" in panel.text()
 
 
+@pytest.mark.slow
 def test_a_process_shows_its_state_as_it_changes(cluster):
     with sandbox_panel(cluster.sandbox("shop")) as panel:
         told = cluster.sandbox("shop").call("counter", "increment")
@@ -224,6 +225,7 @@ def test_an_action_that_fails_says_why_and_whether_it_took_effect(cluster):
         assert said.count("othing was changed") == 1
 
 
+@pytest.mark.slow
 def test_a_paused_node_is_shown_as_such_and_woken_by_the_button_beside_its_fault(cluster):
     with Dashboard(cluster) as dashboard:
         select(dashboard, "@beta")
