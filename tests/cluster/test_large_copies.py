@@ -11,6 +11,7 @@ from types import SimpleNamespace
 import pytest
 from cluster_kit import run
 from distributed.core import Server
+from pace import scaled
 
 from superlearner.cluster.control.held_states import hold_copy, hold_here
 from superlearner.cluster.node import commands
@@ -209,6 +210,29 @@ def test_the_file_of_a_dropped_state_is_deleted_at_once_after_trouble(
             for node in (alpha, beta):
                 node.checkpoints.drop("shop")
                 assert not files(node.states)
+
+    run(work())
+
+
+def test_the_file_of_a_dropped_state_is_deleted_at_once_after_a_failed_write(
+    tmp_path, no_collections, monkeypatch
+):
+    def full(*_, **__):
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    async def work():
+        async with Node(tmp_path) as alpha:
+            alpha.node, alpha.report = "alpha", lambda *_, **__: None
+            alpha.writer = CheckpointWriter(alpha, CheckpointFiles(tmp_path), retry=60)
+            monkeypatch.setattr(alpha.writer.files, "put", full)
+            alpha.checkpoints.put(CheckpointVersion.of("shop", 1, 1, state_of(alpha.states)))
+            copies = await alpha.replicate(alpha.checkpoints.newest("shop")[0], [])
+            assert "No space left" in copies.trouble
+            await alpha.writer.close()
+            alpha.checkpoints.drop("shop")
+            async with asyncio.timeout(scaled(5)):
+                while files(alpha.states):  # noqa: ASYNC110 - the writing thread may still refer to it
+                    await asyncio.sleep(0.01)
 
     run(work())
 

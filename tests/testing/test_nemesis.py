@@ -87,7 +87,7 @@ def test_processes_read_a_stepped_clock():
 def test_a_killed_sandbox_and_a_killed_node_break_no_promise(tmp_path: Path):
     steps = (Step(0.3, "kill_sandbox", (workload.REGISTER,)), Step(0.6, "kill_node", ("beta",)))
     trial = play(FaultSchedule(1, seconds=1.5, steps=steps))
-    assert trial.verdict is True, trial
+    assert trial.verdict is True, str(trial)
     assert trial.count("ok") > 20
     assert verdict(trial, ledger.WHOLE_CALLS).holds
     assert {done.refused for done in trial.done} == {None}
@@ -196,7 +196,7 @@ def test_a_large_state_stays_whole_while_the_disk_fills(tmp_path: Path):
         trial = asyncio.run(
             run_nemesis(FaultSchedule(1, seconds=3.0, steps=steps), state=8 * BLOCK, disk=disk)
         )
-        assert trial.verdict is True, trial
+        assert trial.verdict is True, str(trial)
         assert verdict(trial, WHOLE).holds
         assert {done.refused for done in trial.done} == {None}
     finally:

@@ -111,7 +111,12 @@ class CheckpointWriter:
         except RuntimeError:  # the interpreter is exiting, and the last checkpoints must still be written
             work()
         else:
-            await running
+            try:
+                await running
+            finally:
+                del (
+                    running
+                )  # else its error and this frame would keep a state's file until a garbage collection
 
     async def _keep_synced(self, sandbox: str, keep: int) -> None:
         try:
