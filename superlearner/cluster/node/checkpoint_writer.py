@@ -114,9 +114,8 @@ class CheckpointWriter:
             try:
                 await running
             finally:
-                del (
-                    running
-                )  # else its error and this frame would keep a state's file until a garbage collection
+                # Break the reference cycle through its exception, which would delay deleting the state file.
+                del running
 
     async def _keep_synced(self, sandbox: str, keep: int) -> None:
         try:

@@ -24,6 +24,7 @@ from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.trees import Tree
 from superlearner.views.text.alerts import active
 from superlearner.views.text.faults import ends, what
+from superlearner.views.text.nodes import is_withheld
 from superlearner.views.text.sentences import reason, was_wanted
 from superlearner.views.text.summary import glance
 
@@ -277,8 +278,8 @@ def _node(row: NodeInfo, snapshot: ClusterSnapshot, recent: Recent) -> dict[str,
         told["cut"], told["apart"] = list(apart), ends(apart)
     if row.lease is not None and (cold or row.lease.suspected) and status != "down":
         told["lease"] = [row.lease.heard_at, row.lease.ends_at]
-    elif row.lease is not None and row.lease.ends_at <= row.lease.heard_at and status != "down":
-        told["expired"] = True  # it sends heartbeats, but the scheduler can grant no lease
+    elif row.lease is not None and is_withheld(row.lease) and status != "down":
+        told["expired"] = True
     if row.reason is not None:
         told["why"] = str(row.reason)
     return told

@@ -153,6 +153,11 @@ def cluster(status: ClusterStatus) -> str:
     )
 
 
+def is_withheld(held: LeaseInfo) -> bool:
+    """Return whether a lease has expired because the scheduler cannot renew it, as in an outage of its object store."""
+    return held.ends_at <= held.heard_at
+
+
 def lease(held: LeaseInfo | None, tz: tzinfo | None = None) -> str:
     """Say how a lease stands.
 
@@ -164,7 +169,7 @@ def lease(held: LeaseInfo | None, tz: tzinfo | None = None) -> str:
     """
     if held is None:
         return fmt.UNKNOWN
-    if held.ends_at <= held.heard_at:
+    if is_withheld(held):
         return "expired"
     return f"expires {fmt.clock(held.ends_at, tz)}" if held.suspected else "held"
 
