@@ -27,7 +27,7 @@ _HEAD_START, _GRACE = 0.3, 0.2
 
 
 class NodeRoutes:
-    """A `superlearner.cluster.wire.channel.Network` for the nodes of the scheduler at the address `scheduler`."""
+    """A `superlearner.cluster.wire.channel.Connector` for the nodes of the scheduler at the address `scheduler`."""
 
     def __init__(self, scheduler: str) -> None:
         self._scheduler = scheduler

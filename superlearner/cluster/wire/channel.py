@@ -64,7 +64,7 @@ class NotSent(ChannelClosed):
     """The channel was closed before the request, which was not sent."""
 
 
-class Network(Protocol):
+class Connector(Protocol):
     """Opens comms where Dask does not: the connection argument ``network``."""
 
     async def open(self, address: str, timeout: float, **connection_args: Any) -> Comm:
@@ -184,7 +184,7 @@ class Writer:
 
 
 async def open_comm(
-    address: str, timeout: float, *, network: Network | None = None, **connection_args: Any
+    address: str, timeout: float, *, network: Connector | None = None, **connection_args: Any
 ) -> Comm:
     """Open a comm: through Dask, which is loaded here, or through another network."""
     if network is not None:

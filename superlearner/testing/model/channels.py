@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from superlearner.testing.network import ConnectionEnd, Network
+from superlearner.testing.connections import ConnectionEnd, Connections
 from superlearner.testing.virtual_time import Promise, SimulatedProcess
 
 
@@ -56,7 +56,7 @@ class Channel:
 class ChannelPool:
     """Channels of one kind, one per address."""
 
-    def __init__(self, network: Network, process: SimulatedProcess, kind: str) -> None:
+    def __init__(self, network: Connections, process: SimulatedProcess, kind: str) -> None:
         self._network, self._process, self._kind = network, process, kind
         self._opening: dict[str, Promise] = {}
         self._open: dict[str, Channel] = {}

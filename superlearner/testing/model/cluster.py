@@ -14,6 +14,7 @@ from superlearner.core.durability.checkpoints import CheckpointStore
 from superlearner.core.durability.replies import ReplyGate
 from superlearner.core.durability.request_ids import RequestMemory
 from superlearner.core.scheduling.lease import HeldLease
+from superlearner.testing.connections import Connections
 from superlearner.testing.model.client import SimulatedClient
 from superlearner.testing.model.instance import SimulatedInstance
 from superlearner.testing.model.invariants import Checks, Violation
@@ -21,7 +22,6 @@ from superlearner.testing.model.node import SimulatedNode
 from superlearner.testing.model.plane import SimulatedPlane
 from superlearner.testing.model.schedule import CLIENTS, Schedule
 from superlearner.testing.model.steps import Faults
-from superlearner.testing.network import Network
 from superlearner.testing.virtual_time import Clock, VirtualTime
 
 #: Maximum seconds after the last step until the cluster must be stable.
@@ -69,7 +69,7 @@ class SimulatedCluster:
         self.schedule = schedule
         self.parts = parts or Parts()
         self.virtual_time = VirtualTime()
-        self.network = Network(self.virtual_time, schedule.seed)
+        self.network = Connections(self.virtual_time, schedule.seed)
         #: By sandbox: its instances with a live host.
         self.hosts: dict[str, dict[SimulatedInstance, None]] = {}
         #: Sandboxes with several such instances.

@@ -17,10 +17,10 @@ from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.durability.replies import Copies, SilentPeers, patience
 from superlearner.errors import StaleEpoch, StartFailed, SuperlearnerError
 from superlearner.sandbox.spawn.shared_lease import SharedLease
+from superlearner.testing.connections import ConnectionEnd
 from superlearner.testing.model.channels import ChannelPool
 from superlearner.testing.model.instance import LeaseExpired, SimulatedInstance, WriteResult
 from superlearner.testing.model.renewer import SimulatedRenewer
-from superlearner.testing.network import ConnectionEnd
 from superlearner.testing.simulated_suspension import SimulatedSuspension
 from superlearner.testing.virtual_time import EXPECTED, Clock, Promise, SimulatedProcess, Task
 

@@ -46,9 +46,9 @@ from superlearner.core.control.instructions import (
 )
 from superlearner.core.control.records import ControlPolicy
 from superlearner.errors import InvalidTransition, NoSandbox, StartFailed, sandbox_failure
+from superlearner.testing.connections import ConnectionEnd
 from superlearner.testing.model.channels import ChannelPool
 from superlearner.testing.model.invariants import CONSISTENT, Violation
-from superlearner.testing.network import ConnectionEnd
 from superlearner.testing.virtual_time import EXPECTED, Promise, SimulatedProcess, Task, Timer
 
 if TYPE_CHECKING:

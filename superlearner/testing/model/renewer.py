@@ -6,7 +6,7 @@ import math
 from typing import TYPE_CHECKING
 
 from superlearner.core.scheduling.lease import renewed_until, renewer_due, request_number
-from superlearner.testing.network import ConnectionEnd
+from superlearner.testing.connections import ConnectionEnd
 from superlearner.testing.virtual_time import SimulatedProcess
 
 if TYPE_CHECKING:

@@ -1,4 +1,4 @@
-"""Comms between simulated processes: what `superlearner.cluster.wire.channel` uses of Dask's, over a `Network`."""
+"""Comms between simulated processes: what `superlearner.cluster.wire.channel` uses of Dask's, over `Connections`."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from typing import Any
 from superlearner.cluster.wire.link_faults import FaultQueue
 from superlearner.core.link_faults import CLIENT
 from superlearner.sandbox.pickling.parcel import Parcel
-from superlearner.testing.network import ConnectionEnd
+from superlearner.testing.connections import ConnectionEnd
 from superlearner.testing.virtual.event_loop import HostedLoop
 from superlearner.testing.virtual.world import World
 
@@ -115,7 +115,7 @@ class HostedComm:
 
 
 class HostedNetwork:
-    """Opens and accepts comms for one simulated process; see `superlearner.cluster.wire.channel.Network`."""
+    """Opens and accepts comms for one simulated process; see `superlearner.cluster.wire.channel.Connector`."""
 
     def __init__(self, world: World, loop: HostedLoop) -> None:
         self._world, self._network, self._loop = world, world.network, loop

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Protocol, TextIO, TypeVar
 
 from superlearner.cluster.wire.link_faults import Endpoint
 from superlearner.core.link_faults import SCHEDULER
-from superlearner.testing.network import Network
+from superlearner.testing.connections import Connections
 from superlearner.testing.virtual.environment import installed
 from superlearner.testing.virtual.event_loop import HostedLoop
 from superlearner.testing.virtual.host_loop import HostLoop
@@ -55,7 +55,7 @@ class World:
     def __init__(self, seed: int, *, repeatable: bool = False) -> None:
         self.seed = seed
         self.time = VirtualTime()
-        self.network = Network(self.time, seed, steady=repeatable)
+        self.network = Connections(self.time, seed, steady=repeatable)
         self.network.doubling = 0.0  # only the faults that are asked for
         #: The links between the processes. The control plane sets their faults.
         self.cable = Endpoint(SCHEDULER)

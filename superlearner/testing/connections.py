@@ -32,7 +32,9 @@ class _Close:
 class ConnectionEnd:
     """One end of a connection, whose `delays` are drawn from a generator, or constant."""
 
-    def __init__(self, network: Network, process: SimulatedProcess, delays: random.Random | float) -> None:
+    def __init__(
+        self, network: Connections, process: SimulatedProcess, delays: random.Random | float
+    ) -> None:
         self.network, self.process, self._delays = network, process, delays
         self.other: ConnectionEnd
         self.closed = False
@@ -125,7 +127,7 @@ class ConnectionEnd:
         self.close_here()
 
 
-class Network:
+class Connections:
     """Addresses, connections, and cut links.
 
     Parameters
