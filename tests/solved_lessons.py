@@ -29,6 +29,16 @@ def solved(name: str):
     return nbformat.reads(build.render(COURSE[name], solution=True), as_version=4)
 
 
+def solutions(name: str) -> dict[str, str]:
+    """Return the worked solution of each cell that a learner completes, by the cell's id in the learner's notebook."""
+    cells = [cell for cell in solved(name).cells if build.PROOF not in cell.metadata.get("tags", ())]
+    return {
+        given["id"]: cell.source
+        for given, cell in zip(build.notebook(COURSE[name])["cells"], cells, strict=True)
+        if cell.cell_type == "code" and cell.source != "".join(given["source"])
+    }
+
+
 def labelled_cells(notebook):
     """Yield each code cell with its first line as a label, so that inserting a cell does not renumber the others."""
     seen = Counter()

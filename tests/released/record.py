@@ -1,6 +1,6 @@
-"""Record a release: its public surface, its notebooks, a state directory, a progress file and its export.
+"""Record a release: its public surface, its notebooks, a state directory, a bucket, a progress file and its export.
 
-``python tests/released/record.py 0.2.0`` writes the folder ``tests/released/0.2.0``.
+``PYTHONPATH=tests python tests/released/record.py 0.3.0`` writes the folder ``tests/released/0.3.0``.
 """
 
 from __future__ import annotations
@@ -15,7 +15,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from stored import kill_everything, running
+from solved_lessons import COURSE, solutions
+from stored import URL, dask_cluster, kill_everything, running, s3_bucket
 from surface import read_surface
 
 from superlearner.core.history import Event
@@ -32,7 +33,10 @@ def record(folder: Path) -> None:
     surface["events"] = [text for text in surface["events"] if is_kind(text)]
     (folder / "surface.json").write_text(as_lines(surface), encoding="utf-8")
     record_state(folder)
+    record_bucket(folder)
     shutil.copytree(HERE.parents[1] / "notebooks", folder / "notebooks", ignore=shutil.ignore_patterns(".*"))
+    solved = {lesson: solutions(lesson) for lesson in COURSE}
+    (folder / "solutions.json").write_text(json.dumps(solved, indent=1) + "\n")
     commit = subprocess.run(
         ["git", "rev-parse", "--short", "HEAD"], cwd=HERE, capture_output=True, text=True, check=False
     )
@@ -45,17 +49,31 @@ def record_state(folder: Path) -> None:
     with tempfile.TemporaryDirectory() as directory:
         state = Path(directory)
         with running(state):
-            subprocess.run(
-                [sys.executable, "-", folder / "progress.csv"],
-                input=(HERE / "write_state.py").read_bytes(),
-                cwd="/",  # code pickled by value records its working directory
-                env=os.environ | {"SUPERLEARNER_PROGRESS": str(folder / "progress.json")},
-                check=True,
-            )
+            write_state({}, folder / "progress.csv", SUPERLEARNER_PROGRESS=str(folder / "progress.json"))
             kill_everything()
         shutil.copytree(state, folder / "state", ignore=shutil.ignore_patterns("lock", "*.lock"))
     for lock in folder.glob(".*.lock"):
         lock.unlink()
+
+
+def record_bucket(folder: Path) -> None:
+    """Do the same with a Dask cluster that keeps its state in S3. Each object becomes a file."""
+    with s3_bucket() as (bucket, options):
+        with dask_cluster() as address:
+            write_state({"target": address, "state_dir": URL, "storage_options": options})
+        for key in bucket.keys(""):
+            (path := folder / "bucket" / key).parent.mkdir(parents=True, exist_ok=True)
+            path.write_bytes(b"".join(bucket.download(key)))
+
+
+def write_state(connect: Mapping[str, Any], *export: Path, **variables: str) -> None:
+    subprocess.run(
+        [sys.executable, "-", json.dumps(connect), *export],
+        input=(HERE / "write_state.py").read_bytes(),
+        cwd="/",  # code pickled by value records its working directory
+        env=os.environ | variables,
+        check=True,
+    )
 
 
 def is_kind(text: str) -> bool:

@@ -1,19 +1,35 @@
-"""A local cluster on a state directory that is already there, and the end that leaves one behind."""
+"""Clusters on a state directory or a bucket that is already there, and the end that leaves one behind."""
 
 from __future__ import annotations
 
 import contextlib
+import os
+import subprocess
+import sys
+import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
 import psutil
 import pytest
+from cluster.s3_kit import BUCKET, find_weed, options, s3_server
 
 import superlearner as sl
 from superlearner.cluster.local.launch import start_daemon, stop_daemon
+from superlearner.cluster.storage.bucket import Bucket
 from superlearner.cluster.storage.connection_file import find_connection
 from superlearner.cluster.wire.names import node_names
+
+URL = f"s3://{BUCKET}/released"
+DASK = """
+import sys
+from distributed import LocalCluster
+
+with LocalCluster(n_workers=2, threads_per_worker=1, host="127.0.0.1", dashboard_address=None) as dask:
+    print(dask.scheduler_address, flush=True)
+    sys.stdin.read()
+"""
 
 
 @contextmanager
@@ -34,12 +50,40 @@ def kill_everything() -> None:
     """End every process of the local cluster with SIGKILL, so that its sandboxes stay in the state directory."""
     connection = find_connection()
     assert connection is not None
-    guardian = psutil.Process(connection.pid)
-    family = [
-        guardian,
-        *guardian.children(recursive=True),
-    ]  # the guardian first: it would start the others again
-    for process in family:
-        with contextlib.suppress(psutil.NoSuchProcess):
-            process.kill()
+    kill_tree(connection.pid)
+
+
+def kill_tree(pid: int) -> None:
+    parent = psutil.Process(pid)
+    family = [parent, *parent.children(recursive=True)]
+    for action in (psutil.Process.suspend, psutil.Process.kill):  # so that none reacts to another's death
+        for process in family:
+            with contextlib.suppress(psutil.NoSuchProcess):
+                action(process)
     psutil.wait_procs(family, timeout=10)
+
+
+@contextmanager
+def s3_bucket() -> Iterator[tuple[Bucket, dict[str, str]]]:
+    """Run an S3 server; give its empty bucket at `URL`, and the storage options."""
+    with tempfile.TemporaryDirectory() as folder, s3_server(find_weed(), Path(folder)) as endpoint:
+        yield Bucket(URL, options(endpoint)), options(endpoint)
+
+
+@contextmanager
+def dask_cluster() -> Iterator[str]:
+    """Run a plain Dask cluster and give its address. It ends by SIGKILL."""
+    with (
+        tempfile.TemporaryDirectory() as folder,
+        subprocess.Popen(
+            [sys.executable, "-c", DASK],
+            env=os.environ | {"DASK_SUPERLEARNER__STORE_LEASE": "9", "TMPDIR": folder},
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+        ) as dask,
+    ):
+        try:
+            yield dask.stdout.readline().strip()
+        finally:
+            kill_tree(dask.pid)

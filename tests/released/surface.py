@@ -10,6 +10,7 @@ import dataclasses
 import importlib
 import inspect
 import json
+import re
 from collections.abc import Iterator
 from pathlib import Path
 from types import EllipsisType
@@ -34,6 +35,8 @@ MODULES = (
 )
 #: Documented import paths outside these modules.
 PATHS = ("superlearner.cluster.preload", "superlearner.cli.demo_app:Counter")
+#: The names that these import from superlearner are public too, because learners keep their copies.
+NOTEBOOKS = ("notebooks/*.ipynb", "tests/released/*/notebooks/*.ipynb")
 #: Methods without an underscore that only the package itself calls: hooks of the dashboard and of the simulator.
 INTERNAL = {
     *("arrange", "begin", "catch_up", "draw", "look", "peek", "retire"),
@@ -67,11 +70,23 @@ def public_names() -> dict[str, Any]:
     for module in MODULES:
         loaded = importlib.import_module(module)
         found |= {f"{module}.{name}": getattr(loaded, name) for name in loaded.__all__}
-    for path in PATHS:
+    for path in (*PATHS, *sorted(imported_by_notebooks())):
         module, _, name = path.partition(":")
-        loaded = importlib.import_module(module)
+        loaded = __import__(module, fromlist=[name])  # the name may be a submodule
         found[path] = getattr(loaded, name) if name else loaded
     return found
+
+
+def imported_by_notebooks() -> Iterator[str]:
+    """Yield ``module:name`` for each name that a notebook imports from a module outside `MODULES`."""
+    for path in (path for pattern in NOTEBOOKS for path in Path(__file__).parents[2].glob(pattern)):
+        for cell in json.loads(path.read_bytes())["cells"]:
+            for statement in re.findall(
+                r"^from superlearner\S* import (?:\([^)]*\)|.*)", "".join(cell["source"]), re.MULTILINE
+            ):
+                (found,) = ast.parse(statement).body
+                if found.module not in MODULES:
+                    yield from (f"{found.module}:{name.name}" for name in found.names)
 
 
 def members(path: str, thing: Any) -> Iterator[tuple[str, str | None]]:

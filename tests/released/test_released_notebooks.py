@@ -1,17 +1,64 @@
-"""Learners keep their copies of the notebooks, so those of every release must run on the current version."""
+"""Learners keep their copies of the notebooks, so those of every release must run on the current version.
+
+A notebook whose code is still the same as today's is left out: CI runs today's notebooks, as built and solved.
+"""
 
 from __future__ import annotations
 
-import shutil
+import re
+from pathlib import Path
 
+import nbformat
 import pytest
 from nbval_kit import run_nbval
-from releases import RELEASES
+from releases import HERE, RELEASES, read
+from solved_lessons import COURSE, solutions
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+
+ALL_PASSED = """
+from superlearner.teaching import Progress
+
+outcomes = {{id: Progress().entry({lesson!r}, id).outcome for id in {exercises!r}}}
+assert set(outcomes.values()) == {{"passed"}}, outcomes
+"""
+
+
+def code(path: Path) -> list[str]:
+    return ["".join(cell["source"]) for cell in read(path)["cells"] if cell["cell_type"] == "code"]
+
+
+def has_changed(path: Path) -> bool:
+    current = HERE.parents[1] / "notebooks" / path.name
+    return not current.exists() or code(path) != code(current)
+
+
+def outdated_solutions():
+    for file in sorted(HERE.glob("*/solutions.json")):
+        for lesson, cells in read(file).items():
+            path = file.parent / "notebooks" / f"{lesson}.ipynb"
+            if cells and (has_changed(path) or lesson not in COURSE or cells != solutions(lesson)):
+                yield pytest.param(path, cells, id=f"{file.parent.name}-{lesson}")
 
 
 @pytest.mark.parametrize("release", RELEASES, ids=lambda folder: folder.name)
 def test_released_notebooks_run(release, tmp_path):
-    done = run_nbval("--nbval-lax", shutil.copytree(release / "notebooks", tmp_path / "notebooks"))
+    changed = list(filter(has_changed, release.glob("notebooks/*.ipynb")))
+    if not changed:
+        pytest.skip("no notebook has changed since this release")
+    for path in changed:
+        (tmp_path / path.name).write_bytes(path.read_bytes())
+    done = run_nbval("--nbval-lax", tmp_path)
+    assert done.returncode == 0, done.stdout
+
+
+@pytest.mark.parametrize(("path", "cells"), list(outdated_solutions()))
+def test_released_notebook_passes_every_check_with_its_solutions(path, cells, tmp_path):
+    notebook = nbformat.read(path, as_version=4)
+    for cell in notebook.cells:
+        cell.source = cells.get(cell.id, cell.source)
+    exercises = re.findall(r'^q\.check\("(\w+)"', "\n".join(code(path)), re.MULTILINE)
+    notebook.cells.append(nbformat.v4.new_code_cell(ALL_PASSED.format(lesson=path.stem, exercises=exercises)))
+    nbformat.write(notebook, tmp_path / path.name)
+    done = run_nbval("--nbval-lax", tmp_path)
     assert done.returncode == 0, done.stdout

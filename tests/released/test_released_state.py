@@ -13,9 +13,10 @@ from typing import Any, NamedTuple
 
 import pytest
 from click.testing import CliRunner
-from record import PYTHON, record
+from cluster.power_cut import wait_until
+from record import PYTHON, record_state
 from releases import RELEASES, read
-from stored import running
+from stored import URL, dask_cluster, running, s3_bucket
 
 import superlearner as sl
 from superlearner.cli import main
@@ -30,42 +31,62 @@ class Opened(NamedTuple):
     """A cluster that runs on a copy of what was stored."""
 
     cluster: sl.Cluster
-    release: Path
+    #: A state directory, or a folder with the objects of a bucket.
+    stored: Path
+    python: str
 
     def sandbox(self, id: str) -> sl.Sandbox:
         """Return a sandbox that can be asked: code that was stored runs on the Python that stored it."""
-        python = read(self.release / "recorded.json")["python"]
-        if id != IMPORTED and python != PYTHON:
-            pytest.skip(f"the code of {id!r} was stored by Python {python}, and this is Python {PYTHON}")
-        if id not in self.checkpoints():
-            pytest.skip(f"{self.release.name} was recorded without {id!r}")
+        if id != IMPORTED and self.python != PYTHON:
+            pytest.skip(f"the code of {id!r} was stored by Python {self.python}, and this is Python {PYTHON}")
+        if not any(self.stored.glob(f"**/sandboxes/{id}")):
+            pytest.skip(f"{self.stored.parent.name} was recorded without {id!r}")
         return self.cluster.sandbox(id)
 
     def checkpoints(self) -> dict[str, tuple[int, ...]]:
         """Return the newest stored checkpoint of each sandbox, as its epoch and number."""
         newest: dict[str, tuple[int, ...]] = {}
-        for path in (self.release / "state").glob("cluster/sandboxes/*/*.checkpoint"):
+        for path in self.stored.glob("cluster/sandboxes/*/*.checkpoint"):
             version = tuple(map(int, path.stem.split("-")))
             newest[path.parent.name] = max(version, newest.get(path.parent.name, version))
         return newest
 
 
-@pytest.fixture(scope="module", params=[*RELEASES, Path("this version")], ids=lambda folder: folder.name)
+STORED = [path for release in RELEASES for path in (release / "state", release / "bucket") if path.exists()]
+
+
+@pytest.fixture(
+    scope="module",
+    params=[*STORED, Path("this version/state")],
+    ids=lambda path: f"{path.parent.name}-{path.name}",
+)
 def opened(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Opened]:
-    release, folder = request.param, tmp_path_factory.mktemp("opened")
-    if release not in RELEASES:
-        release = folder / release
-        record(release)
-    state = shutil.copytree(release / "state", folder / "state")
-    with running(state) as cluster:
-        yield Opened(cluster, release)
+    stored, folder = request.param, tmp_path_factory.mktemp("opened")
+    if stored in STORED:
+        python = read(stored.with_name("recorded.json"))["python"]
+    else:
+        stored, python = folder / stored, PYTHON
+        stored.parent.mkdir()
+        record_state(stored.parent)
+    if stored.name == "state":
+        with running(shutil.copytree(stored, folder / "state")) as cluster:
+            yield Opened(cluster, stored, python)
+        return
+    with s3_bucket() as (bucket, options), dask_cluster() as address:
+        for path in filter(Path.is_file, stored.rglob("*")):
+            bucket.upload(str(path.relative_to(stored)), path.read_bytes())
+        with sl.connect(address, state_dir=URL, storage_options=options) as cluster:
+            wait_until(lambda: {info.status for info in cluster.sandboxes()} <= {"running", "failed"})
+            yield Opened(cluster, stored, python)
 
 
 @pytest.mark.parametrize("id", [IMPORTED, "shop", "safe", "front", "back", "pool"])
 def test_a_sandbox_goes_on_from_its_newest_checkpoint(id: str, opened: Opened):
     assert opened.sandbox(id).tree().status == "running"
     (restarted,) = opened.cluster.events(sandbox=id, kind="sandbox_restarted")
-    assert tuple(restarted.detail["restored"] or ()) == opened.checkpoints()[id]
+    assert restarted.detail["restored"]
+    if opened.stored.name == "state":  # in a bucket, the names of objects do not tell
+        assert tuple(restarted.detail["restored"]) == opened.checkpoints()[id]
 
 
 def test_a_sandbox_whose_code_is_imported_has_its_state(opened: Opened):
@@ -113,6 +134,28 @@ def test_an_actor_keeps_its_state_class_and_proxies(name, method, result, opened
     assert getattr(actor, method)().result(timeout=30) == result
 
 
+def test_an_actor_keeps_its_environment_and_closures_that_share_a_variable(opened: Opened):
+    tally = opened.cluster.actor(opened.sandbox("tally").id)
+    assert tally.add().result(timeout=30) == 21
+    assert tally.report().result(timeout=30) == (42, "früh")
+
+
+def test_the_methods_of_a_concurrent_actor_still_interleave(opened: Opened):
+    inbox = opened.cluster.actor(opened.sandbox("inbox").id)
+    first, second = inbox.get(), inbox.get()
+    for item in ("more", "last"):
+        inbox.put(item).result(timeout=30)
+    assert [first.result(30), second.result(30), inbox.get().result(30)] == ["tea ☕", "more", "last"]
+
+
+def test_a_sandbox_with_fsync_remembers_its_request_ids(opened: Opened):
+    seats, booking = opened.sandbox("seats"), ("book", "seat", 1)
+    assert [seats.call("ledger", booking, request_id=id, timeout=30) for id in ("order-1", "order-2")] == [
+        1,
+        2,
+    ]
+
+
 def test_a_supervisor_has_its_options(opened: Opened):
     tree = opened.sandbox("shop").tree()
     assert (tree.strategy, tree.max_restarts) == ("one_for_one", 7)
@@ -128,6 +171,8 @@ def test_a_group_has_its_members_in_their_order(opened: Opened):
 
 
 def test_the_history_lacks_nothing_and_goes_on(opened: Opened):
+    if opened.stored.name == "bucket":
+        pytest.skip("a bucket holds no journal")
     events = history()
     assert [event["seq"] for event in events] == list(range(1, len(events) + 1))
     assert [event["kind"] for event in events].count("cluster_started") == 2

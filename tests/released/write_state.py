@@ -6,6 +6,10 @@ It is read from standard input, so that no path of this machine goes along.
 
 from __future__ import annotations
 
+import asyncio
+import functools
+import json
+import os
 import sys
 
 import superlearner as sl
@@ -57,6 +61,46 @@ class Upgraded(Account):
         return "upgraded", self.lines
 
 
+def counter():
+    n = 0
+
+    def add():
+        nonlocal n
+        n += 1
+        return n
+
+    return add, lambda: n
+
+
+@functools.cache
+def double(n):
+    return 2 * n
+
+
+class Tally:
+    """An actor with two closures that share a variable, a cached function and an environment variable."""
+
+    def __init__(self):
+        self.add_one, self.read = counter()
+
+    def add(self):
+        return self.add_one()
+
+    def report(self):
+        return double(self.read()), os.environ.get("MODE")
+
+
+class Inbox:
+    def __init__(self):
+        self.queue = asyncio.Queue()
+
+    async def put(self, item):
+        await self.queue.put(item)
+
+    async def get(self):
+        return await self.queue.get()
+
+
 def ledger(start=0):
     return [child(Ledger, start, id="ledger", name="ledger")]
 
@@ -77,6 +121,8 @@ def write_sandboxes(cluster: sl.Cluster) -> None:
     safe = cluster.create_sandbox("safe", supervisor(ledger()), checkpoint=sl.Checkpoint(durability="reply"))
     for n in range(3):
         safe.call("ledger", ("book", f"n{n}", n), request_id=f"order-{n}")
+    seats = cluster.create_sandbox("seats", supervisor(ledger()), checkpoint=sl.Checkpoint(fsync=True))
+    seats.call("ledger", ("book", "seat", 1), request_id="order-1")
     cluster.create_group("web", strategy="rest_for_one")
     for id in ("front", "back"):
         cluster.create_sandbox(id, supervisor(ledger(5)), group="web", checkpoint=often)
@@ -97,7 +143,11 @@ def write_actors(cluster: sl.Cluster) -> None:
     upgraded.meet(durable).result()
     cluster.sandbox("upgraded").reload(Upgraded)
     cluster.migrate_sandbox("large", node="auto")
-    for name in ("large", "upgraded"):
+    tally = cluster.actor(Tally, name="tally", durable=True, env={"MODE": "früh"})
+    for future in [tally.add() for _ in range(20)]:
+        future.result()
+    cluster.actor(Inbox, name="inbox", max_concurrency=10).put("tea ☕").result()
+    for name in ("large", "upgraded", "inbox"):
         cluster.sandbox(name).checkpoint()
     durable.book("second").result()
 
@@ -111,11 +161,15 @@ def write_progress(progress: Progress) -> None:
     progress.checked("10_slow_is_not_dead", "board", "passed")
     progress.checked("10_slow_is_not_dead", "long", "wrong", sure="sure", mistake="old")
     progress.predicted("10_slow_is_not_dead", "notebook", "late", choice="old")
+    progress.checked("15_elect_a_leader", "votes", "passed")
+    progress.checked("15_elect_a_leader", "detector", "wrong", sure="sure", mistake="jumpy")
+    progress.checked("16_replicate_a_register", "atomic", "passed")
 
 
 if __name__ == "__main__":
-    with sl.connect() as running:
+    with sl.connect(**json.loads(sys.argv[1])) as running:
         write_sandboxes(running)
         write_actors(running)
-    write_progress(Progress())
-    sl.progress().to_csv(sys.argv[1])
+    for export in sys.argv[2:]:
+        write_progress(Progress())
+        sl.progress().to_csv(export)
