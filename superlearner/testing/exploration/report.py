@@ -14,7 +14,9 @@ from superlearner.testing.exploration.progress import in_notebook
 from superlearner.testing.exploration.run import Run, Scenario, play
 
 T = TypeVar("T")
-Outcome = Literal["passed", "failed", "fails_without_faults", "nondeterministic", "nothing_explored"]
+Outcome = Literal[
+    "passed", "failed", "fails_without_faults", "nondeterministic", "nothing_explored", "unsupported"
+]
 
 
 class Counterexample:
@@ -93,7 +95,8 @@ class Coverage:
 class Exploration:
     """The report of `explore`. Print it, or leave it as the last line of a notebook cell to see a failure's replay."""
 
-    #: ``"passed"``, ``"failed"``, ``"fails_without_faults"``, ``"nondeterministic"`` or ``"nothing_explored"``.
+    #: ``"passed"``, ``"failed"``, ``"fails_without_faults"``, ``"nondeterministic"``, ``"nothing_explored"``, or
+    #: ``"unsupported"`` if the simulation cannot run the code.
     outcome: Outcome
     #: How often the scenario ran, not counting the runs that shrank a counterexample.
     runs: int
@@ -124,6 +127,7 @@ class Exploration:
             "fails_without_faults": "The scenario fails without any fault, so none was injected. Fix this first:",
             "nondeterministic": "The scenario is not deterministic, so its failures could not be reproduced.",
             "nothing_explored": "Nothing was explored.",
+            "unsupported": "No verdict: the code may be correct, but it needs a real cluster.",
         }[self.outcome]
         covered = self.coverage if self.ok and self.coverage.faults else None
         return "\n".join(str(part) for part in (headline, self.counterexample, covered, self.note) if part)

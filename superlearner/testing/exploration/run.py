@@ -43,6 +43,10 @@ class NeverFinishes(BaseException):
     """The scenario has exceeded its limit in virtual time. It passes an ``except Exception``."""
 
 
+class CannotSimulate(BaseException):
+    """The code in a sandbox has done something that only a real cluster can run, so the run proves nothing."""
+
+
 @dataclass(frozen=True)
 class Scenario:
     """A test function, and all else that its runs have in common."""
@@ -82,6 +86,7 @@ def play(
     """Run a scenario. With `selected`, list the boundaries after the plan's last fault with such faults.
 
     The garbage collector waits for the end of the run: it can destroy unnamed actors, so its timing would matter.
+    Raises `CannotSimulate` even if the scenario has caught the error behind it.
     """
     collecting = gc.isenabled()
     gc.disable()
@@ -122,6 +127,8 @@ def _play(
             if isinstance(error, KeyboardInterrupt) and not isinstance(error, NeverEnds):
                 raise
             run.failure = Failure.of(error)
+        if world.unsupported is not None:
+            raise CannotSimulate(world.unsupported)
         world.watcher = None
         run.output, run.duration, run.entered = output.getvalue(), world.time.now - _START, block.entered
         run.injected, run.boundaries = list(watcher.injected), list(watcher.boundaries)
@@ -185,6 +192,8 @@ class _BoundedSimulation(Simulation):
                 raise NeverEnds(stopped.pop())
             if self._end is not None:  # within the step
                 raise self._end
+            if self.world.unsupported is not None:
+                raise CannotSimulate
             if time.now != instant:
                 instant, steps = time.now, 0
             elif (steps := steps + 1) > _MOST_STEPS_AT_ONCE:

@@ -20,7 +20,7 @@ from superlearner.core.checking.fault_plans import Boundary, Fault, Plan, Strike
 from superlearner.errors import InvalidSpec
 from superlearner.testing.exploration.progress import ProgressLine
 from superlearner.testing.exploration.report import Counterexample, Coverage, Exploration, Outcome
-from superlearner.testing.exploration.run import Run, Scenario, play
+from superlearner.testing.exploration.run import CannotSimulate, Run, Scenario, play
 from superlearner.testing.virtual.cluster import labelled
 from superlearner.testing.virtual.runaway_handlers import NeverEnds
 
@@ -113,6 +113,8 @@ def explore(
     )
     try:
         return search.explore(selected) if plan is None else search.replay(plan)
+    except CannotSimulate as limit:
+        return search.report("unsupported", str(limit))
     except KeyboardInterrupt as interrupt:
         interrupt.add_note(f"The exploration was interrupted. {search.report()}")
         raise
