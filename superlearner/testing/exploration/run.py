@@ -16,9 +16,9 @@ from typing import Any
 from superlearner.cluster.client.observer import observed_by
 from superlearner.core.checking.fault_plans import Boundary, Fault, Plan
 from superlearner.testing.exploration.boundaries import BoundaryWatcher, Injected, Observation
-from superlearner.testing.exploration.failure import Failure
 from superlearner.testing.exploration.injector import Injector
 from superlearner.testing.exploration.tracing import TracedCluster, TracedSession
+from superlearner.testing.failure import Failure
 from superlearner.testing.virtual.cluster import Simulation, VirtualCluster, VirtualSession
 from superlearner.testing.virtual.environment import SimulatedEnvironment, entered
 from superlearner.testing.virtual.host_loop import FREE_READINGS, POLL_TIME

@@ -34,7 +34,7 @@ class Failure:
     def of(cls, error: BaseException) -> Failure:
         """Describe an exception."""
         frames = list(traceback.walk_tb(error.__traceback__))
-        frames = [(frame, line) for frame, line in frames if _is_own(frame.f_code.co_filename)]
+        frames = [(frame, line) for frame, line in frames if is_own_file(frame.f_code.co_filename)]
         stack = traceback.StackSummary.extract(iter(frames))
         last = stack[-1] if stack else traceback.FrameSummary("", None, "", line="")
         name, text = type(error).__name__, _text(error)
@@ -60,7 +60,7 @@ class Failure:
         return TracebackType(Failure.waiting_at(coroutine.cr_await), frame, frame.f_lasti, frame.f_lineno)
 
 
-def _is_own(file: str) -> bool:
+def is_own_file(file: str) -> bool:
     """Return whether a file is the user's; in a browser, the standard library is a zip archive."""
     return not is_library_file(file) and not file.startswith(_STDLIB)
 
