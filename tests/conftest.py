@@ -66,19 +66,6 @@ def _remove_directories() -> None:
         shutil.rmtree(SESSION_DIR, ignore_errors=True)
 
 
-def pytest_addoption(parser: pytest.Parser) -> None:
-    """Add the option that is explained in `rotation.py`."""
-    parser.addoption("--minutes", type=float, help="use today's order, and start no test after this time")
-
-
-def pytest_configure(config: pytest.Config) -> None:
-    """Read the clock from now on, where there is one."""
-    if config.option.minutes is not None:
-        from rotation import Rotation
-
-        config.pluginmanager.register(Rotation(config.option.minutes), "rotation")
-
-
 @pytest.hookimpl(optionalhook=True)  # pytest runs without pytest-xdist, too
 def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
     """Run all tests on two processes, and single ones or the slow ones in this one, where they can be followed."""

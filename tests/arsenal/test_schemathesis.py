@@ -71,6 +71,6 @@ def test_the_own_server_keeps_to_its_document(shop, server, tmp_path):
     keeps_to_its_document(tmp_path, server.url, f"Bearer {server.tokens['admin']}")
 
 
-@pytest.mark.rotating  # the same routes again
+@pytest.mark.full  # the same routes again
 def test_the_jupyter_server_keeps_to_its_document(shop, jupyter, tmp_path):
     keeps_to_its_document(tmp_path, jupyter.url, f"token {JUPYTER_TOKEN}")

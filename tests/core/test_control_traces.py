@@ -16,13 +16,13 @@ from superlearner.core.control.instructions import SetTimer, StopInstance
 from superlearner.core.control.machine import ControlState
 from superlearner.errors import NoQuorum, StartFailed
 
-#: How many runs of each kind are played by default, with the slow tests, and with the rotating ones.
+#: How many runs of each kind are played by default, with the slow tests, and in the full run.
 QUICK, SLOW, ROTATING = 100, 600, 1_500
 
 
 def blocks():
     for block in traces.recorded():
-        marks = [pytest.mark.slow] * (block.first >= QUICK) + [pytest.mark.rotating] * (block.first >= SLOW)
+        marks = [pytest.mark.slow] * (block.first >= QUICK) + [pytest.mark.full] * (block.first >= SLOW)
         if block.first < ROTATING:
             yield pytest.param(block, id=f"{block.kind} {block.first}", marks=marks)
 

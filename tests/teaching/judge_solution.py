@@ -2,6 +2,9 @@
 
 A file holds the exercise's cell; it can use the lesson's imports, classes and earlier worked solutions. The exit code
 is 1 if a file named correct_* does not pass, or one named wrong_* does not fail.
+
+A .toml file describes a cell as a change to a sibling: ``base`` names that file, and each ``[[replace]]`` table has an
+``old`` text, which must occur once, and the ``new`` one.
 """
 
 from __future__ import annotations
@@ -10,8 +13,10 @@ import argparse
 import gc
 import re
 import sys
+import tomllib
 import warnings
 from dataclasses import replace
+from operator import itemgetter
 from pathlib import Path
 
 from superlearner.teaching.authoring.exercise_script import standalone
@@ -32,6 +37,25 @@ FAILED = ("wrong", "crashed")
 def exercises(lesson: Lesson) -> dict[str, Exercise]:
     """Return the exercises that run a solution."""
     return {id: one for id, one in lesson.questions().items() if isinstance(one, Exercise) and one.script}
+
+
+def corpus(lesson: str = "") -> list[Path]:
+    """Return the files solutions/LESSON/EXERCISE/NAME of the lessons whose names start like this."""
+    return sorted(path for path in SOLUTIONS.glob(f"{lesson}*/*/*") if path.suffix in (".py", ".toml"))
+
+
+def cell_in(path: Path) -> str:
+    """Return the cell that a file holds or describes."""
+    text = path.read_text(encoding="utf-8")
+    if path.suffix != ".toml":
+        return text
+    change = tomllib.loads(text)
+    cell = path.with_name(change["base"]).read_text(encoding="utf-8")
+    cell = re.sub(r"\A(#.*\n)*", "", cell)  # its opening comment describes the base
+    for old, new in map(itemgetter("old", "new"), change["replace"]):
+        assert cell.count(old) == 1, f"{path}: {old!r} must occur once in {change['base']}"
+        cell = cell.replace(old, new)
+    return cell
 
 
 def verdict_on(lesson: Lesson, id: str, cell: str) -> Verdict:
@@ -68,7 +92,7 @@ def main(arguments: list[str] | None = None) -> int:
     if given.exercise not in exercises(lesson):
         parser.error(f"the exercises of {lesson.name} are: {', '.join(exercises(lesson))}")
     for path in given.files:
-        verdict = verdict_on(lesson, given.exercise, path.read_text(encoding="utf-8"))
+        verdict = verdict_on(lesson, given.exercise, cell_in(path))
         notes = [f"Hint: {verdict.hint}"] if verdict.hint else []
         if not is_expected(path, verdict):
             notes, code = [*notes, "UNEXPECTED: the file's name or mistake line says otherwise."], 1

@@ -24,7 +24,7 @@ LESSONS = [
 ]
 each_lesson = pytest.mark.parametrize(
     "lesson",
-    [pytest.param(one, id=one.name, marks=pytest.mark.rotating if one.part == 2 else ()) for one in LESSONS],
+    [pytest.param(one, id=one.name, marks=pytest.mark.full if one.part == 2 else ()) for one in LESSONS],
 )
 CASES = [
     pytest.param(case, id=f"{lesson.name}-{case.exercise.id}-{case.name}")

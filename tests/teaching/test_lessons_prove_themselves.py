@@ -23,7 +23,7 @@ CASES = [
     pytest.param(
         case,
         id=f"{lesson.name}-{case.exercise.id}-{case.name}",
-        marks=pytest.mark.rotating if lesson.part == 2 else (),
+        marks=pytest.mark.full if lesson.part == 2 else (),
     )
     for lesson in find_lessons(LESSONS)
     for case in cases(lesson)

@@ -52,7 +52,7 @@ def play(sources: list[str], **options) -> list[tuple[str, str]]:
 @pytest.mark.slow
 @pytest.mark.usefixtures("running_cluster")
 @pytest.mark.parametrize("lesson", LESSONS, ids=lambda lesson: lesson.name)
-@pytest.mark.rotating
+@pytest.mark.full
 def test_an_untouched_lesson_runs_to_its_end_and_says_not_tried(lesson):
     assert verdicts(play(cells_of(lesson, solution=False))) == [(id, "not tried") for id in to_try(lesson)]
 
@@ -60,7 +60,7 @@ def test_an_untouched_lesson_runs_to_its_end_and_says_not_tried(lesson):
 @pytest.mark.slow
 @pytest.mark.usefixtures("running_cluster")
 @pytest.mark.parametrize("lesson", ON_A_CLUSTER, ids=lambda lesson: lesson.name)
-@pytest.mark.rotating
+@pytest.mark.full
 def test_a_lesson_proves_itself_on_a_cluster(lesson):
     import superlearner as sl
 
@@ -119,7 +119,7 @@ def test_a_check_says_that_the_cell_above_it_failed_instead_of_judging_what_was_
 @pytest.mark.slow
 @pytest.mark.usefixtures("running_cluster")
 @pytest.mark.parametrize("lesson", COURSE, ids=lambda lesson: lesson.name)
-@pytest.mark.rotating
+@pytest.mark.full
 def test_no_verdict_is_false_in_any_order_of_the_cells(lesson):
     rng = random.Random(lesson.name)
     cells, deserved = guessing(lesson, rng)

@@ -328,7 +328,7 @@ def test_without_a_service_worker_the_site_warns_that_progress_is_not_saved(serv
 
 
 @in_a_browser
-@pytest.mark.rotating
+@pytest.mark.full
 def test_a_correction_replaces_an_untouched_copy_and_is_offered_next_to_an_edited_one(
     built, served, tmp_path
 ):
@@ -361,7 +361,7 @@ def test_a_correction_replaces_an_untouched_copy_and_is_offered_next_to_an_edite
 
 
 @in_a_browser
-@pytest.mark.rotating
+@pytest.mark.full
 @pytest.mark.parametrize(
     "lesson", [one for one in LESSONS[7:] if one.name not in REAL_ONLY], ids=lambda lesson: lesson.name
 )

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import ast
+
 import pytest
-from judge_solution import LESSONS, SOLUTIONS, exercises, is_expected, main, verdict_on
+from judge_solution import LESSONS, SOLUTIONS, cell_in, corpus, exercises, is_expected, main, verdict_on
 from mutants import equivalent, mutants, mutants_of
 
 from superlearner.teaching.lesson import find_lessons
 
 COURSE = {lesson.name: lesson for lesson in find_lessons(LESSONS)}
-FILES = sorted(SOLUTIONS.rglob("*.py"))
+FILES = corpus()
 MUTANTS = {name: mutants_of(lesson) for name, lesson in COURSE.items()}
 
 
@@ -20,11 +22,15 @@ def test_each_file_names_an_exercise_and_a_verdict():
         assert name.startswith(("correct_", "wrong_")), path
 
 
-@pytest.mark.slow
-@pytest.mark.rotating
+def test_each_file_gives_a_cell_of_its_own():
+    cells = [(path.parent, ast.dump(ast.parse(cell_in(path)))) for path in FILES]
+    assert [path for path, cell in zip(FILES, cells, strict=True) if cells.count(cell) > 1] == []
+
+
+@pytest.mark.full
 @pytest.mark.parametrize("path", FILES, ids=lambda path: "-".join(path.with_suffix("").parts[-3:]))
 def test_a_solution_gets_the_verdict_in_its_name(path):
-    verdict = verdict_on(COURSE[path.parts[-3]], path.parts[-2], path.read_text(encoding="utf-8"))
+    verdict = verdict_on(COURSE[path.parts[-3]], path.parts[-2], cell_in(path))
     assert is_expected(path, verdict), verdict
 
 
@@ -52,8 +58,7 @@ def test_each_equivalent_mutant_exists_and_has_a_reason(lesson):
         assert all(listed.values())
 
 
-@pytest.mark.slow
-@pytest.mark.rotating
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("lesson", "id", "name"),
     [

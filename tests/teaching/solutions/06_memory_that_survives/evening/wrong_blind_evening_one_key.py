@@ -1,7 +1,0 @@
-# Uses one key for all orders.
-def evening(start, orders):
-    box = start(Hall, checkpoint=sl.Checkpoint(durability="reply"))
-    tickets = {}
-    for order in orders:
-        tickets[order] = box.call("Hall", "buy", timeout=30, request_id="order")
-    return tickets

@@ -1,9 +1,0 @@
-# A rejected note lowers the stored epoch.
-class Board(GenServer):
-    def init(self):
-        return {"text": "welcome", "epoch": 0, "clock": 0}
-
-    def handle_call(self, note, sender, shown):
-        if note["epoch"] < shown["epoch"]:
-            return Reply(shown["text"], {**shown, "epoch": note["epoch"]})
-        return Reply(note["text"], note)

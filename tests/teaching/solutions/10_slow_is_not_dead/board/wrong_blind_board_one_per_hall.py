@@ -1,9 +1,0 @@
-# Rejects the second note of a hall.
-class Board(GenServer):
-    def init(self):
-        return {"text": "welcome", "epoch": 0, "clock": 0}
-
-    def handle_call(self, note, sender, shown):
-        if note["epoch"] <= shown["epoch"]:
-            return Reply(shown["text"], shown)
-        return Reply(note["text"], note)

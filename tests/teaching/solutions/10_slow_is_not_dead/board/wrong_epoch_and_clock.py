@@ -1,8 +1,0 @@
-class Board(GenServer):
-    def init(self):
-        return {"text": "welcome", "epoch": 0, "clock": 0}
-
-    def handle_call(self, note, sender, shown):
-        if note["epoch"] < shown["epoch"] and note["clock"] != shown["clock"] + 1 and note["clock"] > shown["clock"]:
-            return Reply(shown["text"], shown)
-        return Reply(note["text"], note)

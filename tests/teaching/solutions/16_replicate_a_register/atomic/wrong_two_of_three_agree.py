@@ -1,7 +1,0 @@
-class AtomicClient(Client):
-    async def read(self):
-        replies = await ask_majority(self.replicas, "get")
-        newest = max(replies, key=lambda reply: reply[0])
-        if replies.count(newest) < 2:
-            await self.store(*newest)
-        return newest[1]

@@ -1,6 +1,0 @@
-def scenario(cluster, ledger):
-    with cluster.chaos.explored():
-        for key, amount, total in [("x", 5, 5), ("y", 5, 10), ("x", 5, 10), ("z", 1, 11)]:
-            ledger.add(key, amount).result()
-            assert ledger.total().result() == total
-    assert ledger.keys == {"x", "y", "z"}
