@@ -60,6 +60,8 @@ class Kernel:
         self.loop = loop
         #: Reaches other sandboxes; None: there are none.
         self.gateway = gateway
+        #: Plain names that stand for processes of other sandboxes, such as the peers in a protocol.
+        self.aliases: Mapping[str, SandboxAddress] = {}
         self.node, self.sandbox, self.epoch = node, sandbox, epoch
         self.copy_messages = copy_messages
         self.log, self.on_event = log, on_event
@@ -234,7 +236,7 @@ class Kernel:
 
     def remote_address(self, target: Any) -> SandboxAddress | None:
         """Return the address of a process in another sandbox; None for others, or without a gateway."""
-        address = parse_address(target)
+        address = (self.aliases.get(target) if type(target) is str else None) or parse_address(target)
         return None if address is None or self.gateway is None or address.sandbox == self.sandbox else address
 
     def _similar_names(self, target: Any) -> list[str]:

@@ -1,7 +1,8 @@
 """The test kit: a simulated cluster in virtual time, with schedules of faults that can be replayed and shrunk.
 
 `VirtualCluster` runs your code on a simulated cluster with the same methods as a real one, and `explore` injects a
-fault at every step of that code. `simulate` tests a model of the control plane under random fault schedules.
+fault at every step of that code. `Network` simulates a protocol alone, and `explore` searches its schedules.
+`simulate` tests a model of the control plane under random fault schedules.
 `superlearner.testing.nemesis.runner` injects real faults into a real local cluster.
 
 >>> from superlearner.testing import simulate
@@ -23,12 +24,14 @@ from superlearner.testing.model.simulation import Report, shrink, simulate
 if TYPE_CHECKING:
     from superlearner.testing.exploration.report import Counterexample, Coverage, Exploration
     from superlearner.testing.exploration.search import explore
+    from superlearner.testing.network.spec import Network
     from superlearner.testing.virtual.cluster import VirtualCluster
 
 __all__ = [
     "Counterexample",
     "Coverage",
     "Exploration",
+    "Network",
     "Parts",
     "Report",
     "Schedule",
@@ -46,6 +49,7 @@ _LAZY = {
     "Counterexample": "exploration.report",
     "Coverage": "exploration.report",
     "Exploration": "exploration.report",
+    "Network": "network.spec",
     "VirtualCluster": "virtual.cluster",
     "explore": "exploration.search",
 }

@@ -27,6 +27,10 @@ class ProgressLine:
     def __call__(self, report: Exploration) -> None:
         """Show how far an exploration has got."""
         covered = report.coverage
+        if report.steps:
+            doing = "Exploring" if report.ok else "Shrinking a failure after"
+            self.update(f"{doing} {report.runs:,} runs, {report.steps:,} steps, {report.seconds:.0f} s")
+            return
         self.update(
             f"Exploring: {covered.tried:,} of {covered.possible:,} single faults, {covered.pairs:,} pairs, "
             f"{report.seconds:.0f} s"

@@ -15,7 +15,13 @@ from superlearner.testing.exploration.run import Run, Scenario, play
 
 T = TypeVar("T")
 Outcome = Literal[
-    "passed", "failed", "fails_without_faults", "nondeterministic", "nothing_explored", "unsupported"
+    "passed",
+    "failed",
+    "fails_without_faults",
+    "nondeterministic",
+    "nothing_explored",
+    "not_reproduced",
+    "unsupported",
 ]
 
 
@@ -56,10 +62,12 @@ class Counterexample:
         run = play(self._scenario, self._run.plan, recorder=recorder)
         return run.recording, run.failure is not None and run.failure.signature == self._failure.signature
 
-    def _repr_mimebundle_(self, include: Any = None, exclude: Any = None) -> dict[str, Any]:
+    def _repr_mimebundle_(
+        self, include: Any = None, exclude: Any = None, *, text: str = ""
+    ) -> dict[str, Any]:
         from superlearner.views.replay.counterexample import displayed
 
-        return displayed(str(self), self, in_notebook=in_notebook())
+        return displayed(text or str(self), self, in_notebook=in_notebook())
 
 
 @dataclass(frozen=True)
@@ -72,6 +80,9 @@ class Coverage:
     faults: Mapping[str, tuple[int, int]] = field(default_factory=dict)
     #: How many pairs of faults were tried.
     pairs: int = 0
+    #: For a `Network`: the messages that were delivered, and how many runs reached each situation of ``sometimes``.
+    messages: int = 0
+    reached: Mapping[str, int] = field(default_factory=dict)
 
     @property
     def tried(self) -> int:
@@ -84,6 +95,11 @@ class Coverage:
         return sum(possible for _, possible in self.faults.values())
 
     def __str__(self) -> str:
+        if not self.faults:
+            reached = (f"{name} in {runs:,} run{'s' * (runs != 1)}" for name, runs in self.reached.items())
+            return f"Delivered {self.messages:,} messages." + f" Reached {', '.join(reached)}." * bool(
+                self.reached
+            )
         kinds = ", ".join(f"{kind} {tried}/{possible}" for kind, (tried, possible) in self.faults.items())
         return (
             f"Covered {self.tried:,} of {self.possible:,} single faults at {self.boundaries:,} boundaries ({kinds}), "
@@ -107,6 +123,9 @@ class Exploration:
     counterexample: Counterexample | None = None
     #: More about the outcome.
     note: str = ""
+    #: For a `Network`: the steps that the search executed, and those of a replay that no longer applied.
+    steps: int = 0
+    skipped: int = 0
 
     @property
     def ok(self) -> bool:
@@ -127,9 +146,10 @@ class Exploration:
             "fails_without_faults": "The scenario fails without any fault, so none was injected. Fix this first:",
             "nondeterministic": "The scenario is not deterministic, so its failures could not be reproduced.",
             "nothing_explored": "Nothing was explored.",
+            "not_reproduced": "The failure was not reproduced.",
             "unsupported": "No verdict: the code may be correct, but it needs a real cluster.",
         }[self.outcome]
-        covered = self.coverage if self.ok and self.coverage.faults else None
+        covered = self.coverage if self.ok and (self.coverage.faults or self.steps) else None
         return "\n".join(str(part) for part in (headline, self.counterexample, covered, self.note) if part)
 
     __repr__ = __str__
@@ -137,9 +157,7 @@ class Exploration:
     def _repr_mimebundle_(self, include: Any = None, exclude: Any = None) -> dict[str, Any]:
         if self.counterexample is None:
             return {"text/plain": str(self)}
-        from superlearner.views.replay.counterexample import displayed
-
-        return displayed(str(self), self.counterexample, in_notebook=in_notebook())
+        return self.counterexample._repr_mimebundle_(text=str(self))
 
 
 def _sentence(text: str) -> str:

@@ -8,6 +8,7 @@ import random
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
+from functools import partial
 from itertools import zip_longest
 from time import monotonic as wall_clock
 from typing import Any
@@ -15,12 +16,14 @@ from typing import Any
 from superlearner._util.durations import in_seconds
 from superlearner.cluster.client.observer import current_observer
 from superlearner.cluster.wire.names import NodesWanted
-from superlearner.core.checking import fault_plans
+from superlearner.core.checking import fault_plans, network_steps
 from superlearner.core.checking.fault_plans import Boundary, Fault, Plan, Strike
 from superlearner.errors import InvalidSpec
+from superlearner.testing.exploration.network_search import NetworkSearch
 from superlearner.testing.exploration.progress import ProgressLine
 from superlearner.testing.exploration.report import Counterexample, Coverage, Exploration, Outcome
 from superlearner.testing.exploration.run import CannotSimulate, Run, Scenario, play
+from superlearner.testing.network.spec import Network
 from superlearner.testing.virtual.cluster import labelled
 from superlearner.testing.virtual.runaway_handlers import NeverEnds
 
@@ -34,7 +37,7 @@ _MAKE_DETERMINISTIC = (
 
 
 def explore(
-    scenario: Callable[[Any], Any],
+    scenario: Callable[[Any], Any] | Network,
     *,
     nodes: NodesWanted = 3,
     seconds: float | None = None,
@@ -52,6 +55,8 @@ def explore(
     deterministic. Then it runs with each fault at each boundary, and then with seeded pairs of faults, until it fails
     or the budget is spent. Faults strike only inside ``with cluster.chaos.explored():``.
 
+    Given a `Network`, it instead draws random schedules until one violates a property, and shrinks that run.
+
     >>> class Counter:
     ...     n = 0
     ...     def increment(self):
@@ -68,7 +73,8 @@ def explore(
     Parameters
     ----------
     scenario
-        A plain or async function that takes a fresh `VirtualCluster`. It fails by raising, or by not finishing.
+        A plain or async function that takes a fresh `VirtualCluster`. It fails by raising, or by not finishing. Or
+        a `Network`, which has its own `nodes` and names of `faults`, and no `timeout`.
     nodes
         The number of nodes, their names, or their names with labels.
     seconds
@@ -101,18 +107,27 @@ def explore(
     _check(scenario, runs, seed)
     if seconds is None:
         seconds = _DEFAULT_SECONDS if runs is None else math.inf
-    selected = fault_plans.select_faults(fault_plans.DEFAULT_FAULTS if faults is None else faults)
-    seed, plan = (seed, None) if replay is None else fault_plans.from_token(replay)
+    budget = _positive(seconds, "seconds"), math.inf if runs is None else runs
     line = ProgressLine()
-    search = _Search(
-        Scenario(scenario, labelled(nodes), seed, _positive(timeout, "timeout")),
-        _positive(seconds, "seconds"),
-        math.inf if runs is None else runs,
-        progress if callable(progress) else line if progress else None,
-        check_determinism=check_determinism,
-    )
+    on_progress = progress if callable(progress) else line if progress else None
+    search: _Search | NetworkSearch
+    if isinstance(scenario, Network):
+        if nodes not in (3, scenario.nodes):
+            raise InvalidSpec(
+                "A Network has its own members; nothing was run. Pass nodes= to Network instead."
+            )
+        network = scenario if faults is None else replace(scenario, faults=faults)
+        seed, script = (seed, None) if replay is None else network_steps.from_token(replay)
+        search = NetworkSearch(network, seed, *budget, on_progress, check_determinism=check_determinism)
+        start = search.explore if script is None else partial(search.replay, script)
+    else:
+        selected = fault_plans.select_faults(fault_plans.DEFAULT_FAULTS if faults is None else faults)
+        seed, plan = (seed, None) if replay is None else fault_plans.from_token(replay)
+        played = Scenario(scenario, labelled(nodes), seed, _positive(timeout, "timeout"))
+        search = _Search(played, *budget, on_progress, check_determinism=check_determinism)
+        start = partial(search.explore, selected) if plan is None else partial(search.replay, plan)
     try:
-        return search.explore(selected) if plan is None else search.replay(plan)
+        return start()
     except CannotSimulate as limit:
         return search.report("unsupported", str(limit))
     except KeyboardInterrupt as interrupt:
@@ -124,12 +139,13 @@ def explore(
 
 def _check(scenario: Any, runs: Any, seed: Any) -> None:
     if (
-        not callable(scenario)
+        not (callable(scenario) or isinstance(scenario, Network))
         or inspect.isgeneratorfunction(scenario)
         or inspect.isasyncgenfunction(scenario)
     ):
         raise InvalidSpec(
-            f"{scenario!r} is not a scenario; nothing was run. Pass a plain or async function that takes a cluster."
+            f"{scenario!r} is not a scenario; nothing was run. Pass a plain or async function that takes a cluster, "
+            "or a Network."
         )
     if runs is not None and (type(runs) is not int or runs < 1):
         raise InvalidSpec(f"runs={runs!r} must be a positive integer; nothing was run.")

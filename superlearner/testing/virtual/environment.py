@@ -278,3 +278,8 @@ def _uninstall() -> None:
         random.Random.seed = _random_seed  # type: ignore[method-assign]
         vars(uuid)["os"] = os
         del copyreg.dispatch_table[BuiltinFunctionType]
+
+
+def stand_in(value: Any) -> Any:
+    """Return the stand-in of a function that was imported by name, such as ``monotonic``; other values as they are."""
+    return next((one for one in _FUNCTIONS if one.original is value), value)

@@ -255,10 +255,8 @@ class HostedLoop(asyncio.BaseEventLoop):
 
     def _drop_tasks(self) -> None:
         """Drop the tasks of a process that has died. What their code does at its end is not seen."""
-        outer = _get_running_loop()
-        inside = _swap_current_task(outer, None) if _swap_current_task and outer else None
-        _set_running_loop(self)
-        try:
+        with outside_loops():
+            _set_running_loop(self)
             with entered(self._silenced()):
                 for reference in list(self._tasks):
                     if (task := reference()) is not None and not task.done():
@@ -266,13 +264,23 @@ class HostedLoop(asyncio.BaseEventLoop):
                 for call in list(self._calls):  # `run_coroutine_threadsafe` has not yet made its task
                     if getattr(call.callback, "__module__", None) == tasks.__name__:
                         _close_unstarted(inspect.getclosurevars(call.callback).nonlocals.values())
-        finally:
-            _set_running_loop(outer)
-            if _swap_current_task and outer:
-                _swap_current_task(outer, inside)
 
     def _silenced(self) -> Environment:
         return Environment(io.StringIO())
+
+
+@contextlib.contextmanager
+def outside_loops() -> Iterator[None]:
+    """Put the running loop and its task aside, so that the block can run other loops."""
+    outer = _get_running_loop()
+    task = _swap_current_task(outer, None) if _swap_current_task and outer else None
+    _set_running_loop(None)
+    try:
+        yield
+    finally:
+        _set_running_loop(outer)
+        if _swap_current_task and outer:
+            _swap_current_task(outer, task)
 
 
 def _is_unstarted(work: Any) -> bool:

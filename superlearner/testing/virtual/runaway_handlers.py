@@ -46,6 +46,10 @@ class NeverEnds(KeyboardInterrupt):
     """A handler was stopped, which the message names. Like an interrupt it passes an ``except Exception``."""
 
 
+class TookTooLong(TimeoutError):
+    """A loop of a handler was stopped, where no signal could do that."""
+
+
 def stop_endless_handlers() -> None:
     """From now on, raise `TimeoutError` in a loop of a handler that has taken longer than `LIMIT`."""
     if _monitoring is None or _monitoring.get_tool(_TOOL) is not None:
@@ -84,13 +88,42 @@ def ending_endless_handlers(seconds: float) -> Iterator[None]:
             raise NeverEnds(*_thread.stopped)
 
     before = signal.signal(signal.SIGVTALRM, look)
-    signal.setitimer(signal.ITIMER_VIRTUAL, _LOOK, _LOOK)
+    timer = signal.setitimer(signal.ITIMER_VIRTUAL, _LOOK, _LOOK)
     try:
         yield
     finally:
-        signal.setitimer(signal.ITIMER_VIRTUAL, 0)
+        signal.setitimer(signal.ITIMER_VIRTUAL, *timer)
         signal.signal(signal.SIGVTALRM, before)
         _thread.stopped.clear()
+
+
+@contextmanager
+def guarding_handlers(seconds: float = 5.0) -> Iterator[None]:
+    """Stop handlers in the block that take longer, by the means that this thread and this platform have."""
+    if sys.platform == "emscripten":
+        stop_endless_handlers()
+    if sys.platform == "emscripten" or (
+        threading.current_thread() is threading.main_thread() and hasattr(signal, "setitimer")
+    ):
+        with ending_endless_handlers(seconds):
+            yield
+        return
+    import ctypes
+
+    began, thread, ended = _thread.began, ctypes.c_ulong(threading.get_ident()), threading.Event()
+
+    def watch() -> None:
+        while not ended.wait(_LOOK):
+            if any(wall_clock() - turn > seconds for turn in began[-1:]):
+                ctypes.pythonapi.PyThreadState_SetAsyncExc(thread, ctypes.py_object(NeverEnds))
+
+    watchdog = threading.Thread(target=watch, name="superlearner-watchdog", daemon=True)
+    watchdog.start()
+    try:
+        yield
+    finally:
+        ended.set()
+        watchdog.join()
 
 
 def stopped_handlers() -> list[str]:
@@ -103,7 +136,7 @@ def _jumped(code: CodeType, _from: int, _to: int) -> Any:
     if code.co_name == "<module>" or any(part in code.co_filename for part in _LIBRARIES):
         return _monitoring.DISABLE
     if busy_for() > LIMIT:
-        raise TimeoutError(
+        raise TookTooLong(
             f"{code.co_qualname} was stopped after {LIMIT:g} s: it has a loop that does not end. In a simulation "
             "all else waits for a handler; on a real cluster only its own process would."
         )

@@ -1,0 +1,247 @@
+"""`explore` for a `Network`: draws runs until one fails, and shrinks it."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable
+from functools import cached_property
+from itertools import combinations
+from time import monotonic as wall_clock
+from typing import Any
+
+from superlearner.cluster.client.observer import current_observer
+from superlearner.core.checking.network_steps import NetworkStep, to_token
+from superlearner.testing.exploration.report import Counterexample, Coverage, Exploration, Outcome
+from superlearner.testing.network.isolation import ProcessGlobals
+from superlearner.testing.network.run import NetworkRun, replay_note
+from superlearner.testing.network.scheduler import Habits, Scheduler
+from superlearner.testing.network.spec import Network
+from superlearner.testing.network.variables import text_of
+from superlearner.testing.network.violations import name_of
+from superlearner.testing.network.world import World
+
+Script = tuple[NetworkStep, ...]
+#: The most steps that shrinking may execute.
+_SHRINK_STEPS = 120_000
+_MAKE_DETERMINISTIC = (
+    "Keep nothing in files between runs, and use time, random and uuid4, which are simulated, instead of "
+    "datetime.now(), secrets or os.urandom."
+)
+
+
+class NetworkCounterexample(Counterexample):
+    """A run in which a protocol fails. As the last line of a notebook cell it shows the debugger."""
+
+    def __init__(self, failed: World) -> None:
+        assert failed.violation is not None
+        assert failed.failure is not None
+        self._network, self._seed, self._script = failed.network, failed.seed, failed.script
+        self._violation, self._steps = failed.violation, len(failed.steps)
+        self.error, self.summary = failed.failure.error, failed.violation.message
+        self.token, self.faults = to_token(failed.seed, failed.script), ()
+
+    @cached_property
+    def run(self) -> NetworkRun:
+        """The shrunk run, at the step in which it fails."""
+        return NetworkRun(self._network, self._seed, self._script)
+
+    @property
+    def output(self) -> str:  # type: ignore[override]
+        """What the members printed in this run."""
+        effects = (effect for frame in self.run.trace.frames for effect in frame.effects)
+        return "".join(f"{one.member}: {one.text}\n" for one in effects if one.kind == "print")
+
+    def __str__(self) -> str:
+        headline = f"{self._violation.property}, in step {self._steps}: {self._violation.message}"
+        replay = f'Reproduce it by adding replay="{self.token}" to the same call of explore().'
+        return "\n".join(filter(None, (headline, self._violation.details, replay)))
+
+    def _repr_mimebundle_(
+        self, include: Any = None, exclude: Any = None, *, text: str = ""
+    ) -> dict[str, Any]:
+        from superlearner.views.protocol.display import displayed
+
+        return displayed(self.run, text or str(self))
+
+
+class NetworkSearch:
+    """One call of `explore` for a network."""
+
+    def __init__(
+        self,
+        network: Network,
+        seed: int,
+        seconds: float,
+        runs: float,
+        progress: Callable[[Exploration], object] | None,
+        *,
+        check_determinism: bool = True,
+    ) -> None:
+        self._check_determinism = check_determinism
+        self._network, self._seed, self._progress = network, seed, progress
+        self._most_seconds, self._most_runs = seconds, runs
+        self._globals = ProcessGlobals({*network.classes.values(), *network.clients.values()})
+        self._began = wall_clock()
+        self._runs = self._steps = self._messages = self._spent = 0
+        self._reached = Counter({name_of(one): 0 for one in network.sometimes})
+        #: The shortest failing run so far.
+        self._failed: World | None = None
+
+    def explore(self) -> Exploration:
+        """Draw runs, the first without faults, until one fails or the budget is spent."""
+        habits = Habits()
+        while not self._runs or (
+            self._runs < self._most_runs and wall_clock() - self._began < self._most_seconds
+        ):
+            world = World(self._network, self._seed * 1_000_003 + self._runs, self._globals)
+            _within(world, Scheduler(world, habits, calm=self._runs == 0 and self._most_runs > 1).play)
+            self._count(world)
+            if world.violation is not None:
+                return self._shrink(world)
+            if self._check_determinism and self._runs <= 2 and not self._repeats(world):
+                note = f"The same steps had different effects in two runs. {_MAKE_DETERMINISTIC}"
+                return self.report("nondeterministic", note)
+            self._notify()
+        if not self._steps:
+            return self.report(
+                "nothing_explored", "No member sent a message or set a timer. Is workload= missing?"
+            )
+        return self.report()
+
+    def replay(self, script: Script, *, shrink: bool = False) -> Exploration:
+        """Play one run; the steps that no longer apply are skipped."""
+        world = self._play(self._seed, script)
+        self._count(world)
+        if world.violation is not None and shrink:
+            return self._shrink(world)
+        note = replay_note(world, len(script))
+        if world.violation is None:
+            return self.report("not_reproduced", note, skipped=world.skipped)
+        self._failed = world
+        return self.report(note=note if world.skipped else "", skipped=world.skipped)
+
+    def report(self, outcome: Outcome | None = None, note: str = "", *, skipped: int = 0) -> Exploration:
+        """Return the report so far."""
+        counterexample = None
+        if outcome is None and (failed := self._failed) is not None:
+            outcome, counterexample = "failed", NetworkCounterexample(failed)
+        coverage = Coverage(messages=self._messages, reached=dict(self._reached))
+        seconds = wall_clock() - self._began
+        return Exploration(
+            outcome or "passed", self._runs, seconds, coverage, counterexample, note, self._steps, skipped
+        )
+
+    def _count(self, world: World) -> None:
+        self._runs += 1
+        self._steps += len(world.steps)
+        self._messages += sum(message.deliveries for message in world.messages.values())
+        self._reached.update(map(name_of, world.reached))
+
+    def _notify(self) -> None:
+        if self._progress is not None:
+            self._progress(self.report("failed" if self._failed else "passed"))
+        if (observer := current_observer.get()) is not None:
+            observer.waiting()
+
+    def _play(
+        self, seed: int, script: Iterable[NetworkStep], on_step: Callable[[World], None] | None = None
+    ) -> World:
+        world = World(self._network, seed, self._globals)
+        world.on_step = on_step and (lambda: on_step(world))
+        _within(world, lambda: (world.begin(), world.replay(script)))
+        self._spent += len(world.steps) + 4 * len(world.members)
+        return world
+
+    def _repeats(self, world: World) -> bool:
+        """Return whether a run's steps send the same messages again."""
+        again = self._play(world.seed, world.script)
+        first, second = (
+            [(key, text_of(message.value)) for key, message in one.messages.items()] for one in (world, again)
+        )
+        return first == second and again.steps == world.steps and _signature(again) == _signature(world)
+
+    # -- Shrinking
+
+    def _shrink(self, found: World) -> Exploration:
+        """Remove steps for as long as the same property fails in the same way."""
+        self._failed, self._spent = found, 0
+        assert found.violation is not None
+        if found.violation.property == "endless_loop":  # each further run would take as long again
+            return self.report()
+        effective: set[object] = set()
+        again = self._play(
+            found.seed, found.script, lambda w: effective.add(w.steps[-1].id if w.had_effect else None)
+        )
+        if _signature(again) != _signature(found):
+            if not self._check_determinism:
+                return self.report()
+            note = f"A run failed with: {found.violation.message}. The same steps did not cause that again."
+            return self.report("nondeterministic", f"{note} {_MAKE_DETERMINISTIC}")
+        if not self._try([step for step in found.script[-1:] if step.kind == "stabilize"]):
+            self._try(  # most timers are out of date, and do nothing
+                step._replace(detail="message") if step.kind == "timer" else step
+                for step in found.script
+                if step.kind != "timer" or step.id in effective or step is found.script[-1]
+            )
+            self._remove_steps()
+        self._simplify_steps()
+        return self.report()
+
+    @property
+    def _script(self) -> Script:
+        assert self._failed is not None
+        return self._failed.script
+
+    def _try(self, script: Iterable[NetworkStep]) -> bool:
+        """Keep a run if it fails in the same way."""
+        assert self._failed is not None
+        if self._spent > _SHRINK_STEPS:
+            return False
+        world = self._play(self._failed.seed, script)
+        if same := _signature(world) == _signature(self._failed):
+            self._failed = world
+        self._notify()
+        return same
+
+    def _remove_steps(self) -> None:
+        """Remove ranges of steps, the last first, since a step's consequences go with it."""
+        size = max(1, len(self._script) // 2)
+        while self._spent <= _SHRINK_STEPS:
+            before = end = len(self._script)
+            while end > 0:
+                script, start = self._script, max(0, end - size)
+                kept = [step for step in script[start:end] if step.kind == "stabilize"]
+                if len(kept) < end - start:
+                    self._try([*script[:start], *kept, *script[end:]])
+                end = min(start, len(self._script))
+            if size == 1 and len(self._script) == before and not self._remove_pairs():
+                return
+            size = max(1, size // 2)
+
+    def _remove_pairs(self) -> bool:
+        """Try what single removals cannot find: two steps that only work together, such as two elections."""
+        script = self._script
+        causes = [
+            step for step in script if step.kind in ("timer", "request", "restart", "kill", "partition")
+        ]
+        return len(causes) <= 16 and any(
+            self._try(step for step in script if step not in pair) for pair in combinations(causes, 2)
+        )
+
+    def _simplify_steps(self) -> None:
+        for step in self._script:
+            if step.failing_write:
+                self._try(one._replace(failing_write=0) if one.id == step.id else one for one in self._script)
+        self._try(step._replace(at=round(step.at, 3)) for step in self._script)
+
+
+def _signature(world: World) -> object:
+    return world.violation and world.failure and (world.violation.property, world.failure.signature)
+
+
+def _within(world: World, play: Callable[[], object]) -> None:
+    with world.active():
+        try:
+            play()
+        finally:
+            world.close()

@@ -1,0 +1,222 @@
+"""Keeps simulated members apart although they share an interpreter.
+
+They share classes and functions, so that a property can compare a state with the user's own enums and classes. They
+share no data: messages are copies, and each start of a member has its own globals and class attributes.
+"""
+
+from __future__ import annotations
+
+import ast
+import dis
+import enum
+import io
+import itertools
+import operator
+import pickle
+import random
+import sys
+from collections import deque
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from functools import partial
+from types import CellType, CodeType, FunctionType, ModuleType
+from typing import Any
+from weakref import WeakValueDictionary
+
+from superlearner.errors import NotSerializable
+from superlearner.testing.failure import is_own_file
+from superlearner.testing.virtual.environment import stand_in
+
+_ABSENT: Any = object()
+_MUTABLE = (list, dict, set, deque, bytearray, itertools.count, random.Random)
+_shared: WeakValueDictionary[int, Any] = WeakValueDictionary()
+
+
+class Shared:
+    """The base of objects that are never copied, such as a disk."""
+
+
+def _find_shared(key: int) -> Any:
+    return _shared[key]
+
+
+class _Pickler(pickle.Pickler):
+    shared: list[Any]
+
+    def reducer_override(self, value: Any) -> Any:
+        if isinstance(value, type | FunctionType | ModuleType | Shared) and value is not _find_shared:
+            _shared[id(value)] = value
+            self.shared.append(value)
+            return _find_shared, (id(value),)
+        if type(value) is itertools.count:  # Python no longer pickles it
+            return itertools.count, ast.literal_eval(f"{repr(value)[len('count') : -1]},)")
+        return NotImplemented
+
+
+class Frozen:
+    """A pickled value that refers to classes and functions, even local ones, instead of copying them."""
+
+    __slots__ = ("_shared", "data")
+
+    def __init__(self, value: Any, what: str = "the message") -> None:
+        file = io.BytesIO()
+        pickler = _Pickler(file, 5)
+        self._shared = pickler.shared = []
+        try:
+            pickler.dump(value)
+        except Exception as error:
+            raise NotSerializable(what, f"{type(error).__name__}: {error}") from None
+        self.data = file.getvalue()
+
+    def thaw(self) -> Any:
+        """Return a new copy of the value."""
+        return pickle.loads(self.data)
+
+
+class _Variable:
+    """A global, or an attribute of a class, function or closure cell."""
+
+    def __init__(self, holder: Any, name: str) -> None:
+        self._holder, self._name = holder, name
+
+    def get(self) -> Any:
+        holder = vars(self._holder) if isinstance(self._holder, type) else self._holder
+        if isinstance(holder, CellType | FunctionType):
+            with suppress(ValueError):  # an empty cell
+                return getattr(holder, self._name)
+            return _ABSENT
+        return holder.get(self._name, _ABSENT)
+
+    def swap(self, value: Any) -> Any:
+        """Set the value, and return the previous one."""
+        before, holder = self.get(), self._holder
+        if before is value:
+            return before
+        if isinstance(holder, dict):
+            holder.pop(self._name) if value is _ABSENT else holder.update({self._name: value})
+        else:
+            delattr(holder, self._name) if value is _ABSENT else setattr(holder, self._name, value)
+        return before
+
+
+#: One member's own values.
+Globals = dict[_Variable, Any]
+
+
+class ProcessGlobals:
+    """Finds the variables outside a member's state that its code can change, and swaps them while it runs."""
+
+    def __init__(self, roots: Iterable[type]) -> None:
+        self._roots = list(roots)
+        self._seen: set[Any] = set()
+        self._constant: Globals = {}
+        self._mutable: Globals = {}
+        self._classes: dict[type, dict[str, Any]] = {}
+        for root in self._roots:
+            self._visit(root)
+        self._initial = Frozen(list(self._mutable.values()))
+        self.refresh()
+
+    def refresh(self) -> None:
+        """Note the attributes that the classes have now, outside of all members."""
+        self._classes = {cls: dict(vars(cls)) for cls in self._classes}
+
+    def fresh(self) -> Globals:
+        """Return the values with which a member starts."""
+        return self._constant | dict(zip(self._mutable, self._initial.thaw(), strict=True))
+
+    def enter(self, own: Globals) -> None:
+        """Put a member's values in place; `own` holds the outer ones until `leave`."""
+        for variable, value in own.items():
+            own[variable] = variable.swap(value)
+
+    def leave(self, own: Globals) -> None:
+        """Undo `enter`, and take over the class attributes that the member has set for the first time."""
+        self.enter(own)
+        for cls, before in self._classes.items():
+            now = vars(cls)
+            if len(now) != len(before) or not all(map(operator.is_, now.values(), before.values())):
+                for name in {*now, *before}:
+                    if not name.startswith("__") and now.get(name, _ABSENT) is not before.get(name, _ABSENT):
+                        variable = _Variable(cls, name)
+                        own[variable] = variable.swap(before.get(name, _ABSENT))
+                self._classes[cls] = dict(now)
+
+    def _note(self, holder: Any, name: str, *, assigned: bool = False) -> None:
+        variable = _Variable(holder, name)
+        value = variable.get()
+        if (id(holder), name) not in self._seen:
+            if _is_mutable(value):
+                self._mutable[variable] = value
+            elif assigned or stand_in(value) is not value:  # as after `from time import monotonic`
+                self._constant[variable] = stand_in(value)
+            if variable in self._mutable or variable in self._constant:
+                self._seen.add((id(holder), name))
+        self._visit(value)
+
+    def _visit(self, value: Any) -> None:
+        if id(value) in self._seen:
+            return
+        self._seen.add(id(value))
+        match value:
+            case type() if (value in self._roots or _is_own(value)) and not issubclass(value, enum.Enum):
+                self._classes[value] = {}
+                for name, attribute in list(vars(value).items()):
+                    self._visit(attribute) if name.startswith("__") else self._note(value, name)
+                for base in value.__bases__:
+                    self._visit(base)
+            case FunctionType():
+                self._visit_function(value)
+            case staticmethod() | classmethod():
+                self._visit(value.__func__)
+            case property() | partial():
+                self._visit(value.fget if isinstance(value, property) else value.func)
+            case dict() | list() | tuple():
+                for item in filter(callable, value.values() if isinstance(value, dict) else value):
+                    self._visit(item)
+            case _ if not isinstance(value, type) and _is_own(type(value)):
+                self._visit(type(value))
+
+    def _visit_function(self, function: FunctionType) -> None:
+        if not is_own_file(function.__code__.co_filename):
+            self._visit(getattr(function, "__wrapped__", None))
+            return
+        used = [(one.opname, one.argval) for one in _instructions(function.__code__)]
+        for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
+            self._note(cell, "cell_contents", assigned=("STORE_DEREF", name) in used)
+        self._note(function, "__defaults__")
+        for (operation, name), (_, following) in itertools.pairwise(used):
+            if operation.endswith("_GLOBAL"):
+                self._note(function.__globals__, name, assigned=operation == "STORE_GLOBAL")
+                module = function.__globals__.get(name)
+                if isinstance(module, ModuleType) and _is_own(module) and isinstance(following, str):
+                    self._note(vars(module), following, assigned=True)
+
+
+def _instructions(code: CodeType) -> Iterator[dis.Instruction]:
+    yield from dis.get_instructions(code)
+    for constant in code.co_consts:
+        if isinstance(constant, CodeType):
+            yield from _instructions(constant)
+
+
+def _is_own(owner: type | ModuleType) -> bool:
+    """Return whether a class or a module is the user's."""
+    name = owner.__module__ if isinstance(owner, type) else owner.__name__
+    if name == "__main__" or name not in sys.modules:
+        return True
+    file = getattr(sys.modules[name], "__file__", None)
+    return file is not None and is_own_file(file)
+
+
+def _is_mutable(value: Any) -> bool:
+    """Return whether a value can change in place, and can be copied."""
+    if isinstance(value, tuple):
+        return any(map(_is_mutable, value))
+    if isinstance(value, type | enum.Enum) or not (isinstance(value, _MUTABLE) or _is_own(type(value))):
+        return False
+    try:
+        Frozen(value)
+    except NotSerializable:
+        return False
+    return True

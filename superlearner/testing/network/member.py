@@ -1,0 +1,378 @@
+"""One simulated member: its clock and disk, and for each of its starts an event loop and a real `otp` kernel."""
+
+from __future__ import annotations
+
+import asyncio
+import io
+import sys
+from asyncio import _set_running_loop
+from collections import deque
+from collections.abc import Callable
+from contextvars import Context, copy_context
+from functools import partial
+from heapq import heappop, heappush
+from math import inf
+from types import FrameType
+from typing import TYPE_CHECKING, Any, Literal, NoReturn
+
+from superlearner.core.history import EventLog
+from superlearner.errors import NoProcess, SuperlearnerError, Unsupported
+from superlearner.otp import child
+from superlearner.otp._gateway import OnDown, SandboxAddress
+from superlearner.otp._kernel import Kernel
+from superlearner.otp._pid import Pid
+from superlearner.otp._process import Process, Sender, is_async
+from superlearner.otp._server import ServerProcess
+from superlearner.otp.messages import Reply, find_error
+from superlearner.testing.failure import is_own_file
+from superlearner.testing.network.isolation import Frozen, Shared
+from superlearner.testing.virtual.environment import Environment, SimulatedEnvironment, current
+from superlearner.testing.virtual.event_loop import HostedLoop, _Call
+from superlearner.testing.virtual.host_loop import FREE_READINGS, POLL_TIME
+from superlearner.testing.virtual_time import Clock, SimulatedProcess, VirtualTime
+
+if TYPE_CHECKING:
+    from superlearner.testing.network.world import World
+
+#: The Unix time at which a member's clock shows 0.
+_BEGAN = 1_700_000_000.0
+#: Seconds by which timers are late; as in reality, they are never early.
+_TIMER_DELAY = 1e-6
+#: A step that runs more callbacks than this never ends, and nor do so many immediate timers in a row.
+_MAX_CALLBACKS, _MAX_SPINS = 100_000, 200
+_IMMEDIATE = 1e-4
+
+
+class Halt(BaseException):
+    """Unwinds the user's code after a power failure, or after the run has failed."""
+
+
+class Disk(Shared):
+    """Holds one value across restarts. A write is atomic: if the power fails, the previous value remains."""
+
+    def __init__(self, member: Member) -> None:
+        self._member = member
+        self._stored = Frozen(None)
+
+    def save(self, value: Any) -> None:
+        """Replace the stored value."""
+        stored, instance = Frozen(value, "the value for the disk"), self._member.instance
+        if instance is not None and current.environment is instance.environment:
+            if self._member.world.power_fails_during_write(self._member, value):
+                instance.process.alive = False
+                current.environment = instance.silent
+                raise Halt
+            self._stored = stored
+
+    def load(self) -> Any:
+        """Return the stored value; None if nothing was saved yet."""
+        return self._stored.thaw()
+
+    def __deepcopy__(self, memo: Any) -> Disk:
+        return self
+
+    def __repr__(self) -> str:
+        return f"Disk({self.load()!r})"
+
+
+class Member:
+    """What outlives the restarts of a member or client."""
+
+    def __init__(self, world: World, name: str, offset: float) -> None:
+        self.world, self.name = world, name
+        #: Seconds by which its clocks are ahead of the run's time.
+        self.offset = offset
+        self.disk = Disk(self)
+        self.instance: Instance | None = None
+        self.starts = self.readings = 0
+        self.next_serial = 1
+        #: When it sent its latest messages, by its own clock.
+        self.recent: deque[float] = deque(maxlen=world.network.max_rate + 1)
+
+    def read(self) -> float:
+        """Return the time for the `time` module; a loop that polls it gets to its end."""
+        self.readings += 1
+        if self.readings > FREE_READINGS:
+            self.block(POLL_TIME)
+        return self.world.time + self.offset
+
+    def block(self, seconds: float) -> None:
+        """Move the clock forward."""
+        self.offset += seconds
+
+
+class _Output(io.TextIOBase):
+    def __init__(self, on_text: Callable[[str], object]) -> None:
+        self._on_text = on_text
+
+    def write(self, text: str) -> int:
+        self._on_text(text)
+        return len(text)
+
+
+class _Loop(HostedLoop):
+    """An event loop on a member's clock, which runs only when it is told to."""
+
+    def __init__(self, member: Member) -> None:
+        super().__init__(SimulatedProcess(VirtualTime(), member.name, Clock()), _BEGAN)
+        self.member = member
+        #: The environment of code that must have no effect.
+        self.silent = SimulatedEnvironment(_Output(len), member, _BEGAN, "silent")  # type: ignore[arg-type]
+
+    def time(self) -> float:
+        return self.member.world.time + self.member.offset
+
+    def call_soon(self, callback: Any, *args: Any, context: Context | None = None) -> Any:
+        self._calls.append(call := _Call(callback, args, copy_context() if context is None else context))
+        return call
+
+    def call_at(self, when: float, callback: Any, *args: Any, context: Context | None = None) -> Any:
+        call = _Call(callback, args, copy_context() if context is None else context, when)
+        heappush(self._timers, (when + _TIMER_DELAY, next(self._numbers), call))
+        return call
+
+    def call_exception_handler(self, context: dict[str, Any]) -> None:
+        """Ignore what the garbage collector reports, which would not be deterministic."""
+
+    def create_kernel(self, gateway: Any = None) -> Kernel:
+        name, serial = self.member.name, self.member.next_serial
+        return Kernel(
+            self, node=name, sandbox=name, epoch=1, first_serial=serial, log=EventLog(), gateway=gateway
+        )
+
+    def _silenced(self) -> Environment:
+        return self.silent
+
+
+class Instance(_Loop):
+    """One start of a member. It is also its kernel's `Gateway`."""
+
+    def __init__(self, member: Member) -> None:
+        super().__init__(member)
+        self.world = world = member.world
+        member.starts += 1
+        output: Any = _Output(partial(world.printed, member.name))
+        self.environment = SimulatedEnvironment(
+            output, member, _BEGAN, f"{world.seed} {member.name} {member.starts}"
+        )
+        self.globals = world.globals.fresh()
+        self.kernel = self.create_kernel(self)
+        self.kernel.aliases = world.addresses
+        behaviour, *arguments = world.network.start(member.name, member.disk)
+        self.server = ServerProcess(
+            self.kernel, child(behaviour, *arguments), parent=self.kernel.outside, path=None
+        )
+        self.kernel.add(self.server, member.name)
+        self.kernel.on_event = self._on_event
+        self.kernel.warned_classes.add(
+            self.server.behaviour
+        )  # nothing restores a state here, so `self` may hold data
+        self._spins = 0
+        self._observer: tuple[_Loop, Process] | None = None
+        #: The monitors that other members hold on processes here.
+        self._watchers: dict[OnDown, None] = {}
+
+    # -- Running
+
+    def start(self) -> None:
+        """Run ``init``."""
+        self.run(self.server.context.run, self.server._init)  # noqa: SLF001
+
+    def run(self, action: Callable[..., object], *args: Any) -> None:
+        """Call a function as this member, and then all callbacks that become ready."""
+        calls, process, own, count = self._calls, self.process, self.world.globals, 0
+        self.member.readings = 0
+        current.environment = self.environment
+        _set_running_loop(self)
+        own.enter(self.globals)
+        try:
+            action(*args)
+            while calls and process.alive:
+                call = calls.popleft()
+                if call.callback is not None:
+                    call.context.run(call.callback, *call.args)
+                count += 1
+                if count >= _MAX_CALLBACKS:
+                    self._stop_busy_loop(count)
+        except Halt:
+            pass
+        except BaseException as error:
+            self.world.crashed(self.member.name, error)
+        finally:
+            if count >= _MAX_CALLBACKS:
+                sys.setprofile(None)
+            own.leave(self.globals)
+            _set_running_loop(None)
+            current.environment = None
+
+    def _stop_busy_loop(self, count: int) -> None:
+        """Fail the run at the next line of the user's that calls something."""
+
+        def on_call(frame: FrameType, event: str, _argument: Any) -> None:
+            if event == "call" and frame.f_back and is_own_file(frame.f_back.f_code.co_filename):
+                self.halt("endless_loop", what)
+
+        what = "keeps running without waiting for a message or a timer"
+        if count == _MAX_CALLBACKS:
+            sys.setprofile(on_call)
+        elif count > 2 * _MAX_CALLBACKS:
+            self.halt("endless_loop", what)
+
+    def halt(self, name: str, what: str) -> NoReturn:
+        """Fail the run at the line of the user's code that is running."""
+        self.world.fail_here(name, f"{self.member.name} {what}")
+        self.process.alive = False
+        current.environment = self.silent
+        raise Halt
+
+    def due(self) -> float:
+        """Return the run's time at which the next timer fires; infinity if there is none."""
+        timers = self._timers
+        while timers and timers[0][2].callback is None:
+            heappop(timers)
+        return timers[0][0] - self.member.offset if timers else inf
+
+    def fire(self) -> None:
+        """Fire the next timer, early if necessary; `due` has found it."""
+        due, _, call = heappop(self._timers)
+        self.member.offset = max(self.member.offset, due - self.world.time)
+        self.world.timer_fired(self, call.callback, call.args)
+        self._calls.append(call)
+        spins = self._spins
+        self.run(int)
+        if self._spins == spins:
+            self._spins = 0
+
+    def call_at(self, when: float, callback: Any, *args: Any, context: Context | None = None) -> Any:
+        """Set a timer."""
+        if when - self.time() < _IMMEDIATE and self.world.steps and self.world.steps[-1].kind == "timer":
+            self._spins += self._spun_in != len(self.world.steps)
+            self._spun_in = len(self.world.steps)
+            if self._spins > _MAX_SPINS and self.process.alive:
+                self.halt("flood", "keeps setting a timer of zero seconds, so that time stands still")
+        return super().call_at(when, callback, *args, context=context)
+
+    _spun_in = 0
+
+    def create_task(self, coro: Any, **options: Any) -> Any:  # type: ignore[override]
+        """Create a task, whose exception is reported even if nothing awaits it."""
+        task = super().create_task(coro, **options)
+        task.add_done_callback(self._task_done)
+        return task
+
+    def _task_done(self, task: asyncio.Task[Any]) -> None:
+        error = None if task.cancelled() else task.exception()
+        if error is not None and not isinstance(error, SuperlearnerError | TimeoutError):
+            self.world.background_error(self.member.name, error)
+
+    def _on_event(self, event: Any) -> None:
+        if event.kind == "process_exited" and event.pid != self.server.pid and "traceback" in event.detail:
+            self.world.note(self.member.name, "error", event.detail["traceback"])
+
+    @property
+    def error(self) -> BaseException | None:
+        """The exception that has ended the member's process, if any."""
+        return find_error(self.server.reason)
+
+    def stop(self) -> None:
+        """End without running any of the user's code that could have an effect."""
+        self.member.instance, self.member.next_serial = None, self.kernel.next_serial
+        for on_down in list(self._watchers):
+            on_down(None, "noconnection")
+        self.process.alive = True
+        self.world.globals.enter(self.globals)
+        try:
+            self.process.die()
+        finally:
+            self.world.globals.leave(self.globals)
+        self._calls.clear()
+        self._timers.clear()
+
+    def ask(self, request: Any) -> Any:
+        """Call ``handle_call`` as a process that reaches nothing, with a random stream of its own."""
+        if self._observer is None:
+            loop = _Loop(self.member)
+            process = Process(loop.create_kernel(), id="", parent=self.server.parent, path=None, behaviour="")
+            process.pid = self.server.pid
+            self._observer = loop, process
+        loop, process = self._observer
+        sender = Sender(self.kernel.outside, loop.create_future())
+        self.member.readings, offset = 0, self.member.offset
+        current.environment = self.silent
+        _set_running_loop(loop)
+        self.world.globals.enter(self.globals)
+        try:
+            result = process.context.run(self._reply_to, request, sender)
+        finally:
+            self.world.globals.leave(self.globals)
+            _set_running_loop(None)
+            current.environment, self.member.offset = None, offset
+            if loop._calls or loop._timers:  # noqa: SLF001
+                self._observer = None
+                loop.process.die()
+        if isinstance(result, Reply):
+            return result.value
+        assert sender.future is not None
+        assert sender.answered, f"{self.member.name} did not reply to {request!r} without waiting"
+        return sender.future.result()
+
+    def _reply_to(self, request: Any, sender: Sender) -> Any:
+        result = self.server.server.handle_call(request, sender, self.server.state)
+        if result.__class__ is Reply or not is_async(result):
+            return result
+        steps = result.__await__()
+        try:
+            while next(steps) is None:  # `asyncio.sleep(0)`
+                pass
+        except StopIteration as done:
+            return done.value
+        steps.close()
+        return None
+
+    # -- The gateway
+
+    def post(self, verb: Literal["cast", "send"], to: SandboxAddress, message: Any) -> None:
+        """See `Gateway`."""
+        self.world.send(self, to, verb, message)
+
+    def call(
+        self, to: SandboxAddress, request: Any, caller: Pid, timeout: float | None, request_id: str | None
+    ) -> asyncio.Future[Any]:
+        """See `Gateway`."""
+        if request_id is not None:
+            raise Unsupported(
+                "A Network does not deduplicate calls; nothing was sent. Put the id into the request, and remember it "
+                "in the server's state."
+            )
+        future: asyncio.Future[Any] = self.create_future()
+        self.world.send(self, to, "call", request, Sender(caller, future))
+        return future
+
+    def watch(self, to: SandboxAddress, on_down: OnDown) -> Callable[[], None]:
+        """See `Gateway`. The notice arrives as a timer, since it is never lost."""
+        cancelled: list[bool] = []
+
+        def notify(pid: Pid | None, reason: Any) -> None:
+            if other is not None:
+                other._watchers.pop(notify, None)  # noqa: SLF001
+            _Loop.call_at(
+                self, self.time() + self.world.network.latency, lambda: cancelled or on_down(pid, reason)
+            )
+
+        other = self.world.instance_of(to.sandbox)
+        if other is None:
+            notify(None, "noconnection")
+            return partial(cancelled.append, True)
+        try:
+            other.kernel.watch(to.target, notify)
+            other._watchers[notify] = None  # noqa: SLF001
+        except NoProcess:
+            notify(None, "noproc")
+        return partial(cancelled.append, True)
+
+    def whereis(self, to: SandboxAddress) -> asyncio.Future[Pid | None]:
+        """See `Gateway`."""
+        other, future = self.world.instance_of(to.sandbox), self.create_future()
+        process = other and other.kernel.addresses.get(to.target)
+        future.set_result(process.pid if process else None)
+        return future

@@ -1,0 +1,169 @@
+"""Records a simulated run for the debugger."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from math import inf
+from typing import TYPE_CHECKING, Any
+
+from superlearner.core.checking.network_steps import MessageId, NetworkStep
+from superlearner.core.checking.protocol_trace import (
+    Effect,
+    EffectKind,
+    Frame,
+    ProtocolTrace,
+    TracedMessage,
+    TracedOperation,
+)
+from superlearner.testing.network.variables import text_of, variables_of
+
+if TYPE_CHECKING:
+    from superlearner.testing.network.world import Message, World
+
+#: The most effects of one step, and the most characters of one.
+_MAX_EFFECTS, _MAX_TEXT = 200, 2000
+
+
+def message_key(id: MessageId) -> str:
+    """Return the id of a message in a trace."""
+    (number, automatic), target, position = id
+    return f"{number}.{automatic}.{target}.{position}"
+
+
+class _Memo(dict[Any, Any]):
+    """Remembers the step that wrote each key, so that a violation can link to the step whose entry it read."""
+
+    def __init__(self, recorder: Recorder, world: World) -> None:
+        super().__init__()
+        self._recorder, self._steps = recorder, world.steps
+        self._written: dict[Any, int] = {}
+
+    def __setitem__(self, key: Any, value: Any) -> None:
+        if key not in self or (super().__getitem__(key) != value) is not False:
+            self._written[key] = len(self._steps)
+        super().__setitem__(key, value)
+
+    def __getitem__(self, key: Any) -> Any:
+        if self._written.get(key, 0) not in (0, len(self._steps)):
+            self._recorder.earlier = self._written[key]
+        return super().__getitem__(key)
+
+    def get(self, key: Any, default: Any = None) -> Any:
+        return self[key] if key in self else default  # noqa: SIM401
+
+    def setdefault(self, key: Any, default: Any = None) -> Any:
+        if key not in self:
+            self[key] = default
+        return self[key]
+
+
+class Recorder:
+    """Adds a frame to a trace for each step. Steps that the trace already has are passed over."""
+
+    def __init__(self, trace: ProtocolTrace) -> None:
+        self.trace = trace
+        #: The members that have run in this step.
+        self.touched: set[str] = set()
+        #: The step that wrote the entry of the memo that the running property read last.
+        self.earlier: int | None = None
+        self._frame: Frame | None = None
+        self._offset = 0.0
+
+    def memo(self, world: World) -> dict[Any, Any]:
+        """Return an empty memo for a run."""
+        return _Memo(self, world)
+
+    def begin_step(self, world: World, step: NetworkStep) -> None:
+        """Open a step's frame."""
+        self.touched.clear()
+        if len(world.steps) < len(self.trace.frames):
+            return
+        about_message = step.kind in ("deliver", "drop", "duplicate")
+        self._frame = Frame(
+            step.kind, world.time, step.member, message_key(step.detail) if about_message else ""
+        )
+        self._frame.groups = step.detail if step.kind == "partition" else ()
+        self._offset = world.members[step.member].offset if step.kind == "timer" else 0.0
+        self.trace.frames.append(self._frame)
+
+    def end_step(self, world: World) -> None:
+        """Complete a step's frame."""
+        frame, self._frame = self._frame, None
+        if frame is None:
+            return
+        for name, member in world.members.items():
+            if name in self.touched:
+                frame.variables[name] = member.instance and variables_of(member.instance.server)
+                frame.timers[name] = member.instance is not None and member.instance.due() < inf
+        if frame.kind == "timer":
+            frame.clock_jump = round(world.members[frame.member].offset - self._offset, 4)
+        frame.effects[:] = [replace(one, text=one.text.removesuffix("\n")) for one in frame.effects]
+        self.trace.violation = world.violation
+
+    def effect(self, member: str, kind: EffectKind, text: str) -> None:
+        """Record something that a member did."""
+        if self._frame is None:
+            return
+        effects, operations, now = self._frame.effects, self.trace.operations, len(self.trace.frames) - 1
+        if kind == "request" and member in self.trace.clients:
+            operations.append(TracedOperation(member, text, now))
+        elif kind == "return":
+            index = max(index for index, one in enumerate(operations) if one.client == member)
+            operations[index] = replace(operations[index], ended=now, result=text)
+        last = effects[-1] if effects else None
+        if (
+            kind == "print"
+            and last
+            and (last.member, last.kind) == (member, kind)
+            and not last.text.endswith("\n")
+        ):
+            text = effects.pop().text + text  # `print` writes a line in pieces
+        if len(text) > _MAX_TEXT:
+            text = f"{text[:_MAX_TEXT]}… (cut)\n"
+        if len(effects) < _MAX_EFFECTS:
+            effects.append(Effect(member, kind, text))
+        elif len(effects) == _MAX_EFFECTS:
+            effects.append(Effect(member, "print", "(further output of this step is cut)\n"))
+
+    def timer(self, member: str, callback: Any, args: tuple[Any, ...]) -> None:
+        """Record a timer, with its message if it has one."""
+        if self._frame is not None:
+            match getattr(callback, "__name__", ""):
+                case "_fire":
+                    text = text_of(args[-1])
+                case "_expire":
+                    text = f"timeout of a call to {args[1]}" if args else "timeout of a call"
+                case "_on_silence":
+                    text = "Timeout()"
+                case name:
+                    text = {"_set_result_unless_cancelled": "sleep", "<lambda>": "callback"}.get(
+                        name, "timeout"
+                    )
+            self.effect(member, "timer", text)
+
+    def sent(self, message: Message, *, by_member: bool) -> None:
+        """Record a new message in flight."""
+        if self._frame is not None:
+            key, related = message_key(message.id), message_key(message.related.id) if message.related else ""
+            text = text_of(message.value)
+            self._frame.sent.append(
+                TracedMessage(key, message.source, message.target, message.kind, text, related)
+            )
+            if by_member:
+                self.effect(message.source, "send", key)
+
+    def lost(self, message: Message) -> None:
+        """Record the loss of a message."""
+        if self._frame is not None:
+            self._frame.lost.append(message_key(message.id))
+
+
+def truncated(trace: ProtocolTrace, steps: int) -> ProtocolTrace:
+    """Return the trace of the first steps of a run."""
+    operations = [
+        one if one.ended is None or one.ended <= steps else replace(one, ended=None, result="")
+        for one in trace.operations
+        if one.began <= steps
+    ]
+    violation = trace.violation if steps == len(trace.frames) - 1 else None
+    return replace(trace, frames=trace.frames[: steps + 1], operations=operations, violation=violation)

@@ -1,0 +1,293 @@
+"""`NetworkRun`: a run in which you play the network."""
+
+from __future__ import annotations
+
+import weakref
+from collections.abc import Iterable, Sequence
+from math import inf
+from typing import Any
+
+from superlearner._util.durations import in_seconds
+from superlearner.core.checking.network_steps import NetworkStep
+from superlearner.core.checking.operations import Operation
+from superlearner.core.checking.protocol_trace import ProtocolTrace, StepKind, TracedViolation
+from superlearner.errors import InvalidSpec
+from superlearner.testing.network.recorder import Recorder, message_key, truncated
+from superlearner.testing.network.spec import Network
+from superlearner.testing.network.world import Message, World
+from superlearner.testing.virtual.runaway_handlers import running_turns
+
+_abandoned: list[World] = []
+
+
+class NetworkRun:
+    """A run of a `Network`, which is its seed and its steps. As the last line of a cell it shows the debugger.
+
+    An action that does not apply raises `InvalidSpec`, and changes nothing. When a property is violated, the run
+    stops there and sets `violation`; go `back` to continue.
+    """
+
+    def __init__(self, network: Network, seed: int = 0, script: Iterable[NetworkStep] = ()) -> None:
+        if type(seed) is not int:
+            raise InvalidSpec(f"seed={seed!r} must be an integer; nothing was run.")
+        self.network, self.seed = network, seed
+        self._note = ""
+        self._close: Any = int
+        self._restart((), None)
+        with self._world.active():
+            self._world.replay(script)
+        #: How many steps of a replay no longer applied.
+        self.skipped = self._world.skipped
+
+    def _restart(self, steps: Sequence[NetworkStep], trace: ProtocolTrace | None) -> None:
+        """Execute steps from the start. A coroutine cannot be copied, so this is the only way back."""
+        world = World(self.network, self.seed, recorder=trace and Recorder(trace))
+        close = weakref.finalize(self, _close, world)
+        with world.active():
+            world.begin()
+            for step in steps:
+                world.execute(step)
+        self._close()
+        self._world, self._close = world, close
+
+    # -- What there is to see
+
+    @property
+    def steps(self) -> list[NetworkStep]:
+        """The steps so far."""
+        return list(self._world.steps)
+
+    @property
+    def time(self) -> float:
+        """Simulated seconds since the start. Each member's own clock differs from this."""
+        return self._world.time
+
+    @property
+    def states(self) -> dict[str, Any]:
+        """The state of each running member, by name. Do not change them."""
+        return self._world.states
+
+    @property
+    def in_flight(self) -> list[Message]:
+        """The messages on their way, oldest first; each has a ``source``, a ``target`` and a ``value``."""
+        return self._world.in_flight
+
+    @property
+    def memo(self) -> dict[Any, Any]:
+        """What the properties have remembered."""
+        return self._world.memo
+
+    @property
+    def history(self) -> list[Operation]:
+        """The operations of the clients."""
+        return list(self._world.history)
+
+    @property
+    def messages_sent(self) -> int:
+        """How many messages the members and clients have sent."""
+        return self._world.messages_sent
+
+    @property
+    def writes(self) -> int:
+        """How often the members have written to their disks."""
+        return self._world.writes
+
+    @property
+    def violation(self) -> TracedViolation | None:
+        """Why the run has failed, with the name of the ``property`` and its ``message``; None if it has not."""
+        return self._world.violation
+
+    @property
+    def requesters(self) -> list[str]:
+        """Those for which `request` can draw a request from the workload."""
+        return list(self.network.clients or self.network.classes) if self.network.workload else []
+
+    @property
+    def trace(self) -> ProtocolTrace:
+        """The recording that the debugger shows. The first use executes the run again."""
+        if self._world.recorder is None:
+            self._restart(self.steps, ProtocolTrace(tuple(self.network.classes), tuple(self.network.clients)))
+        assert self._world.recorder is not None
+        self._world.recorder.trace.note = self._note
+        return self._world.recorder.trace
+
+    def ask(self, member: str, request: Any = "status") -> Any:
+        """Return a member's reply to a call, without taking a step or having any effect."""
+        return self._world.ask(member, request)
+
+    # -- Actions
+
+    def deliver(self, message: Message | str) -> None:
+        """Deliver a message in flight. It is lost if its target is down."""
+        found = self._in_flight(message)
+        self._act("deliver", found.target, found.id)
+
+    def drop(self, message: Message | str) -> None:
+        """Lose a message in flight."""
+        self._act("drop", detail=self._in_flight(message).id)
+
+    def duplicate(self, message: Message | str) -> None:
+        """Put a copy of a message in flight; the original may have been delivered already."""
+        self._act("duplicate", detail=self._find(message, self._world.messages.values(), "in this run").id)
+
+    def timeout(self, member: str) -> None:
+        """Move a member's clock on to its next timer that has an effect, which fires.
+
+        Where ``clock_jump`` is not among the faults, time passes for all members until its next timer has fired.
+        """
+        instance = self._world.instance_of(self._running(member))
+        if instance is None or (due := instance.due()) == inf:
+            raise InvalidSpec(f"{member} has no timer; nothing was done.")
+        if "clock_jump" in self.network.allowed:
+            self._act("timer", member, "change")
+        else:
+            self._act("wait", at=due)
+
+    def request(self, name: str, *request: Any) -> None:
+        """Begin a client's operation, as in ``request("ann", "write", 25)``, or cast one message to a member.
+
+        Without a request, one is drawn from the workload.
+        """
+        client = self.network.clients.get(self._running(name))
+        if name in self._world.pending:
+            raise InvalidSpec(f"{name} is still waiting for its last operation; nothing was done.")
+        if not request and name not in self.requesters:
+            raise InvalidSpec(f"The Network has no workload for {name}; nothing was done. Pass the request.")
+        if request and not (hasattr(client, str(request[0])) if client else len(request) == 1):
+            wanted = "the name of a method and its arguments" if client else "one message"
+            raise InvalidSpec(f"A request to {name} is {wanted}, not {request!r:.60}; nothing was done.")
+        self._act("request", name, request or 1 + sum(step.kind == "request" for step in self._world.steps))
+
+    def kill(self, member: str) -> None:
+        """Stop a member as a power failure would. Its messages stay in flight."""
+        self._act("kill", self._running(member))
+
+    def restart(self, member: str) -> None:
+        """Start a member again from ``init``, with only its disk; kill it first if it is running."""
+        self._act("restart", self._known(member))
+
+    def partition(self, groups: Iterable[Iterable[str]]) -> None:
+        """Lose all messages between groups, also those in flight. Members that are not named form one more group."""
+        groups = list(groups)
+        if any(isinstance(group, str) for group in groups):
+            raise InvalidSpec(
+                "Pass a list of groups, such as [['alpha'], ['beta', 'gamma']]; nothing was done."
+            )
+        named = [tuple(map(self._known, group)) for group in groups]
+        rest = tuple(name for name in self._world.members if not any(name in group for group in named))
+        self._act("partition", detail=tuple(filter(None, [*named, rest])))
+
+    def heal(self) -> None:
+        """End the partition."""
+        self._act("heal")
+
+    def sleep(self, seconds: float) -> None:
+        """Let time pass: messages arrive and timers fire by themselves, in time order."""
+        duration = in_seconds(seconds, "seconds", "nothing was done")
+        if not 0 <= duration < inf:
+            raise InvalidSpec(f"seconds={seconds!r} must be finite and not negative; nothing was done.")
+        self._act("wait", at=self.time + duration)
+
+    def stabilize(self) -> None:
+        """End the faults, and let time pass until the ``eventually`` properties hold or their deadline has passed."""
+        self._act("stabilize")
+
+    def back(self, steps: int = 1) -> None:
+        """Undo the last steps. The next action starts a branch."""
+        done, recorder = self._world.steps, self._world.recorder
+        if type(steps) is not int or not 0 <= steps <= len(done):
+            raise InvalidSpec(f"Cannot go back {steps!r} steps: the run has {len(done)}. Nothing was done.")
+        kept = done[: len(done) - steps]
+        self._restart(
+            _keeping_last(kept) if steps else kept, recorder and truncated(recorder.trace, len(kept))
+        )
+
+    def branch(self) -> NetworkRun:
+        """Return an independent copy of this run."""
+        other = NetworkRun(self.network, self.seed)
+        other.restore(self)
+        return other
+
+    def restore(self, other: NetworkRun) -> None:
+        """Make this run a copy of another, such as of an earlier `branch`."""
+        self.network, self.seed, self.skipped, self._note = (
+            other.network,
+            other.seed,
+            other.skipped,
+            other._note,
+        )
+        recorder = other._world.recorder
+        self._restart(other.steps, recorder and truncated(recorder.trace, len(other.steps)))
+
+    def retry(self, network: Network | None = None) -> NetworkRun:
+        """Return a run of the same steps on another network; by default, on the newest definitions of the classes."""
+        other = NetworkRun(network or self.network.redefined(), self.seed, self._world.script)
+        other._note = replay_note(other, len(self._world.script))
+        return other
+
+    def _act(self, kind: StepKind, member: str = "", detail: Any = None, at: float = 0.0) -> None:
+        world = self._world
+        if world.violation is not None:
+            raise InvalidSpec(
+                f"The run has failed ({world.violation.message}); nothing was done. Go back first."
+            )
+        try:
+            with world.active():
+                world.choose(kind, member, detail, at)
+        except BaseException:
+            # A step may be half done.
+            kept = world.steps[:-1]
+            self._restart(_keeping_last(kept), world.recorder and truncated(world.recorder.trace, len(kept)))
+            raise
+
+    def _known(self, name: str) -> str:
+        if not isinstance(name, str) or name not in self._world.members:
+            raise InvalidSpec(f"{name!r} is not one of {', '.join(self._world.members)}; nothing was done.")
+        return name
+
+    def _running(self, name: str) -> str:
+        if self._world.instance_of(self._known(name)) is None:
+            raise InvalidSpec(f"{name} is down; nothing was done. Restart it first.")
+        return name
+
+    def _in_flight(self, message: Message | str) -> Message:
+        return self._find(message, self._world.flying.values(), "in flight")
+
+    def _find(self, message: Message | str, among: Iterable[Message], where: str) -> Message:
+        key = message_key(message.id) if isinstance(message, Message) else message
+        for one in among:
+            if message_key(one.id) == key:
+                return one
+        raise InvalidSpec(f"{message!r:.80} is not {where}; nothing was done. Choose one from run.in_flight.")
+
+    def __repr__(self) -> str:
+        failed = (
+            f", failed: {self.violation.message}" if self.violation else f", {len(self.in_flight)} in flight"
+        )
+        return f"<NetworkRun at step {len(self._world.steps)}{failed}>"
+
+    def _repr_mimebundle_(self, include: Any = None, exclude: Any = None) -> dict[str, Any]:
+        from superlearner.views.protocol.display import displayed
+
+        return displayed(self)
+
+
+def replay_note(run: NetworkRun | World, steps: int) -> str:
+    """Say how a replay of so many steps went."""
+    skipped = f"{run.skipped} of its {steps} steps no longer applied, and were skipped."
+    if run.violation is not None:
+        return f"The run still fails. {skipped if run.skipped else ''}".rstrip()
+    return f"This run no longer fails. {skipped} Only a new search can tell whether other runs do."
+
+
+def _keeping_last(steps: Sequence[NetworkStep]) -> list[NetworkStep]:
+    """Mark the automatic steps at the end as chosen: the step that they led up to is gone."""
+    chosen = max((index + 1 for index, step in enumerate(steps) if not step.automatic), default=0)
+    return [*steps[:chosen], *(step._replace(automatic=False) for step in steps[chosen:])]
+
+
+def _close(world: World) -> None:
+    """Stop the members of an abandoned run; later, if the garbage collector has interrupted another run's step."""
+    _abandoned.append(world)
+    while _abandoned and not running_turns():
+        _abandoned.pop().close()

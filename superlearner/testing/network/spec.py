@@ -1,0 +1,237 @@
+"""`Network`: the description of a protocol, and of what must hold in each of its runs."""
+
+from __future__ import annotations
+
+import inspect
+import random
+import sys
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import KW_ONLY, dataclass, field, replace
+from typing import TYPE_CHECKING, Any
+
+from superlearner._util.durations import in_seconds
+from superlearner._util.node_names import GREEK
+from superlearner.cluster.wire.names import node_names
+from superlearner.core.checking.linearizability import Model
+from superlearner.core.checking.network_steps import select_faults
+from superlearner.core.spec import validate_id
+from superlearner.errors import CallTimeout, InvalidSpec, NoConnection, NoProcess, ProcessDied
+from superlearner.otp import GenServer, Reply
+from superlearner.otp._process import is_async
+
+if TYPE_CHECKING:
+    from superlearner.testing.network.run import NetworkRun
+
+#: Gets the run. It holds unless it raises `AssertionError`, or returns a false value other than None.
+Property = Callable[[Any], object]
+#: The most members and clients, together.
+MAX_MEMBERS = 100
+
+
+@dataclass(frozen=True, eq=False)
+class Network:
+    """A protocol on a simulated network: its members, their messages, timers and disks, and nothing else.
+
+    `run` lets you play the network, `superlearner.testing.explore` searches for a schedule that breaks a property, and
+    `deploy` runs the same classes on a real cluster.
+
+    >>> from superlearner.otp import cast
+    >>> class Greeter(GenServer):
+    ...     def init(self, me, peers):
+    ...         for peer in peers:
+    ...             cast(peer, me)
+    ...         return []
+    ...     def handle_cast(self, peer, greeted):
+    ...         return [*greeted, peer]
+    >>> def greeted_once(run):
+    ...     assert all(len(greeted) <= 1 for greeted in run.states.values()), "a greeting arrived twice"
+    >>> run = Network(Greeter, nodes=2, always=[greeted_once]).run()
+    >>> run.duplicate(run.in_flight[0])
+    >>> run.sleep(1)
+    >>> run.violation.message
+    'a greeting arrived twice'
+
+    Parameters
+    ----------
+    members
+        A `GenServer` class, or a class for each member's name. Its ``init`` gets the member's name and a list of its
+        peers, unless it takes no arguments.
+    nodes
+        For one class: the number of members, or their names.
+    disk
+        Whether ``init`` also gets a disk, with ``save(value)`` and ``load()``, which survives restarts.
+    always
+        Safety properties, which are checked after every step.
+    eventually
+        Liveness properties, which must hold together within `deadline` seconds after the faults end.
+    sometimes
+        Functions of the run that return true in situations that a search should reach; its report counts them.
+    clients
+        An ordinary class for each client's name. It gets that name and a list of the members, and its plain or async
+        methods are the operations, which are recorded in ``run.history``.
+    workload
+        ``workload(random, number)`` returns a request: ``(method, *arguments)`` for a client, or without clients a
+        message that is cast to a member. The numbers count up from 1.
+    model
+        The history must be linearizable with respect to this model, such as `Register`.
+    faults
+        What a search may inject: ``lose_message``, ``duplicate_message``, ``delay_message`` (which reorders),
+        ``partition``, ``clock_jump`` (any timer may fire early), ``kill`` and ``restart``. By default all, except
+        ``kill`` with a disk and ``restart`` without.
+    latency
+        Seconds that a message takes unless it is delayed.
+    max_rate
+        A member that sends more messages than this within a second floods the network, which fails the run.
+    """
+
+    members: type[GenServer] | Mapping[str, type[GenServer]]
+    nodes: int | Sequence[str] = 3
+    _: KW_ONLY
+    disk: bool = False
+    always: Sequence[Property] = ()
+    eventually: Sequence[Property] = ()
+    sometimes: Sequence[Property] = ()
+    deadline: float = 5.0
+    clients: Mapping[str, type] = field(default_factory=dict)
+    workload: Callable[[random.Random, int], Any] | None = None
+    model: Model | None = None
+    faults: Iterable[str] | None = None
+    latency: float = 0.02
+    max_rate: int = 2000
+    #: The class of each member, by name.
+    classes: Mapping[str, type[GenServer]] = field(init=False, repr=False)
+    #: The names of the faults, with the default resolved.
+    allowed: frozenset[str] = field(init=False, repr=False)
+
+    def __post_init__(self) -> None:
+        members = self.members
+        classes = (
+            dict(members) if isinstance(members, Mapping) else dict.fromkeys(_names(self.nodes), members)
+        )
+        checked = {
+            "classes": classes,
+            "allowed": select_faults(self.faults, disk=self.disk),
+            **{
+                name: _properties(name, getattr(self, name)) for name in ("always", "eventually", "sometimes")
+            },
+            **{name: _positive(name, getattr(self, name)) for name in ("deadline", "latency")},
+        }
+        if self.faults is not None:
+            checked["faults"] = checked["allowed"]
+        for name, value in checked.items():
+            object.__setattr__(self, name, value)
+        self._validate()
+
+    def _validate(self) -> None:
+        if not isinstance(self.clients, Mapping) or not all(map(inspect.isclass, self.clients.values())):
+            raise _refused("clients= must map each client's name to a class, such as {'ann': Client}")
+        names = [*self.classes, *self.clients]
+        if not self.classes or not len(set(names)) == len(names) <= MAX_MEMBERS:
+            raise _refused(f"a Network needs 1 to {MAX_MEMBERS} members and clients with different names")
+        for name in names:
+            validate_id(name, "name of a member")
+        if self.workload is not None and not callable(self.workload):
+            raise _refused("workload= must be a function of a random generator and a number")
+        for name, cls in self.classes.items():
+            if not (isinstance(cls, type) and issubclass(cls, GenServer)):
+                raise _refused(f"{cls!r:.60} is not a subclass of GenServer; pass the class itself")
+            try:
+                inspect.signature(cls.init).bind(None, *self.start(name, None)[1:])
+            except TypeError:
+                wanted = "me, peers, disk" if self.disk else "me, peers"
+                raise _refused(
+                    f"with disk={self.disk}, {cls.__name__} must define init(self, {wanted})"
+                ) from None
+
+    def start(self, name: str, disk: Any) -> tuple[Any, ...]:
+        """Return the `GenServer` class of a member or client, followed by the arguments of its ``init``."""
+        if name in self.clients:
+            return ClientServer, self.clients[name], name, list(self.classes)
+        cls = self.classes[name]
+        code = getattr(cls.init, "__code__", None)
+        if (
+            code is not None
+            and code.co_argcount == 1
+            and not code.co_flags & inspect.CO_VARARGS
+            and not self.disk
+        ):
+            return (cls,)
+        return cls, name, [peer for peer in self.classes if peer != name], *([disk] if self.disk else [])
+
+    def run(self, seed: int = 0) -> NetworkRun:
+        """Start the members, and return the run, paused before its first step. A notebook shows it as the debugger."""
+        from superlearner.testing.network.run import NetworkRun
+
+        return NetworkRun(self, seed)
+
+    def redefined(self) -> Network:
+        """Return this network with the newest definition of each class, as after its cell was run again."""
+        return replace(
+            self,
+            members={name: newest(cls) for name, cls in self.classes.items()},
+            clients={name: newest(cls) for name, cls in self.clients.items()},
+        )
+
+    def __repr__(self) -> str:
+        classes = ", ".join(dict.fromkeys(cls.__name__ for cls in self.classes.values()))
+        clients = f", with the clients {', '.join(self.clients)}" if self.clients else ""
+        return f"<Network of {classes} on {', '.join(self.classes)}{clients}>"
+
+
+class ClientServer(GenServer):
+    """The process of a client, which runs one method of the user's object at a time."""
+
+    def init(self, client: type, name: str, members: list[str]) -> Any:
+        """Create the object."""
+        return client(name, members)
+
+    async def handle_call(self, request: tuple[Any, ...], sender: Any, state: Any) -> Reply:
+        """Run a method; reply with its result and None, or with None and the error of a call that it made."""
+        method, *arguments = request
+        try:
+            result = getattr(state, method)(*arguments)
+            return Reply((await result if is_async(result) else result, None), state)
+        except (CallTimeout, NoConnection, NoProcess, ProcessDied, TimeoutError) as error:
+            return Reply((None, error), state)
+
+    def handle_info(self, message: Any, state: Any) -> Any:
+        """Ignore a message that arrives between operations."""
+        return state
+
+
+def newest(definition: Any) -> Any:
+    """Return what the name of a class or function means now, where it was defined."""
+    functions = vars(definition).values() if isinstance(definition, type) else [definition]
+    spaces = [getattr(function, "__globals__", {}) for function in functions]
+    spaces.append(getattr(sys.modules.get(definition.__module__), "__dict__", {}))
+    found = (
+        space.get(definition.__qualname__)
+        for space in spaces
+        if space.get("__name__") == definition.__module__
+    )
+    return next(filter(callable, found), definition)
+
+
+def _names(nodes: int | Sequence[str]) -> list[str]:
+    if type(nodes) is int and len(GREEK) < nodes:
+        return [f"node{number}" for number in range(1, min(nodes, MAX_MEMBERS + 1) + 1)]
+    return node_names(nodes)
+
+
+def _refused(problem: str) -> InvalidSpec:
+    return InvalidSpec(f"Invalid Network: {problem}. Nothing was run.")
+
+
+def _properties(option: str, given: Any) -> tuple[Property, ...]:
+    properties = tuple(given) if isinstance(given, Iterable) else (given,)
+    for one in properties:
+        if not callable(one) or inspect.iscoroutinefunction(one) or inspect.isgeneratorfunction(one):
+            raise _refused(f"{option}= takes a list of plain functions of the run, not {one!r:.60}")
+    return properties
+
+
+def _positive(option: str, duration: Any) -> float:
+    seconds = in_seconds(duration, option, "nothing was run")
+    if not 0 < seconds < float("inf"):
+        raise _refused(f"{option}={duration!r} must be positive and finite")
+    return seconds

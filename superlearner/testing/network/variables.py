@@ -1,0 +1,86 @@
+"""Shows a member's state as named variables, whatever its type."""
+
+from __future__ import annotations
+
+import asyncio
+import dataclasses
+import enum
+import reprlib
+from collections.abc import Mapping
+from itertools import islice
+from typing import Any
+
+#: The most variables of one member, and the most characters of one value.
+_MAX_VARIABLES, _MAX_TEXT = 40, 400
+
+
+class _Text(reprlib.Repr):
+    """A ``repr`` that is bounded, the same in every interpreter, and looks inside the user's objects."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.maxlevel, self.maxstring, self.maxother = 5, 80, 120
+        self.maxdict = self.maxlist = self.maxtuple = self.maxset = self.maxfrozenset = self.maxdeque = 30
+
+    def repr_float(self, x: float, _level: int) -> str:
+        return repr(round(x, 3))
+
+    def repr_dict(self, x: dict[Any, Any], level: int) -> str:
+        if level <= 0:
+            return "{...}" if x else "{}"
+        items = [
+            f"{self.repr1(k, level - 1)}: {self.repr1(v, level - 1)}"
+            for k, v in islice(x.items(), self.maxdict)
+        ]
+        return "{" + ", ".join([*items, *["..."] * (len(x) > self.maxdict)]) + "}"
+
+    def repr_instance(self, x: Any, level: int) -> str:
+        if isinstance(x, enum.Enum):
+            return f"{type(x).__name__}.{x.name}"
+        if isinstance(x, dict):
+            return self.repr_dict(x, level)
+        plain = type(x).__repr__ is object.__repr__ or dataclasses.is_dataclass(x)
+        if plain and level > 0 and (attributes := fields_of(x)):
+            inside = ", ".join(f"{name}={self.repr1(value, level - 1)}" for name, value in attributes.items())
+            return f"{type(x).__name__}({inside})"
+        if plain or isinstance(x, asyncio.Future):
+            return f"<{type(x).__name__}>"
+        return super().repr_instance(x, level)
+
+
+_text = _Text()
+
+
+def text_of(value: Any) -> str:
+    """Return a value as one line of bounded length.
+
+    >>> text_of({"b": {3, 1}, "a": 0.12345}), text_of(object())
+    ("{'b': {1, 3}, 'a': 0.123}", '<object>')
+    """
+    try:
+        text = _text.repr(value)
+    except Exception:  # the user's __repr__ may raise anything
+        return f"<{type(value).__name__}>"
+    return text if len(text) <= _MAX_TEXT else f"{text[: _MAX_TEXT - 1]}…"
+
+
+def fields_of(state: Any) -> Mapping[str, Any] | None:
+    """Return the named parts of a state; None if it has none."""
+    if isinstance(state, dict):
+        return state if 0 < len(state) <= _MAX_VARIABLES and all(type(key) is str for key in state) else None
+    if isinstance(state, type | enum.Enum):
+        return None
+    if attributes := getattr(state, "__dict__", None):
+        return dict(attributes)
+    names = getattr(state, "_fields", None) or getattr(state, "__slots__", ())
+    return {name: getattr(state, name, None) for name in names} or None
+
+
+def variables_of(process: Any) -> dict[str, str]:
+    """Return the variables of a server's process as text: the parts of its state, and its own attributes."""
+    own = {
+        f"self.{name}": value
+        for name, value in getattr(getattr(process, "server", None), "__dict__", {}).items()
+    }
+    variables = {**(fields_of(process.state) or {"state": process.state}), **own}
+    return {name: text_of(value) for name, value in islice(variables.items(), _MAX_VARIABLES)}

@@ -1,0 +1,123 @@
+"""Checks the properties of a run, and describes why it has failed."""
+
+from __future__ import annotations
+
+import re
+import traceback
+from collections.abc import Sequence
+from types import FrameType, TracebackType
+from typing import TYPE_CHECKING, Any
+
+from superlearner.core.checking import linearizability
+from superlearner.core.checking.operations import Operation
+from superlearner.core.checking.protocol_trace import TracedViolation
+from superlearner.core.checking.shrinking import shrink
+from superlearner.testing.failure import Failure, is_own_file
+from superlearner.testing.network import member
+from superlearner.testing.network.variables import text_of
+from superlearner.testing.virtual.runaway_handlers import NeverEnds, TookTooLong
+
+if TYPE_CHECKING:
+    from superlearner.testing.network.spec import Property
+    from superlearner.testing.network.world import World
+
+
+class Unordered(AssertionError):
+    """Some operations have no valid order."""
+
+    def __init__(self, message: str, operations: Sequence[Operation]) -> None:
+        super().__init__(message)
+        self.operations = operations
+
+
+def name_of(one: Any) -> str:
+    """Return the name of a property."""
+    return str(getattr(getattr(one, "func", one), "__name__", type(one).__name__))
+
+
+def require(one: Property, world: World) -> None:
+    """Raise `AssertionError` unless a property holds."""
+    if world.recorder is not None:
+        world.recorder.earlier = None
+    result = one(world)
+    if result is not None and not result:
+        raise AssertionError(f"{name_of(one)} returned {result!r}")
+
+
+def linearizable(history: Sequence[Operation], model: linearizability.Model) -> None:
+    """Raise `Unordered`, with a minimal set of operations, unless a history is linearizable."""
+
+    def fails(operations: Sequence[Operation]) -> bool:
+        return linearizability.linearizable(operations, model).holds is False
+
+    def still_fails(kept: tuple[Operation, ...]) -> bool:
+        # Without the operation that supplied a result, any history would fail.
+        results = [one.value for one in kept if one.value is not None]
+        return all(one in kept or one.argument not in results for one in history) and fails(kept)
+
+    if fails(history):
+        culprits = shrink(tuple(history), still_fails)
+        calls = "; ".join(map(describe_operation, culprits))
+        raise Unordered(f"No order of these operations explains their results: {calls}", culprits)
+
+
+def describe_operation(operation: Operation) -> str:
+    """Return an operation with its client and its result."""
+    if operation.outcome != "ok":
+        return f"{operation.client}'s {operation.call}, unfinished"
+    silent = operation.value is None and operation.argument is not None
+    return f"{operation.client}'s {operation.call}" + ("" if silent else f" → {text_of(operation.value)}")
+
+
+def is_endless(error: BaseException) -> bool:
+    """Return whether a guard raised this exception to stop a loop."""
+    return isinstance(error, NeverEnds | TookTooLong)
+
+
+def is_refusal(error: BaseException) -> bool:
+    """Return whether an exception only says that a member did not reply to `World.ask`."""
+    *_, (frame, _) = traceback.walk_tb(error.__traceback__)
+    return frame.f_code is member.Instance.ask.__code__
+
+
+def stack_of_member(frame: FrameType | None) -> TracebackType | None:
+    """Return the frames of a member's running code as a traceback."""
+    stack = None
+    while frame is not None and frame.f_code is not member.Instance.run.__code__:
+        stack = TracebackType(stack, frame, frame.f_lasti, frame.f_lineno)
+        frame = frame.f_back
+    return stack
+
+
+def describe(error: BaseException) -> str:
+    """Return an exception with its last line in the user's code."""
+    frames = [frame for frame in traceback.extract_tb(error.__traceback__) if is_own_file(frame.filename)]
+    return "".join([*traceback.format_list(frames[-1:]), *traceback.format_exception_only(error)]).rstrip()
+
+
+def violation_of(
+    world: World, name: str, error: BaseException, crashed: str, note: str
+) -> tuple[TracedViolation, Failure]:
+    """Describe the exception of a property, or of the member `crashed`."""
+    failure = Failure.of(error)
+    message = (
+        f"{crashed} crashed: {failure.summary}"
+        if crashed
+        else failure.summary.removeprefix("AssertionError: ")
+    )
+    if name == "endless_loop" and crashed:
+        message = f"{crashed} was stopped: a handler keeps running, and never waits or returns"
+    # The last line of the details repeats the message.
+    details = failure.details.removesuffix(failure.summary).rstrip()
+    words = set(re.findall(r"[\w-]+", message))
+    violation = TracedViolation(
+        name,
+        message,
+        "\n".join(filter(None, (details, note))),
+        tuple(name for name in world.members if name in words),
+        None if world.recorder is None or crashed else world.recorder.earlier,
+        tuple(
+            operation.number for operation in getattr(error, "operations", ()) if isinstance(error, Unordered)
+        ),
+    )
+    return violation, failure

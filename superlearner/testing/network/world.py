@@ -1,0 +1,596 @@
+"""Executes the steps of a run, and checks its properties after each."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+import sys
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from functools import partial
+from math import inf
+from time import monotonic as wall_clock
+from typing import TYPE_CHECKING, Any, Literal
+
+from superlearner.core.checking.network_steps import MessageId, NetworkStep, StepId
+from superlearner.core.checking.operations import Operation
+from superlearner.core.checking.protocol_trace import EffectKind, StepKind, TracedViolation
+from superlearner.core.supervision.restart import is_normal
+from superlearner.errors import NoProcess
+from superlearner.otp._gateway import SandboxAddress
+from superlearner.otp._process import Sender
+from superlearner.otp.messages import normalize_reason, one_line
+from superlearner.testing.failure import Failure
+from superlearner.testing.network import violations
+from superlearner.testing.network.isolation import Frozen, ProcessGlobals
+from superlearner.testing.network.member import Halt, Instance, Member
+from superlearner.testing.network.spec import Network, Property
+from superlearner.testing.network.variables import text_of, variables_of
+from superlearner.testing.virtual.environment import current, installed
+from superlearner.testing.virtual.event_loop import outside_loops
+from superlearner.testing.virtual.interrupts import between_steps
+from superlearner.testing.virtual.runaway_handlers import NeverEnds, guarding_handlers, running_turns
+
+if TYPE_CHECKING:
+    from superlearner.testing.network.recorder import Recorder
+
+#: One step fires at most so many timers in search of one that has an effect.
+_MAX_SKIPPED = 60
+#: After such a step the faults have not ended, even if they had before.
+_DISTURBING = frozenset({"kill", "restart", "drop", "partition", "request"})
+
+
+@dataclass(slots=True, eq=False, repr=False)
+class Message:
+    """A message between two members."""
+
+    id: MessageId
+    source: str
+    target: str
+    kind: Literal["cast", "send", "call", "reply"]
+    payload: Frozen
+    sent_at: float
+    #: The process that it is for, within the target; for a call and its reply, also the caller.
+    process: Any = None
+    caller: Sender | None = None
+    #: The call that it replies to, or the message that it duplicates.
+    related: Message | None = None
+    deliveries: int = 0
+
+    @property
+    def value(self) -> Any:
+        """A copy of what was sent."""
+        return self.payload.thaw()
+
+    def __repr__(self) -> str:
+        return f"<{self.kind} {self.source} → {self.target}: {text_of(self.value)}>"
+
+
+class World:
+    """A run as its properties see it."""
+
+    def __init__(
+        self,
+        network: Network,
+        seed: int,
+        globals: ProcessGlobals | None = None,
+        recorder: Recorder | None = None,
+    ) -> None:
+        self.network, self.seed, self.recorder = network, seed, recorder
+        self.globals = globals or ProcessGlobals({*network.classes.values(), *network.clients.values()})
+        #: Simulated seconds since the start. Each member's own clock differs from this.
+        self.time = 0.0
+        #: The steps so far.
+        self.steps: list[NetworkStep] = []
+        #: Where properties remember things. It starts empty, and is rewound with the run.
+        self.memo: dict[Any, Any] = {} if recorder is None else recorder.memo(self)
+        #: The clients' operations, in the order in which they began.
+        self.history: list[Operation] = []
+        #: The message that the last step delivered, and those that it sent.
+        self.received: Message | None = None
+        self.sent: list[Message] = []
+        #: How often members have sent a message, and written to their disks.
+        self.messages_sent = self.writes = 0
+        #: Why the run has failed; None if it has not.
+        self.violation: TracedViolation | None = None
+        self.failure: Failure | None = None
+        #: The groups of the current partition; empty if there is none.
+        self.groups: tuple[tuple[str, ...], ...] = ()
+        #: When the faults ended, and whether the liveness properties have held since.
+        self.stable_since: float | None = None
+        self.live = False
+        #: The functions of ``sometimes`` that have returned true.
+        self.reached: set[Property] = set()
+        #: How many steps of a replay no longer applied.
+        self.skipped = 0
+        #: Decides whether the power fails during a write, and is told of each step: the hooks of a search.
+        self.power_fails: Callable[[], bool] | None = None
+        self.on_step: Callable[[], object] | None = None
+        names = [*network.classes, *network.clients]
+        offsets = random.Random(seed).sample(range(10, 10 * len(names) + 500, 10), len(names))
+        self.members = {name: Member(self, name, offset) for name, offset in zip(names, offsets, strict=True)}
+        self.addresses = {name: SandboxAddress(name, name) for name in names}
+        #: The index in `history` of each client's pending operation.
+        self.pending: dict[str, int] = {}
+        self.messages: dict[MessageId, Message] = {}
+        self.flying: dict[MessageId, Message] = {}
+        self._id: StepId = (0, 0)
+        self._positions: dict[str, int] = {}
+        self._writes_before = self._failing_write = 0
+        self._returned = False
+        self._background_error = ""
+        self._turns: list[float] | None = None
+        self._let_through: Callable[[], None] = _nothing
+
+    # -- What properties read
+
+    @property
+    def states(self) -> dict[str, Any]:
+        """The state of each running member, by name. Do not change them."""
+        found = ((name, self.members[name].instance) for name in self.network.classes)
+        return {name: one.server.state for name, one in found if one and one.server.status == "running"}
+
+    @property
+    def in_flight(self) -> list[Message]:
+        """The messages that have been neither delivered nor lost, oldest first."""
+        return list(self.flying.values())
+
+    def connected(self, one: str, other: str) -> bool:
+        """Return whether no partition separates two members."""
+        return (
+            not self.groups or one == other or any(one in group and other in group for group in self.groups)
+        )
+
+    def ask(self, member: str, request: Any = "status") -> Any:
+        """Return a running member's reply to a call, without taking a step.
+
+        The handler must reply without waiting. Its messages, timers, writes, prints and new state are discarded.
+        """
+        instance = self.instance_of(member)
+        if instance is None or instance.server.status != "running":
+            raise NoProcess(member)
+        if self._turns is None:
+            with self.active():
+                return instance.ask(request)
+        try:
+            return instance.ask(request)
+        except BaseException as error:
+            if not violations.is_refusal(error):
+                self.crashed(member, error)
+            raise
+
+    def instance_of(self, name: str) -> Instance | None:
+        """Return the current start of a member; None while it is down."""
+        return self.members[name].instance if name in self.members else None
+
+    # -- Steps
+
+    @contextmanager
+    def active(self) -> Iterator[None]:
+        """Take steps in this block. It guards against endless loops, and holds an interrupt until a step has ended."""
+        if self._turns is not None:
+            yield
+            return
+        outer = current.environment
+        self.globals.refresh()
+        with installed(), outside_loops(), guarding_handlers(), between_steps() as self._let_through:
+            self._turns, current.environment = running_turns(), None
+            try:
+                yield
+            finally:
+                self._turns, current.environment = None, outer
+
+    def begin(self) -> None:
+        """Start all members."""
+        self._take(NetworkStep(self._id, 0.0, "start"))
+
+    def close(self) -> None:
+        """Stop all members."""
+        self.globals.refresh()
+        for member in self.members.values():
+            if member.instance is not None:
+                member.instance.stop()
+
+    @property
+    def script(self) -> tuple[NetworkStep, ...]:
+        """The steps from which `play` makes this run again."""
+        return tuple(step for step in self.steps if not step.automatic)
+
+    def choose(self, kind: StepKind, member: str = "", detail: Any = None, at: float = 0.0) -> bool:
+        """Play a new step, not before the time `at`."""
+        return self.play(NetworkStep((self._id[0] + 1, 0), max(at, self.time), kind, member, detail))
+
+    def replay(self, script: Iterable[NetworkStep]) -> None:
+        """Play steps until the run fails, and count those that no longer apply."""
+        for step in script:
+            if not self.play(step) and self.violation is None:
+                self.skipped += 1
+
+    def play(self, step: NetworkStep) -> bool:
+        """Take a step, after those that must happen first because no allowed fault could delay them."""
+        allowed, waits = self.network.allowed, step.kind == "wait"
+        timers, messages = waits or "clock_jump" not in allowed, waits or "delay_message" not in allowed
+        while (timers or messages) and self.advance(step.at, timers=timers, messages=messages):
+            pass
+        if not self.execute(step):
+            return False
+        if step.kind == "stabilize":
+            self._await_liveness()
+        return True
+
+    def next_timer(self) -> tuple[float, str]:
+        """Return when the next timer is due, and whose it is."""
+        first, owner = inf, ""
+        for name, member in self.members.items():
+            if member.instance is not None and (due := member.instance.due()) < first:
+                first, owner = due, name
+        return first, owner
+
+    def advance(self, until: float, *, timers: bool = True, messages: bool = True) -> bool:
+        """Fire the next timer or deliver the next message, if it is due by then."""
+        due, name = self.next_timer() if timers else (inf, "")
+        message = next(iter(self.flying.values()), None) if messages else None
+        if message is not None and (arrives := message.sent_at + self.network.latency) <= due:
+            return arrives <= until and self._automatic("deliver", arrives, message.target, message.id)
+        return due <= until and due < inf and self._automatic("timer", due, name, "next")
+
+    def _automatic(self, kind: StepKind, at: float, member: str = "", detail: Any = None) -> bool:
+        step_id = self._id[0], self._id[1] + 1
+        return self.execute(NetworkStep(step_id, max(at, self.time), kind, member, detail, 0, True))
+
+    def _await_liveness(self) -> None:
+        deadline = self.time + self.network.deadline
+        while not self.live and self.advance(deadline):
+            pass
+        if not self.live:
+            self._automatic("wait", deadline)
+
+    def execute(self, step: NetworkStep) -> bool:
+        """Take exactly this step, if it applies."""
+        if self.violation is not None or step.id <= self._id or not self._applies(step):
+            return False
+        self.steps.append(step)
+        self._take(step)
+        if self.on_step is not None:
+            self.on_step()
+        self._let_through()
+        return True
+
+    def _applies(self, step: NetworkStep) -> bool:
+        instance = self.instance_of(step.member)
+        match step.kind:
+            case "deliver" if step.detail not in self.flying:
+                message = self.messages.get(step.detail)
+                return bool(message and message.deliveries and "duplicate_message" in self.network.allowed)
+            case "drop":
+                return step.detail in self.flying
+            case "duplicate":
+                return step.detail in self.messages
+            case "timer":
+                return instance is not None and instance.due() < inf
+            case "request":
+                drawn = isinstance(step.detail, int)
+                return bool(
+                    instance and step.member not in self.pending and (self.network.workload or not drawn)
+                )
+            case "kill":
+                return instance is not None
+            case "restart":
+                return step.member in self.members
+        return True
+
+    def _take(self, step: NetworkStep) -> None:
+        assert self._turns is not None
+        self._id, self._failing_write, self._writes_before = step.id, step.failing_write, self.writes
+        self.time = max(self.time, step.at)
+        self.received, self.sent, self._returned = None, [], False
+        self._positions.clear()
+        if step.kind in _DISTURBING:
+            self.stable_since, self.live = None, False
+        if self.recorder is not None:
+            self.recorder.begin_step(self, step)
+        self._turns.append(wall_clock())
+        try:
+            getattr(self, f"_{step.kind}")(step)
+            if self.violation is None:
+                self._check()
+        finally:
+            self._turns.pop()
+            if self.recorder is not None:
+                self.recorder.end_step(self)
+
+    def _start(self, _step: NetworkStep) -> None:
+        for member in self.members.values():
+            if self.violation is None:
+                self._boot(member)
+
+    def _boot(self, member: Member) -> None:
+        member.instance = instance = Instance(member)
+        instance.start()
+        self._ran(instance)
+
+    def _ran(self, instance: Instance) -> None:
+        """Handle the end of a member that has just run."""
+        name, server = instance.member.name, instance.server
+        if self.recorder is not None:
+            self.recorder.touched.add(name)
+        if not instance.process.alive:
+            if self.violation is None:
+                self._stop(instance)
+        elif server.dead and is_normal(normalize_reason(server.reason)):
+            self._stop(instance)
+        elif server.dead:
+            self.crashed(name, instance.error or RuntimeError(f"it exited with {one_line(server.reason)}"))
+
+    def _stop(self, instance: Instance) -> None:
+        self.pending.pop(instance.member.name, None)
+        instance.stop()
+
+    def _deliver(self, step: NetworkStep) -> None:
+        message = self.messages[step.detail]
+        self.flying.pop(message.id, None)
+        instance = self.instance_of(message.target)
+        if instance is None or not self.connected(message.source, message.target):
+            self._lose(message)
+            return
+        message.deliveries += 1
+        self.received = message
+        instance.run(self._receive, instance, message)
+        self._ran(instance)
+
+    def _receive(self, instance: Instance, message: Message) -> None:
+        kernel, caller = instance.kernel, message.caller
+        if caller is None:
+            (kernel.cast if message.kind == "cast" else kernel.send)(message.process, message.value)
+        elif message.kind == "reply":
+            if caller.future is not None and caller.future.get_loop() is instance:
+                value, error = message.value, message.process
+                caller.answer(value) if error is None else caller.fail(error)
+        else:
+            try:
+                reply = kernel.post_call(message.process, message.value, caller.pid)
+            except NoProcess as error:
+                reply = instance.create_future()
+                reply.set_exception(error)
+            reply.add_done_callback(partial(self._reply, instance, message))
+
+    def _reply(self, instance: Instance, call: Message, reply: asyncio.Future[Any]) -> None:
+        if not instance.server.dead:
+            error = reply.exception()
+            value = reply.result() if error is None else one_line(error)
+            self.send(instance, SandboxAddress(call.source, error), "reply", value, call.caller, call)
+
+    def _timer(self, step: NetworkStep) -> None:
+        instance = self.instance_of(step.member)
+        assert instance is not None
+        before = variables_of(instance.server) if step.detail == "change" else None
+        for _ in range(1 if step.detail == "next" else _MAX_SKIPPED):
+            instance.fire()
+            if self.had_effect or instance.server.dead or not instance.process.alive or instance.due() == inf:
+                break
+            if before is not None and (
+                self._printed_in == step.id or before != variables_of(instance.server)
+            ):
+                break
+        self._ran(instance)
+
+    _printed_in: StepId | None = None
+
+    @property
+    def had_effect(self) -> bool:
+        """Whether the last step sent a message, wrote to a disk or finished an operation."""
+        return bool(self.sent) or self.writes > self._writes_before or self._returned
+
+    def _request(self, step: NetworkStep) -> None:
+        instance, request = self.instance_of(step.member), step.detail
+        assert instance is not None
+        if isinstance(request, int):
+            assert self.network.workload is not None
+            request = self.network.workload(random.Random(f"{self.seed} {step.id}"), request)
+            request = request if isinstance(request, tuple) and self.network.clients else (request,)
+        request = Frozen(request, "the request").thaw()
+        if step.member in self.network.clients:
+            instance.run(self._begin_operation, instance, request)
+        else:
+            self.note(step.member, "request", text_of(request[0]))
+            instance.run(instance.kernel.cast, step.member, request[0])
+        self._ran(instance)
+
+    def _begin_operation(self, instance: Instance, request: tuple[Any, ...]) -> None:
+        client, (method, *arguments) = instance.member.name, Frozen(request).thaw()
+        argument = tuple(arguments) if len(arguments) > 1 else next(iter(arguments), None)
+        index = self.pending[client] = len(self.history)
+        self.history.append(
+            Operation(client, method, argument, self._instant, outcome="unknown", number=index)
+        )
+        self.note(client, "request", self.history[index].call)
+        reply = instance.kernel.post_call(client, request, instance.kernel.outside)
+        reply.add_done_callback(partial(self._end_operation, client))
+
+    def _end_operation(self, client: str, reply: asyncio.Future[Any]) -> None:
+        if reply.exception() is None:
+            value, error = reply.result()
+            index, self._returned = self.pending.pop(client), True
+            value = Frozen(value, "the result").thaw()
+            ended = {"completed": self._instant, "outcome": "ok", "value": value}
+            self.history[index] = replace(
+                self.history[index], **({"reason": one_line(error)} if error else ended)
+            )
+            self.note(client, "return", one_line(error) if error else text_of(value))
+
+    @property
+    def _instant(self) -> float:
+        """The time for the history, in which no two steps are simultaneous."""
+        return self.time + 1e-9 * len(self.steps)
+
+    def _kill(self, step: NetworkStep) -> None:
+        if (instance := self.instance_of(step.member)) is not None:
+            self._stop(instance)
+        if self.recorder is not None:
+            self.recorder.touched.add(step.member)
+
+    def _restart(self, step: NetworkStep) -> None:
+        self._kill(step)
+        self._boot(self.members[step.member])
+
+    def _drop(self, step: NetworkStep) -> None:
+        self._lose(self.flying[step.detail])
+
+    def _lose(self, message: Message) -> None:
+        self.flying.pop(message.id, None)
+        if self.recorder is not None:
+            self.recorder.lost(message)
+
+    def _duplicate(self, step: NetworkStep) -> None:
+        original = self.messages[step.detail]
+        key = (step.id, original.target, 0)
+        self._launch(replace(original, id=key, sent_at=self.time, related=original, deliveries=0))
+
+    def _partition(self, step: NetworkStep) -> None:
+        self.groups = step.detail
+        for message in self.in_flight:
+            if not self.connected(message.source, message.target):
+                self._lose(message)
+
+    def _heal(self, _step: NetworkStep) -> None:
+        self.groups = ()
+
+    def _wait(self, _step: NetworkStep) -> None:
+        pass
+
+    def _stabilize(self, _step: NetworkStep) -> None:
+        """End all faults: lose what is overdue if that is allowed, and restart all members that may not stay down."""
+        self.groups, network = (), self.network
+        if "lose_message" in network.allowed:
+            for message in self.in_flight:
+                if message.sent_at + network.latency < self.time:
+                    self._lose(message)
+        down = [self.members[name] for name in network.classes if self.members[name].instance is None]
+        if "restart" in network.allowed:
+            for member in down[(len(network.classes) - 1) // 2 if "kill" in network.allowed else 0 :]:
+                self._boot(member)
+        self.stable_since, self.live = self.time, False
+
+    # -- What members do
+
+    def send(
+        self,
+        instance: Instance,
+        to: SandboxAddress,
+        kind: Literal["cast", "send", "call", "reply"],
+        value: Any,
+        caller: Sender | None = None,
+        call: Message | None = None,
+    ) -> None:
+        """Put a member's message in flight."""
+        if not instance.process.alive:
+            return
+        member, target, payload = instance.member, to.sandbox, Frozen(value)
+        recent = member.recent
+        recent.append(self.time + member.offset)
+        if len(recent) == recent.maxlen and recent[-1] - recent[0] < 1:
+            instance.halt("flood", f"sent more than {self.network.max_rate:,} messages within a second")
+        if target not in self.members:
+            self.note(member.name, "error", f"There is no member {target!r} for {text_of(value)}.")
+            return
+        position = self._positions[target] = self._positions.get(target, -1) + 1
+        self.messages_sent += 1
+        key = (self._id, target, position)
+        message = Message(key, member.name, target, kind, payload, self.time, to.target, caller, call)
+        self.sent.append(message)
+        self._launch(message)
+
+    def _launch(self, message: Message) -> None:
+        self.messages[message.id] = self.flying[message.id] = message
+        if self.recorder is not None:
+            self.recorder.sent(message, by_member=message in self.sent)
+        if self.groups and not self.connected(message.source, message.target):
+            self._lose(message)
+
+    def power_fails_during_write(self, member: Member, value: Any) -> bool:
+        """Count a write, and return whether the power fails during it."""
+        self.writes += 1
+        number = self.writes - self._writes_before
+        if (
+            self.power_fails is not None
+            and self.steps
+            and not self.steps[-1].automatic
+            and self.power_fails()
+        ):
+            self.steps[-1] = self.steps[-1]._replace(failing_write=number)
+            self._failing_write = number
+        fails = number == self._failing_write
+        if self.recorder is not None:
+            self.note(member.name, "power_failure" if fails else "write", text_of(value))
+        return fails
+
+    def printed(self, member: str, text: str) -> None:
+        """Record a member's output."""
+        self._printed_in = self._id
+        self.note(member, "print", text)
+
+    def timer_fired(self, instance: Instance, callback: Any, args: tuple[Any, ...]) -> None:
+        """Record a timer."""
+        if self.recorder is not None:
+            self.recorder.timer(instance.member.name, callback, args)
+
+    def note(self, member: str, kind: EffectKind, text: str) -> None:
+        """Record something that a member did."""
+        if self.recorder is not None:
+            self.recorder.effect(member, kind, text)
+
+    # -- Verdicts
+
+    def _check(self) -> None:
+        network, one = self.network, None
+        try:
+            for one in network.always:
+                violations.require(one, self)
+            if self._returned and network.model is not None:
+                one = violations.linearizable
+                violations.linearizable(self.history, network.model)
+            for one in network.sometimes:
+                if one not in self.reached and one(self):
+                    self.reached.add(one)
+            if self.stable_since is not None and not self.live:
+                try:
+                    for one in network.eventually:
+                        violations.require(one, self)
+                    self.live = True
+                except AssertionError:
+                    if self.time >= self.stable_since + network.deadline and self.steps[-1].kind == "wait":
+                        raise
+        except (Exception, NeverEnds, Halt) as error:
+            self._fail(violations.name_of(one), error)
+
+    def crashed(self, member: str, error: BaseException) -> None:
+        """Fail the run because a member has raised an exception; pass an interrupt on."""
+        if isinstance(error, KeyboardInterrupt) and not isinstance(error, NeverEnds):
+            raise error
+        self._fail("endless_loop" if violations.is_endless(error) else "crash", error, member)
+
+    def fail_here(self, name: str, message: str) -> None:
+        """Fail the run at the line of the user's code that is running."""
+        self._fail(name, AssertionError(message).with_traceback(violations.stack_of_member(sys._getframe())))  # noqa: SLF001
+
+    def background_error(self, member: str, error: BaseException) -> None:
+        """Record the exception of a task. It may be expected, so it only explains a later failure."""
+        if violations.is_endless(error):
+            self.crashed(member, error)
+        elif not isinstance(error, Halt):
+            details = violations.describe(error)
+            self.note(member, "error", details)
+            self._background_error = (
+                self._background_error or f"Earlier, a task of {member} raised:\n{details}"
+            )
+
+    def _fail(self, name: str, error: BaseException, member: str = "") -> None:
+        if self.violation is None:
+            self.violation, self.failure = violations.violation_of(
+                self, name, error, member, self._background_error
+            )
+
+
+def _nothing() -> None:
+    pass
