@@ -10,6 +10,8 @@ from superlearner._util.install_command import install_command
 from superlearner.errors import SuperlearnerError
 
 WIDGET_VIEW = "application/vnd.jupyter.widget-view+json"
+#: The execution count and widget of each call of `replace_in_cell`, by cell.
+_shown: dict[str, list[tuple[int | None, Any]]] = {}
 
 
 def displayed(subject: Any) -> dict[str, Any]:
@@ -44,6 +46,23 @@ def exportable(bundle: dict[str, Any]) -> dict[str, Any]:
     # Such a program takes no input. Neither does Voilà, but it shows widgets.
     batch = request.get("content", {}).get("allow_stdin") is False and "VOILA_BASE_URL" not in os.environ
     return {kind: data for kind, data in bundle.items() if not (batch and kind == WIDGET_VIEW)}
+
+
+def current_cell() -> tuple[str | None, int | None]:
+    """Return the running cell's id, if the front end sends one, and its execution count."""
+    shell = getattr(sys.modules.get("IPython"), "get_ipython", _nothing)()
+    request = getattr(shell, "parent_header", None) or {}
+    return request.get("metadata", {}).get("cellId"), getattr(shell, "execution_count", None)
+
+
+def replace_in_cell(widget: Any) -> None:
+    """Close the widgets that earlier executions of the running cell passed here; their outputs are gone."""
+    cell, execution = current_cell()
+    if cell is not None:
+        shown = _shown.setdefault(cell, [])
+        while shown and shown[0][0] != execution:
+            shown.pop(0)[1].close()
+        shown.append((execution, widget))
 
 
 def _nothing() -> None:

@@ -13,7 +13,7 @@ import ipywidgets
 from IPython import get_ipython
 from IPython.display import display
 
-from superlearner.views.display import exportable
+from superlearner.views.display import current_cell, exportable
 from superlearner.views.panels.chart import Chart
 
 _STYLE = Path(__file__).parents[1] / "static" / "panel.css"
@@ -33,7 +33,7 @@ class Panel:
         )
         #: The whole panel, for use in other layouts.
         self.widget = ipywidgets.VBox([header, *rows]).add_class("sl-panel")
-        self._cell, self._execution = _current_cell()
+        self._cell, self._execution = current_cell()
         self._shown = False
         _open[self] = None
         atexit.register(self.close)
@@ -85,9 +85,7 @@ class Panel:
         return self
 
     def _ipython_display_(self) -> None:
-        if (
-            not self._shown or _current_cell()[1] != self._execution
-        ):  # otherwise this cell would show it twice
+        if not self._shown or current_cell()[1] != self._execution:  # otherwise this cell would show it twice
             self.show()
 
     def __repr__(self) -> str:
@@ -125,10 +123,3 @@ def _parts(widget: Any) -> Iterator[Any]:
             *(getattr(widget, n, None) for n in ("layout", "style")),
         ):
             yield from _parts(part)
-
-
-def _current_cell() -> tuple[str | None, int | None]:
-    """Return the running cell's id, if the front end sends one, and its execution count."""
-    shell = get_ipython()
-    request = getattr(shell, "parent_header", None) or {}
-    return request.get("metadata", {}).get("cellId"), getattr(shell, "execution_count", None)

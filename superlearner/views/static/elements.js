@@ -42,3 +42,49 @@ export function svg(tag, attributes = {}, ...children) {
 export function crossAt(x, y) {
   return svg("path", { class: "sign", d: `M${x - 4} ${y - 4}l8 8m0-8l-8 8` });
 }
+
+/**
+ * The head of an arrow that points along (`dx`, `dy`), with its tip at (`x`, `y`).
+ * @param {number} x
+ * @param {number} y
+ * @param {number} dx
+ * @param {number} dy
+ */
+export function headAt(x, y, dx, dy) {
+  const transform = `translate(${x} ${y}) rotate(${(Math.atan2(dy, dx) * 180) / Math.PI})`;
+  return svg("path", { class: "head", d: "M0 0l-7-3v6z", transform });
+}
+
+/**
+ * @param {string} label
+ * @param {() => void} action
+ * @param {Attributes} attributes
+ */
+export function button(label, action, attributes = {}) {
+  const element = html("button", { type: "button", ...attributes }, label);
+  element.addEventListener("click", action);
+  return element;
+}
+
+/**
+ * Set an element's text only if it differs, so that screen readers do not repeat it.
+ * @param {Element} element
+ * @param {string} text
+ */
+export function setText(element, text) {
+  if (element.textContent !== text) element.textContent = text;
+}
+
+/**
+ * Run the action of a plain key, and keep all such keys from JupyterLab, which binds them to cell commands.
+ * @param {KeyboardEvent} event
+ * @param {Record<string, () => void>} actions
+ */
+export function handleKey(event, actions) {
+  if (event.ctrlKey || event.metaKey || event.altKey || event.shiftKey || event.key === "Escape") return;
+  event.stopPropagation();
+  const action = actions[event.key];
+  if (!action) return;
+  event.preventDefault();
+  action();
+}

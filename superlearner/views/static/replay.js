@@ -1,5 +1,5 @@
 // The replay widget. It follows an experiment while it runs, holding each step long enough to be seen.
-import { html, svg } from "./elements.js";
+import { button, handleKey, html, setText, svg } from "./elements.js";
 import { keepInView, revealInPanel } from "./keep_in_view.js";
 import { drawScheduler, SCHEDULER_HEIGHT } from "./scheduler.js";
 import { Sequence } from "./sequence.js";
@@ -43,15 +43,6 @@ const SLACK = 40;
 const TICK = 100;
 const NO_SAMPLES = { figure: () => null };
 
-/**
- * Set an element's text only if it differs, so that screen readers do not repeat it.
- * @param {Element} element
- * @param {string} text
- */
-function setText(element, text) {
-  if (element.textContent !== text) element.textContent = text;
-}
-
 class Replay {
   /**
    * @param {StageCode} code
@@ -69,11 +60,6 @@ class Replay {
     this.timer = 0;
     this.grewAt = performance.now();
 
-    const button = (/** @type {string} */ label, /** @type {() => void} */ action) => {
-      const element = html("button", { type: "button" }, label);
-      element.addEventListener("click", action);
-      return element;
-    };
     this.previous = button("Previous", () => this.go(cursor.index - 1));
     this.next = button("Next", () => this.go(cursor.index + 1));
     this.play = button("Play", () => this.togglePlay());
@@ -169,13 +155,13 @@ class Replay {
   /** @param {KeyboardEvent} event */
   onKey(event) {
     const { index } = this.cursor;
-    const target = { ArrowLeft: index - 1, ArrowRight: index + 1, Home: 0, End: this.last }[event.key];
-    const modified = event.ctrlKey || event.metaKey || event.altKey || event.shiftKey;
-    if (modified || event.key === "Escape") return;
-    event.stopPropagation(); // JupyterLab binds plain keys to cell commands
-    if (target === undefined) return;
-    event.preventDefault();
-    this.go(target);
+    const go = (/** @type {number} */ target) => () => this.go(target);
+    handleKey(event, {
+      ArrowLeft: go(index - 1),
+      ArrowRight: go(index + 1),
+      Home: go(0),
+      End: go(this.last),
+    });
   }
 
   /** Milliseconds for which the current step stays. */

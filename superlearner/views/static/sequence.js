@@ -1,5 +1,5 @@
 // The sequence diagram of a replay: a lane for each participant, and steps from left to right.
-import { crossAt, html, svg } from "./elements.js";
+import { crossAt, headAt, html, svg } from "./elements.js";
 
 /**
  * @typedef {object} Mark An arrow from `lane` to `to`, or an event on `lane`.
@@ -124,11 +124,9 @@ export class Sequence {
     }
     const direction = Math.sign(mark.to - mark.lane);
     const tip = this.y(mark.to) - direction * (mark.bad ? 11 : 2);
-    const angle = (Math.atan2(tip - y, SLANT) * 180) / Math.PI;
-    const transform = `translate(${last + SLANT} ${tip}) rotate(${angle})`;
     group.append(
       ...offsets.map((left) => svg("path", { class: "shaft", d: `M${left} ${y}L${left + SLANT} ${tip}` })),
-      mark.bad ? crossAt(last + SLANT, tip) : svg("path", { class: "head", d: "M0 0l-7-3v6z", transform }),
+      mark.bad ? crossAt(last + SLANT, tip) : headAt(last + SLANT, tip, SLANT, tip - y),
       svg("text", { class: "small", x: last + SLANT + 6, y: y + (direction * this.spacing) / 2 + 4 }, text),
     );
     return last + SLANT + 6 + textWidth;

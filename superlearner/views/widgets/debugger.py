@@ -2,14 +2,92 @@
 
 from __future__ import annotations
 
+import json
+import threading
+import traceback
 from typing import Any
 
+import anywidget
+import ipywidgets
+import traitlets
+
+from superlearner.core.checking.protocol_trace import ProtocolTrace
+from superlearner.errors import SuperlearnerError
+from superlearner.views.display import exportable
+from superlearner.views.panels.chart import Chart
+from superlearner.views.panels.panel import close_widget
+from superlearner.views.protocol.controls import Controls
+from superlearner.views.protocol.display import SCRIPT, STYLE, saved
+from superlearner.views.protocol.model import view
+from superlearner.views.protocol.plots import plots
+from superlearner.views.protocol.steps import MAX_LANES
 from superlearner.views.protocol.text import transcript
-from superlearner.views.widgets.parts import Part
 
 
-class DebuggerWidget(Part):
-    """Shows a ``Run`` or a ``ProtocolTrace``."""
+class _Screen(anywidget.AnyWidget):  # type: ignore[misc]
+    _esm = f"{SCRIPT}export default debuggerWidget;\n"
+    _css = STYLE
+    #: As JSON text: Pyodide's comms drop the keys whose value is None.
+    view = traitlets.Unicode().tag(sync=True)
+
+
+class DebuggerWidget(ipywidgets.VBox):  # type: ignore[misc]
+    """Steps through a ``Run``, and takes new steps in it; a ``ProtocolTrace`` is read-only. Opens at the last step."""
 
     def __init__(self, subject: Any) -> None:
-        super().__init__(lambda: {"text": transcript(getattr(subject, "trace", subject))})
+        self._controls = None if isinstance(subject, ProtocolTrace) else Controls(subject)
+        self._trace: ProtocolTrace = getattr(subject, "trace", subject)
+        self._shown: list[Any] = []
+        self._lock = threading.Lock()
+        self._screen = _Screen()
+        self._screen.on_msg(self._receive)
+        crowded = len(self._trace.members) + len(self._trace.clients) > MAX_LANES
+        self._chart = Chart(height=190) if crowded else None
+        super().__init__([self._screen, *filter(None, [self._chart])], layout={"width": "100%"})
+        self._publish()
+
+    def text(self) -> str:
+        """Return the run as text."""
+        return transcript(self._trace)
+
+    def close(self) -> None:
+        """Close the widget and its parts. Safe to call twice."""
+        if self.comm is not None:
+            for part in (*self.children, self.layout):
+                close_widget(part)
+        super().close()
+
+    def _publish(self, remark: str = "") -> None:
+        actions = None
+        if (controls := self._controls) is not None:
+            self._trace = controls.run.trace
+            self._shown = list(controls.run.steps)
+            actions = {"requesters": list(controls.run.requesters), "undo": bool(controls.history)}
+        self._screen.view = json.dumps(view(self._trace) | {"actions": actions, "remark": remark})
+        if self._chart is not None:
+            self._chart.show(plots(self._trace))
+
+    def _receive(self, _widget: Any, message: dict[str, Any], _buffers: Any) -> None:
+        """Apply a button, and reply even if that fails: the page waits for it."""
+        if self._controls is None:
+            return
+        error = ""
+        with self._lock:
+            try:
+                if list(self._controls.run.steps) != self._shown:
+                    self._controls.history.clear()
+                    self._publish()
+                    error = "The run was changed elsewhere, so nothing was done. This is its current state."
+                else:
+                    self._publish(
+                        self._controls.act(message["action"], message["arguments"], message["step"])
+                    )
+            except SuperlearnerError as failure:
+                error = str(failure)
+            except (Exception, KeyboardInterrupt) as failure:
+                error = f"Nothing was done: {traceback.format_exception_only(failure)[-1].strip()}"
+            self._screen.send({"error": error})
+
+    def _repr_mimebundle_(self, **kwargs: Any) -> dict[str, Any]:
+        bundle = exportable(super()._repr_mimebundle_(**kwargs))
+        return bundle | {"text/plain": self.text(), "text/html": saved(self._trace)}

@@ -2,26 +2,18 @@
 
 from __future__ import annotations
 
-import re
-from importlib.resources import files
-
 from superlearner.views.replay.storyboard import transcript
 from superlearner.views.stage import predictions
-from superlearner.views.web.page import STYLES, code
+from superlearner.views.web.assets import joined, styles
+from superlearner.views.web.page import code
 from superlearner.views.widgets.base import Picture
-
-_STATIC = files("superlearner.views") / "static"
 
 
 def _bundle() -> str:
-    """Join the modules and the stage's drawing code, since a widget's script cannot import files."""
-    modules = "\n".join(
-        (_STATIC / name).read_text("utf-8")
-        for name in ("elements.js", "keep_in_view.js", "scheduler.js", "sequence.js", "replay.js")
-    )
+    """Join the modules and the stage's drawing code."""
     stage = code(("run.js", "places.js", "draw.js", "sandbox.js"))
     return (
-        re.sub(r"^import .*;$|^export ", "", modules, flags=re.MULTILINE)
+        joined("elements.js", "keep_in_view.js", "scheduler.js", "sequence.js", "replay.js")
         + f"const stageCode = (() => {{\n{stage}\nreturn {{ Scene, places, merged }};\n}})();\n"
         + "export default () => replayWidget(stageCode);\n"
     )
@@ -31,7 +23,7 @@ class ReplayWidget(Picture):
     """Steps through a `Storyboard.view`. Stepping and playing happen in the browser, and need no kernel."""
 
     _esm = _bundle()
-    _css = code(STYLES) + (_STATIC / "replay.css").read_text("utf-8")
+    _css = styles("replay.css")
 
     def text(self) -> str:
         """Return all steps as text."""

@@ -1,0 +1,64 @@
+"""Applies the debugger's buttons to a run, and undoes them."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+from superlearner.errors import InvalidSpec
+
+#: The methods of a run that take steps.
+ACTIONS = {
+    "deliver",
+    "drop",
+    "duplicate",
+    "timeout",
+    "request",
+    "kill",
+    "restart",
+    "partition",
+    "heal",
+    "sleep",
+}
+UNDO_LIMIT = 50
+
+
+class Controls:
+    """Changes the caller's own run, so that later cells see what was done with the buttons."""
+
+    def __init__(self, run: Any) -> None:
+        self.run = run
+        #: For each action, a function that undoes it.
+        self.history: deque[Callable[[], None]] = deque(maxlen=UNDO_LIMIT)
+
+    def act(self, action: str, arguments: list[Any], step: int) -> str:
+        """Apply an action after `step`, discarding any later steps; return a remark for the reader.
+
+        If this raises, the run is unchanged.
+        """
+        run = self.run
+        later = len(run.steps) - step
+        if action == "undo":
+            if self.history:
+                self.history.pop()()
+        elif action == "retry":
+            self.run = run.retry()
+            self.history.append(partial(setattr, self, "run", run))
+        elif action not in ACTIONS:
+            raise InvalidSpec(f"A run has no action {action!r}; nothing was done.")
+        elif later:
+            restore = partial(run.restore, run.branch())
+            try:
+                run.back(later)
+                getattr(run, action)(*arguments)
+            except BaseException:
+                restore()
+                raise
+            self.history.append(restore)
+            return f"Branched after step {step}. Undo restores the old branch."
+        else:
+            getattr(run, action)(*arguments)
+            self.history.append(partial(run.back, len(run.steps) - step))
+        return ""

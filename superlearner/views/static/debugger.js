@@ -1,0 +1,343 @@
+// The protocol debugger. Stepping through a run happens here; only a new step needs the kernel.
+import { button, handleKey, html, setText } from "./elements.js";
+import { keepInView } from "./keep_in_view.js";
+import { Diagram } from "./protocol_diagram.js";
+import { ProtocolRun } from "./protocol_run.js";
+import { stepDetails, variablesTable } from "./protocol_tables.js";
+
+/** @typedef {import("./protocol_run.js").ProtocolView} ProtocolView */
+
+/** Milliseconds for which playing holds a step, and after which a silent kernel is pointed out. */
+const PLAY_HOLD = 900;
+const PATIENCE = 1500;
+const KEYS = "← → step · Home, End · d deliver the oldest message · u undo · t text";
+
+class Debugger {
+  /**
+   * @param {ProtocolView} view
+   * @param {(message: object) => void} send
+   */
+  constructor(view, send) {
+    this.send = send;
+    this.run = new ProtocolRun(view);
+    this.folds = view.folds;
+    this.index = this.run.last;
+    this.playing = this.waiting = 0;
+    this.listAll = false;
+    /** @type {Set<string> | null} The members to cut off, while the reader is choosing them. */
+    this.minority = null;
+
+    this.previous = button("Previous", () => this.move(-1), { title: KEYS });
+    this.next = button("Next", () => this.move(1), { title: KEYS });
+    this.play = button("Play", () => this.togglePlay());
+    this.textButton = button("Text", () => this.toggleText(), { "aria-expanded": "false" });
+    this.position = html("span", { class: "position" });
+    this.origin = html("span", { class: "origin soft" });
+    this.tools = html("div", { class: "offers" });
+    this.violation = html("p", { class: "violated" });
+    this.sentence = html("p", { class: "sentence" });
+    this.network = html("div", { class: "network offers" });
+    this.remark = html("p", { class: "note", role: "status" });
+    this.variables = html("div", {
+      class: "variables",
+      tabindex: 0,
+      role: "group",
+      "aria-label": "Variables",
+    });
+    this.details = html("div", { class: "details", tabindex: 0, role: "group", "aria-label": "Messages" });
+    this.transcript = html("ol", {
+      class: "transcript",
+      hidden: "",
+      start: 0,
+      tabindex: 0,
+      "aria-label": "All steps",
+    });
+    this.chosen = html(
+      "select",
+      { "aria-label": "Member to show" },
+      ...["the acting member", ...view.lanes].map((name) => html("option", {}, name)),
+    );
+    this.chosen.addEventListener("change", () => this.draw());
+    this.diagram = new Diagram(({ first }) => this.go(first));
+    const controls = [this.previous, this.next, this.play, this.position, html("span", { class: "caption" })];
+    this.root = html(
+      "section",
+      // The last attribute keeps JupyterLab's shortcuts, which capture keys, away.
+      {
+        class: "sl-stage sl-replay sl-debugger",
+        "aria-label": "Protocol debugger",
+        tabindex: -1,
+        "data-lm-suppress-shortcuts": "true",
+      },
+      html("div", { class: "controls" }, ...controls, this.origin, this.tools, this.textButton),
+      html("div", { class: "status", role: "status" }, this.violation, this.sentence),
+      view.summary ? "" : this.diagram.element,
+      html("div", { class: "toolbar" }, view.summary ? this.chosen : "", this.network, this.remark),
+      html("div", { class: "below" }, this.variables, this.details),
+      this.transcript,
+    );
+    this.root.addEventListener("keydown", (event) => event.target !== this.chosen && this.onKey(event));
+    this.observer = new ResizeObserver(() => requestAnimationFrame(() => this.layOut()));
+    this.observer.observe(this.root);
+    this.say(view.remark || view.note);
+  }
+
+  /** @param {ProtocolView} view */
+  update(view) {
+    this.run = new ProtocolRun(view);
+    this.folds = view.folds;
+    this.index = this.run.last;
+    this.say([view.remark, view.note].filter(Boolean).join(" "));
+    this.writeText();
+    this.layOut();
+  }
+
+  layOut() {
+    if (!this.run.view.summary) this.diagram.layOut(this.run, this.folds);
+    this.draw();
+  }
+
+  /** Select a step, and unfold the stretch that it is in. @param {number} index */
+  go(index) {
+    this.pause();
+    this.index = Math.max(0, Math.min(this.run.last, index));
+    const folds = this.folds.filter(([first, last]) => this.index < first || last < this.index);
+    if (folds.length === this.folds.length) return this.draw();
+    this.folds = folds;
+    this.layOut();
+  }
+
+  /** Select the next or previous step that is not folded. @param {number} direction */
+  move(direction) {
+    const index = this.index + direction;
+    const fold = this.folds.find(([first, last]) => first <= index && index <= last);
+    this.go(fold ? (direction > 0 ? fold[1] + 1 : fold[0] - 1) : index);
+  }
+
+  pause() {
+    clearTimeout(this.playing);
+    this.playing = 0;
+    setText(this.play, "Play");
+  }
+
+  togglePlay() {
+    if (this.playing) return this.pause();
+    if (this.index === this.run.last) this.go(0);
+    else this.move(1);
+    if (this.index === this.run.last) return;
+    setText(this.play, "Pause");
+    this.playing = window.setTimeout(() => {
+      this.pause();
+      this.togglePlay();
+    }, PLAY_HOLD);
+  }
+
+  toggleText() {
+    this.textButton.setAttribute("aria-expanded", String(!this.transcript.toggleAttribute("hidden")));
+    this.writeText();
+  }
+
+  writeText() {
+    const steps = this.transcript.hidden ? [] : this.run.view.steps;
+    this.transcript.replaceChildren(
+      ...steps.map(({ text, effects, changes }) => {
+        const assignments = Object.entries(changes).flatMap(([name, values]) =>
+          Object.entries(values ?? {}).map(([key, value]) => `${name}.${key} = ${value}`),
+        );
+        const results = [...effects.map(([, verb, what]) => `${verb} ${what}`), ...assignments];
+        return html("li", {}, text, html("div", { class: "soft" }, results.join("; ")));
+      }),
+    );
+  }
+
+  /** @param {KeyboardEvent} event */
+  onKey(event) {
+    const [oldest] = this.run.inFlight(this.index);
+    handleKey(event, {
+      ArrowLeft: () => this.move(-1),
+      ArrowRight: () => this.move(1),
+      Home: () => this.go(0),
+      End: () => this.go(this.run.last),
+      d: () => oldest && this.act("deliver", oldest.id),
+      u: () => this.act("undo"),
+      t: () => this.toggleText(),
+    });
+  }
+
+  /** @type {(text: string, error?: boolean) => void} */
+  say = (text, error = false) => {
+    setText(this.remark, text);
+    this.remark.classList.toggle("violated", error);
+  };
+
+  /** Ask the kernel for one action at a time. @type {(action: string, argument?: unknown) => void} */
+  act = (action, argument) => {
+    if (this.waiting || !this.run.view.actions) return;
+    this.pause();
+    this.minority = null;
+    this.say("");
+    this.waiting = window.setTimeout(
+      () => this.say("Waiting for the kernel. If it has stopped, run this cell again."),
+      PATIENCE,
+    );
+    this.root.setAttribute("aria-busy", "true");
+    this.send({ action, arguments: argument === undefined ? [] : [argument], step: this.index });
+  };
+
+  /** @param {{error: string}} reply */
+  acted({ error }) {
+    clearTimeout(this.waiting);
+    this.waiting = 0;
+    this.root.removeAttribute("aria-busy");
+    const { remark, note } = this.run.view;
+    this.say(error || [remark, note].filter(Boolean).join(" "), Boolean(error));
+  }
+
+  /** @type {import("./protocol_tables.js").Offer} */
+  offer = (label, subject, action, argument, enabled = true) => {
+    const { actions, violation } = this.run.view;
+    const takesStep = action !== "undo" && action !== "retry";
+    if (!actions || (takesStep && violation && this.index === this.run.last)) return "";
+    const name = subject ? `${label}: ${subject}` : label;
+    return button(label, () => enabled && this.act(action, argument), {
+      "aria-label": name,
+      "aria-disabled": String(!enabled),
+    });
+  };
+
+  /** @param {number} step */
+  link = (step) => button(`step ${step}`, () => this.go(step), { class: "jump" });
+
+  networkButtons() {
+    const { offer, minority, index, run } = this;
+    const { lanes, members, actions, violation } = run.view;
+    const groups = run.moments[index]?.groups ?? [];
+    const split =
+      groups.length > 1
+        ? html("span", {}, `Partition: ${groups.map((group) => group.join(", ")).join(" | ")}`)
+        : "";
+    if (!actions) return [split];
+    if (violation && index === run.last)
+      return [split, html("span", { class: "soft" }, "Go back to take a different step.")];
+    const choose = (/** @type {Set<string> | null} */ names) => () => {
+      this.minority = names;
+      this.draw();
+    };
+    if (minority) {
+      const toggle = (/** @type {string} */ name) =>
+        button(name, choose(minority.symmetricDifference(new Set([name]))), {
+          "aria-pressed": String(minority.has(name)),
+        });
+      const apply = offer(
+        "Split",
+        "",
+        "partition",
+        [[...minority]],
+        minority.size > 0 && minority.size < lanes.length,
+      );
+      return ["Cut off", ...lanes.map(toggle), apply, button("Cancel", choose(null))];
+    }
+    return [
+      offer("Let 0.1 s pass", "", "sleep", 0.1),
+      offer("Let 1 s pass", "", "sleep", 1),
+      button("Partition…", choose(new Set())),
+      split && offer("Heal", "", "heal"),
+      ...lanes
+        .slice(members)
+        .map((name) =>
+          actions.requesters.includes(name) ? offer(`Request from ${name}`, "", "request", name) : "",
+        ),
+      split,
+      index < run.last ? html("span", { class: "soft" }, "An action here starts a new branch.") : "",
+    ];
+  }
+
+  draw() {
+    const { run, index, offer, link } = this;
+    const { lanes, members, steps, violation, actions, real, summary } = run.view;
+    const step = steps[index];
+    const focused = this.root.contains(document.activeElement) ? document.activeElement : null;
+    const around = focused?.closest(".variables, .details, .network");
+    if (!summary) this.diagram.select(index);
+    setText(this.position, `Step ${index} of ${run.last} · ${(step?.at ?? 0).toFixed(2)} s`);
+    setText(this.origin, `${real ? "real" : "simulated"}${actions ? "" : ", read-only"}`);
+    setText(this.sentence, step?.text ?? "Nothing happened.");
+    this.previous.setAttribute("aria-disabled", String(index <= 0));
+    this.next.setAttribute("aria-disabled", String(index === run.last));
+    this.tools.replaceChildren(
+      offer("Undo", "", "undo", undefined, actions?.undo),
+      offer("Run again with my new code", "", "retry"),
+    );
+    if (!violation) this.violation.replaceChildren();
+    else {
+      const earlier = violation.earlier === null ? [] : [", which contradicts ", link(violation.earlier)];
+      const where = html(
+        "span",
+        { class: "where" },
+        html("code", {}, violation.property),
+        " at ",
+        link(run.last),
+        ...earlier,
+      );
+      this.violation.replaceChildren(html("span", { class: "what" }, `✕ ${violation.message}`), " ", where);
+    }
+    this.network.replaceChildren(...this.networkButtons());
+    const picked = lanes[this.chosen.selectedIndex - 1] ?? (step?.member || lanes[0] || "");
+    const tables = summary ? [[picked]] : [lanes.slice(0, members), lanes.slice(members)];
+    this.variables.replaceChildren(
+      ...tables.filter(({ length }) => length).map((names) => variablesTable(run, index, names, offer)),
+    );
+    const showAll = () => {
+      this.listAll = true;
+      this.draw();
+    };
+    this.details.replaceChildren(...stepDetails(run, index, { offer, link, all: this.listAll, showAll }));
+    if (focused && !focused.isConnected) {
+      const name = (/** @type {Element} */ element) => element.ariaLabel ?? element.textContent;
+      const twin = [...this.root.querySelectorAll("button")].find((each) => name(each) === name(focused));
+      (twin ?? around?.querySelector("button") ?? this.root).focus({ preventScroll: true });
+    }
+  }
+
+  close() {
+    this.pause();
+    clearTimeout(this.waiting);
+    this.observer.disconnect();
+  }
+}
+
+/** Create the widget of one model. Its selection survives when the notebook renders the output again. */
+export function debuggerWidget() {
+  /** @type {Debugger} */
+  let newest;
+  return {
+    /** @param {{model: any, el: HTMLElement}} context */
+    render({ model, el }) {
+      const shown = new Debugger(JSON.parse(model.get("view")), (message) => model.send(message));
+      if (newest) shown.index = Math.min(newest.index, shown.run.last);
+      else
+        keepInView(
+          () => newest.root,
+          () => false,
+        );
+      newest = shown;
+      const update = () => shown.update(JSON.parse(model.get("view")));
+      const acted = (/** @type {{error: string}} */ reply) => shown.acted(reply);
+      el.append(shown.root);
+      model.on("change:view", update);
+      model.on("msg:custom", acted);
+      return () => {
+        shown.close();
+        model.off("change:view", update);
+        model.off("msg:custom", acted);
+      };
+    },
+  };
+}
+
+/**
+ * Show a saved run, in a reopened notebook or an exported page.
+ * @type {(place: Element, view: ProtocolView, style: string) => void}
+ */
+export const mountSaved = (place, view, style) =>
+  place.replaceChildren(html("style", {}, style), new Debugger(view, () => {}).root);

@@ -1,0 +1,178 @@
+// The lower half of the debugger: the members' variables, and what happened and is in flight at a step.
+import { button, html } from "./elements.js";
+import { describeOperation } from "./protocol_run.js";
+
+/**
+ * @typedef {import("./protocol_run.js").ProtocolRun} ProtocolRun
+ * @typedef {(label: string, subject: string, action: string, argument?: unknown, enabled?: boolean) => Node | string} Offer
+ *   Returns the button for an action, or nothing if the run is read-only.
+ */
+
+/** The list of messages in flight shows this many, until the reader asks for all. */
+const MAX_LISTED = 30;
+
+/**
+ * Mark the part of a value that has changed.
+ * @param {string} before
+ * @param {string} after
+ */
+function difference(before, after) {
+  if (before === after) return [after];
+  const [old, now] = [before.match(/[\w.]+|./gs) ?? [], after.match(/[\w.]+|./gs) ?? []];
+  const shorter = Math.min(old.length, now.length);
+  let [head, tail] = [0, 0];
+  while (head < shorter && old[head] === now[head]) head++;
+  while (head + tail < shorter && old.at(-1 - tail) === now.at(-1 - tail)) tail++;
+  return [
+    now.slice(0, head).join(""),
+    html("del", {}, old.slice(head, old.length - tail).join("")),
+    html("ins", {}, now.slice(head, now.length - tail).join("")),
+    now.slice(now.length - tail).join(""),
+  ];
+}
+
+/**
+ * A column for each of `names`, after one that summarises all members if the run has too many to show.
+ * @param {ProtocolRun} run
+ * @param {number} index
+ * @param {string[]} names
+ * @param {Offer} offer
+ */
+export function variablesTable(run, index, names, offer) {
+  const { violation, actions, summary, lanes, members, steps } = run.view;
+  const everyone = lanes
+    .slice(0, members)
+    .map((name) => run.state(index, name))
+    .filter(({ down }) => !down);
+  const keys = new Set(names.flatMap((name) => Object.keys(run.state(index, name).variables)));
+  const heading = (/** @type {string} */ name) => {
+    const { down, timer } = run.state(index, name);
+    const blamed = index === run.last && violation?.members.includes(name);
+    return html(
+      "th",
+      { scope: "col", class: blamed ? "blamed" : name === steps[index]?.member ? "acting" : "" },
+      html("b", {}, name),
+      down ? html("span", { class: "violated" }, " ✕ down") : "",
+      html(
+        "div",
+        { class: "offers" },
+        offer("Time out", name, "timeout", name, timer),
+        lanes.indexOf(name) >= members
+          ? ""
+          : down
+            ? offer("Restart", name, "restart", name)
+            : offer("Kill", name, "kill", name),
+        actions?.requesters.includes(name) ? offer("Request", name, "request", name, !down) : "",
+      ),
+    );
+  };
+  const cell = (/** @type {string} */ name, /** @type {string} */ key) => {
+    const { variables, down } = run.state(index, name);
+    const [before, after] = [
+      run.state(Math.max(0, index - 1), name).variables[key] ?? "",
+      variables[key] ?? "",
+    ];
+    return html(
+      "td",
+      { class: down ? "stale" : before === after ? "" : "changed" },
+      ...difference(before, after),
+    );
+  };
+  const consensus = (/** @type {string} */ key) => {
+    const groups = [...Map.groupBy(everyone, ({ variables }) => variables[key] ?? "")].sort(
+      (a, b) => b[1].length - a[1].length,
+    );
+    const lines = groups
+      .slice(0, 2)
+      .map(([value, { length }]) => html("div", {}, html("span", { class: "soft" }, `${length} × `), value));
+    return html(
+      "td",
+      {},
+      ...lines,
+      groups.length > 2 ? html("div", { class: "soft" }, `and ${groups.length - 2} other values`) : "",
+    );
+  };
+  // A member's own name and its peers say nothing new.
+  const constant = (/** @type {string} */ key) =>
+    names.every((name) => {
+      const value = run.state(index, name).variables[key] ?? "";
+      const words = value.match(/[^\s,()[\]{}]+/g);
+      return words?.every((word) => lanes.includes(word)) && value === run.state(0, name).variables[key];
+    });
+  const rows = [...keys].sort((a, b) => Number(constant(a)) - Number(constant(b)));
+  const all = summary
+    ? html("th", { scope: "col" }, html("b", {}, `${everyone.length} of ${members} members are up`))
+    : "";
+  return html(
+    "table",
+    {},
+    html("thead", {}, html("tr", {}, html("td"), all, ...names.map(heading))),
+    html(
+      "tbody",
+      {},
+      ...rows.map((key) =>
+        html(
+          "tr",
+          { class: constant(key) ? "soft" : "" },
+          html("th", { scope: "row" }, key),
+          summary ? consensus(key) : "",
+          ...names.map((name) => cell(name, key)),
+        ),
+      ),
+    ),
+  );
+}
+
+/** @type {(title: string, ...content: (Node | string)[]) => HTMLElement} */
+const section = (title, ...content) =>
+  html("section", { "aria-label": title }, html("h3", {}, title), ...content);
+
+/**
+ * The evidence for a violation, the effects of the step, and the messages in flight after it, newest first.
+ * @param {ProtocolRun} run
+ * @param {number} index
+ * @param {{offer: Offer, link: (step: number) => Node, all: boolean, showAll: () => void}} options
+ */
+export function stepDetails(run, index, { offer, link, all, showAll }) {
+  const { violation, steps, operations } = run.view;
+  const evidence = index === run.last ? violation : null;
+  const unordered = (evidence?.operations ?? [])
+    .flatMap((each) => operations[each] ?? [])
+    .map((operation) =>
+      html(
+        "p",
+        {},
+        `${operation.client} `,
+        html("code", {}, describeOperation(operation)),
+        " from ",
+        link(operation.began),
+        ...(operation.ended === null ? [] : [" to ", link(operation.ended)]),
+      ),
+    );
+  const effects = (steps[index]?.effects ?? []).map(([kind, verb, text]) =>
+    html("p", { class: `is-${kind}` }, html("span", { class: "soft" }, `${verb} `), html("code", {}, text)),
+  );
+  const flying = run.inFlight(index).reverse();
+  const messages = flying.slice(0, all ? undefined : MAX_LISTED).map(({ id, source, target, text, sent }) => {
+    const offers = ["Deliver", "Drop", "Duplicate"].map((label) =>
+      offer(label, `${text} from ${source} to ${target}`, label.toLowerCase(), id),
+    );
+    const route = html(
+      "span",
+      { title: `Sent in step ${sent}` },
+      `${source} → ${target} `,
+      html("code", {}, text),
+    );
+    return html("div", { class: "flying" }, route, html("span", { class: "offers" }, ...offers));
+  });
+  return [
+    unordered.length ? section("No order explains these operations", ...unordered) : "",
+    evidence?.details ? section("The failed check", html("pre", {}, evidence.details)) : "",
+    effects.length ? section("In this step", ...effects) : "",
+    section(
+      `In flight: ${flying.length || "none"}`,
+      ...messages,
+      messages.length < flying.length ? button("Show all", showAll) : "",
+    ),
+  ];
+}
