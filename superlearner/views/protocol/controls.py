@@ -21,6 +21,7 @@ ACTIONS = {
     "partition",
     "heal",
     "sleep",
+    "stabilize",
 }
 UNDO_LIMIT = 50
 

@@ -4,25 +4,28 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from dataclasses import asdict
 from typing import Any
 
 from superlearner.core.checking.protocol_trace import ProtocolTrace
 from superlearner.views.protocol.steps import MAX_LANES, Step, Steps
 
-#: The length of a label in the diagram.
-LABEL = 14
+#: The most characters of a message's label in the diagram, and of a note beside a step.
+LABEL, NOTE = 14, 20
+#: The heading of a frame in a traceback.
+_FRAME = re.compile(r'^ *File "(?:.*[/\\])?(.*)", (line \d+)', re.MULTILINE)
 #: A class name at the start of a ``repr``, or a string, with the colon that makes it a key.
 _WORD = re.compile(r"""^(\w+)\(|'([^']*)'(:?)|"([^"]*)"(:?)""")
 
 
 def view(trace: ProtocolTrace) -> dict[str, Any]:
     """Return everything that the debugger needs to step through a run without a kernel."""
-    run = Steps(trace)
+    run, violation = Steps(trace), trace.violation
     frequency = Counter(
         key for step in run.steps[1:] for values in step.changes.values() for key in values or ()
     )
+    start = run.steps[0].changes if run.steps else {}
     return {
         "lanes": run.lanes,
         "members": len(trace.members),
@@ -41,10 +44,13 @@ def view(trace: ProtocolTrace) -> dict[str, Any]:
             }
             for message in run.messages.values()
         ],
-        "steps": [_step(step, frequency) for step in run.steps],
+        "steps": [
+            _step(step, _note(step, frequency, start.get(step.frame.member) or {})) for step in run.steps
+        ],
         "folds": run.folds(),
         "operations": [asdict(operation) for operation in trace.operations],
-        "violation": trace.violation and asdict(trace.violation),
+        "violation": violation
+        and asdict(violation) | {"details": _FRAME.sub(r"\1, \2", violation.details).replace("\n    ", "\n")},
     }
 
 
@@ -61,7 +67,7 @@ def _shortened(text: str, length: int) -> str:
     return text if len(text) <= length else f"{text[: length - 1]}…"
 
 
-def _step(step: Step, frequency: Counter[str]) -> dict[str, Any]:
+def _step(step: Step, note: str) -> dict[str, Any]:
     frame = step.frame
     return {
         "kind": frame.kind,
@@ -79,18 +85,20 @@ def _step(step: Step, frequency: Counter[str]) -> dict[str, Any]:
         "changes": step.changes,
         "timers": frame.timers,
         "groups": frame.groups,
-        "note": _note(step, frequency),
+        "note": note,
     }
 
 
-def _note(step: Step, frequency: Counter[str]) -> str:
-    """Return what to write beside a step: its first print, or its rarest change, which says the most."""
+def _note(step: Step, frequency: Counter[str], start: Mapping[str, str]) -> str:
+    """Return what to write beside a step: its first print, or the change that says the most.
+
+    That is one that fits, is not a reset to the value at the `start`, and is rare in this run.
+    """
     for kind, _, text in step.effects:
         if kind == "print":
-            return f"“{_shortened(text.strip(), LABEL + 4)}”"
-    changes = step.changes.get(step.frame.member) or {}
-    brief = [key for key, value in changes.items() if len(value) <= LABEL]
-    if not brief:
-        return _shortened(f"{min(changes, key=frequency.__getitem__)}=…", LABEL + 4) if changes else ""
-    key = min(brief, key=frequency.__getitem__)
-    return _shortened(f"{key}={changes[key]}", LABEL + 4)
+            return f"“{_shortened(text.strip(), NOTE)}”"
+    notes = [
+        (len(value) > LABEL, value == start.get(key), frequency[key], f"{key}={value}")
+        for key, value in (step.changes.get(step.frame.member) or {}).items()
+    ]
+    return _shortened(min(notes, key=lambda note: note[:3])[3], NOTE) if notes else ""

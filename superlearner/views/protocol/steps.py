@@ -107,7 +107,7 @@ class Steps:
             frame.member,
             message and (message.source, message.text),
             tuple(effect for effect in effects if effect[0] != "timer"),
-            tuple((name, values and tuple(values)) for name, values in changes.items()),
+            tuple((name, *(values or ())) for name, values in changes.items()),
         )
         uneventful = (
             frame.kind in {"deliver", "timer", "wait"}

@@ -10,6 +10,7 @@ import { stepDetails, variablesTable } from "./protocol_tables.js";
 /** Milliseconds for which playing holds a step, and after which a silent kernel is pointed out. */
 const PLAY_HOLD = 900;
 const PATIENCE = 1500;
+const LEGEND = "◷ timer\u2003⊕ request\u2003▪ disk write\u2003⋰ never delivered\u2003✕ lost";
 const KEYS = "← → step · Home, End · d deliver the oldest message · u undo · t text";
 
 class Debugger {
@@ -72,7 +73,14 @@ class Debugger {
       html("div", { class: "controls" }, ...controls, this.origin, this.tools, this.textButton),
       html("div", { class: "status", role: "status" }, this.violation, this.sentence),
       view.summary ? "" : this.diagram.element,
-      html("div", { class: "toolbar" }, view.summary ? this.chosen : "", this.network, this.remark),
+      html(
+        "div",
+        { class: "toolbar" },
+        view.summary ? this.chosen : "",
+        this.network,
+        this.remark,
+        view.summary ? "" : html("span", { class: "legend soft", "aria-hidden": "true" }, LEGEND),
+      ),
       html("div", { class: "below" }, this.variables, this.details),
       this.transcript,
     );
@@ -94,6 +102,7 @@ class Debugger {
 
   layOut() {
     if (!this.run.view.summary) this.diagram.layOut(this.run, this.folds);
+    this.root.style.setProperty("--diagram", `${this.diagram.height}px`);
     this.draw();
   }
 
@@ -242,6 +251,7 @@ class Debugger {
       offer("Let 1 s pass", "", "sleep", 1),
       button("Partition…", choose(new Set())),
       split && offer("Heal", "", "heal"),
+      actions.liveness ? offer("End the faults", "", "stabilize") : "",
       ...lanes
         .slice(members)
         .map((name) =>

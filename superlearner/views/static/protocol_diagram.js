@@ -11,7 +11,7 @@ import { describeOperation } from "./protocol_run.js";
  */
 
 /** In pixels. */
-const LETTER = 6;
+
 const AXIS = 16;
 const MIN_PITCH = 24;
 const MAX_PITCH = 76;
@@ -37,6 +37,9 @@ export class Diagram {
     this.scroller = html("div", { class: "scroller", tabindex: -1 }, this.canvas);
     this.element = html("div", { class: "sequence", "aria-hidden": "true" }, this.names, this.scroller);
     this.onSelect = onSelect;
+    this.ruler = /** @type {CanvasRenderingContext2D} */ (html("canvas").getContext("2d"));
+    /** @type {Map<string, number>} */
+    this.widths = new Map();
     /** @type {Column[]} */
     this.columns = [];
     /** @type {Column[]} The column of each step. */
@@ -44,6 +47,13 @@ export class Diagram {
     this.run = /** @type {ProtocolRun} */ ({});
     this.current = this.spacing = this.height = this.width = this.drawnAt = 0;
     this.scroller.addEventListener("scroll", () => this.scroller.scrollLeft !== this.drawnAt && this.draw());
+  }
+
+  /** The width of a label. @param {string} text */
+  measure(text) {
+    const width = this.widths.get(text) ?? this.ruler.measureText(text).width;
+    this.widths.set(text, width);
+    return width;
   }
 
   /** @type {(lane: string) => number} */
@@ -69,6 +79,9 @@ export class Diagram {
         ),
       ),
     );
+    const font = `11px ${getComputedStyle(this.element).fontFamily}`;
+    if (font !== this.ruler.font) this.widths.clear();
+    this.ruler.font = font;
     const ends = new Map(folds);
     this.columns = [];
     this.columnOf = [];
@@ -81,7 +94,7 @@ export class Diagram {
     }
     const room = this.scroller.clientWidth;
     let pitch = Math.max(MIN_PITCH, Math.min(MAX_PITCH, Math.floor(room / this.columns.length)));
-    while (this.place(pitch) > room && pitch > MIN_PITCH) pitch--;
+    while (pitch > MIN_PITCH && this.place(pitch) > room) pitch--;
     this.width = Math.max(room, this.place(pitch));
     this.canvas.setAttribute("style", `width:${this.width}px;height:${this.height}px`);
   }
@@ -122,12 +135,12 @@ export class Diagram {
       const bar = bars.get(column.last);
       x += pitch + padding;
       if (bar && bar.began < column.first)
-        x = Math.max(x, this.x(bar.began) + LETTER * describeOperation(bar).length + 8);
+        x = Math.max(x, this.x(bar.began) + this.measure(describeOperation(bar)) + 16);
       for (const { text, lane, side } of column.labels) {
-        x = Math.max(x, (rows.get(`${side}${lane}`) ?? 0) + (text.length * LETTER) / 2 + 5);
+        x = Math.max(x, (rows.get(`${side}${lane}`) ?? 0) + this.measure(text) / 2 + 8);
       }
       for (const { text, lane, side } of column.labels)
-        rows.set(`${side}${lane}`, x + (text.length * LETTER) / 2);
+        rows.set(`${side}${lane}`, x + this.measure(text) / 2);
       column.x = Math.round(x);
       x += padding;
     }
@@ -291,7 +304,7 @@ export class Diagram {
         ended === null && "pending",
         began > this.current && "future",
       ];
-      const x = Math.max(from + 20, Math.min(this.drawnAt + 4, to - LETTER * text.length));
+      const x = Math.max(from + 20, Math.min(this.drawnAt + 4, to - this.measure(text) - 16));
       return svg(
         "g",
         { class: `operation ${style.filter(Boolean).join(" ")}` },

@@ -31,7 +31,7 @@
  * @property {[first: number, last: number][]} folds
  * @property {Operation[]} operations
  * @property {Violation | null} violation
- * @property {{requesters: string[], undo: boolean} | null} [actions] Absent if the run is read-only.
+ * @property {{requesters: string[], undo: boolean, liveness: boolean} | null} [actions] Absent if the run is read-only.
  * @property {string} [remark] About the last action.
  * @typedef {{variables: Variables, down: boolean, timer: boolean}} MemberState
  * @typedef {{members: Map<string, MemberState>, groups: string[][]}} Moment

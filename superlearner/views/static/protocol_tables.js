@@ -19,6 +19,11 @@ const MAX_LISTED = 30;
 function difference(before, after) {
   if (before === after) return [after];
   const [old, now] = [before.match(/[\w.]+|./gs) ?? [], after.match(/[\w.]+|./gs) ?? []];
+  if (old.length === now.length) {
+    return now.flatMap((token, at) =>
+      token === old[at] ? token : [html("del", {}, old[at] ?? ""), html("ins", {}, token)],
+    );
+  }
   const shorter = Math.min(old.length, now.length);
   let [head, tail] = [0, 0];
   while (head < shorter && old[head] === now[head]) head++;
@@ -168,7 +173,10 @@ export function stepDetails(run, index, { offer, link, all, showAll }) {
   return [
     unordered.length ? section("No order explains these operations", ...unordered) : "",
     evidence?.details ? section("The failed check", html("pre", {}, evidence.details)) : "",
-    effects.length ? section("In this step", ...effects) : "",
+    section(
+      "In this step",
+      ...(effects.length ? effects : [html("p", { class: "soft" }, "nothing is sent or saved")]),
+    ),
     section(
       `In flight: ${flying.length || "none"}`,
       ...messages,

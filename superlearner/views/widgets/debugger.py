@@ -62,7 +62,11 @@ class DebuggerWidget(ipywidgets.VBox):  # type: ignore[misc]
         if (controls := self._controls) is not None:
             self._trace = controls.run.trace
             self._shown = list(controls.run.steps)
-            actions = {"requesters": list(controls.run.requesters), "undo": bool(controls.history)}
+            actions = {
+                "requesters": list(controls.run.requesters),
+                "undo": bool(controls.history),
+                "liveness": bool(controls.run.network.eventually),
+            }
         self._screen.view = json.dumps(view(self._trace) | {"actions": actions, "remark": remark})
         if self._chart is not None:
             self._chart.show(plots(self._trace))
