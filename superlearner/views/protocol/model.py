@@ -47,6 +47,7 @@ def view(trace: ProtocolTrace) -> dict[str, Any]:
         "steps": [
             _step(step, _note(step, frequency, start.get(step.frame.member) or {})) for step in run.steps
         ],
+        "addresses": run.addresses(),
         "folds": run.folds(),
         "operations": [asdict(operation) for operation in trace.operations],
         "violation": violation

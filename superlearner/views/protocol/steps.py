@@ -80,6 +80,17 @@ class Steps:
         """Return a ``repr`` without the quotes around the names of members."""
         return self._names.sub(lambda match: match[1], text)
 
+    def addresses(self) -> list[str]:
+        """Return the variables that only name members and never change, such as ``me`` and ``peers``."""
+        excluded = {
+            key for step in self.steps[1:] for values in step.changes.values() for key in values or ()
+        }
+        variables = [item for values in self.variables.values() for item in values.items()]
+        for key, text in variables:
+            if not self._names.search(text) or self._names.sub("", text).strip(" ,()[]{}"):
+                excluded.add(key)
+        return sorted({key for key, _ in variables} - excluded)
+
     def folds(self) -> list[tuple[int, int]]:
         """Return the first and last step of each uneventful stretch of a long run."""
         last = len(self.steps) - 1

@@ -58,12 +58,17 @@ def _assignments(values: dict[str, str]) -> str:
 
 
 def _variables(run: Steps) -> Iterator[str]:
-    states = {name: values for name, values in run.variables.items() if values or name in run.down}
+    addresses = run.addresses()
+    states = {
+        name: shown
+        for name, values in run.variables.items()
+        if (shown := {key: text for key, text in values.items() if key not in addresses}) or name in run.down
+    }
     if states:
         yield "Variables at the end:"
     if len(run.lanes) <= MAX_LANES:
         for name in filter(states.__contains__, run.lanes):
-            yield f"  {name}: {'down' if name in run.down else run.plain(_assignments(dict(states[name])))}"
+            yield f"  {name}: {'down' if name in run.down else run.plain(_assignments(states[name]))}"
         return
     running = [values for name, values in states.items() if name not in run.down]
     for key in dict.fromkeys(key for values in running for key in values):

@@ -26,6 +26,7 @@
  * @property {boolean} real
  * @property {boolean} summary
  * @property {string} note
+ * @property {string[]} addresses The variables that only name members, and never change.
  * @property {Message[]} messages
  * @property {ProtocolStep[]} steps
  * @property {[first: number, last: number][]} folds

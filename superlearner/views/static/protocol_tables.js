@@ -21,7 +21,7 @@ function difference(before, after) {
   const [old, now] = [before.match(/[\w.]+|./gs) ?? [], after.match(/[\w.]+|./gs) ?? []];
   if (old.length === now.length) {
     return now.flatMap((token, at) =>
-      token === old[at] ? token : [html("del", {}, old[at] ?? ""), html("ins", {}, token)],
+      token === old[at] ? [token] : [html("del", {}, old[at] ?? ""), html("ins", {}, token)],
     );
   }
   const shorter = Math.min(old.length, now.length);
@@ -97,13 +97,7 @@ export function variablesTable(run, index, names, offer) {
       groups.length > 2 ? html("div", { class: "soft" }, `and ${groups.length - 2} other values`) : "",
     );
   };
-  // A member's own name and its peers say nothing new.
-  const constant = (/** @type {string} */ key) =>
-    names.every((name) => {
-      const value = run.state(index, name).variables[key] ?? "";
-      const words = value.match(/[^\s,()[\]{}]+/g);
-      return words?.every((word) => lanes.includes(word)) && value === run.state(0, name).variables[key];
-    });
+  const constant = (/** @type {string} */ key) => run.view.addresses.includes(key);
   const rows = [...keys].sort((a, b) => Number(constant(a)) - Number(constant(b)));
   const all = summary
     ? html("th", { scope: "col" }, html("b", {}, `${everyone.length} of ${members} members are up`))
