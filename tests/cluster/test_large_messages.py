@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import fcntl
 import os
+import resource
 import stat
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
+from unittest import mock
 
 import dask
 import numpy as np
@@ -20,9 +23,12 @@ import superlearner as sl
 from superlearner.cluster.wire import faulty
 from superlearner.cluster.wire.channel import Channel, ServedChannel
 from superlearner.cluster.wire.chunks import CHUNK, WINDOW
-from superlearner.errors import MessageTooLarge, NotSerializable, ReplyEvicted
+from superlearner.errors import MessageTooLarge, NoConnection, ReplyEvicted
 from superlearner.otp import GenServer, Reply, child
 from superlearner.sandbox.pickling import payload
+from superlearner.sandbox.pickling.parcel import Parcel
+from superlearner.sandbox.protocol import shared_memory as memfd
+from superlearner.sandbox.protocol.blob import Blob
 from superlearner.testing import VirtualCluster
 
 MIB = 2**20
@@ -50,6 +56,9 @@ class Store:
 
     def zeros(self, size):
         return np.zeros(size, np.uint8)
+
+    def size(self, value):
+        return len(value)
 
     def use_up_files(self):
         with suppress(OSError):
@@ -202,14 +211,68 @@ def test_large_messages_work_within_a_sandboxs_limits(cluster, limits):
     assert [future.result()[-1] for future in futures] == [*range(40)]
 
 
-@pytest.mark.slow
-def test_without_a_free_descriptor_only_the_large_call_fails(cluster):
+def test_an_actor_without_a_free_descriptor_takes_and_returns_large_values(cluster):
     store = cluster.actor(Store, resources=sl.Resources(open_files=64), checkpoint=sl.Checkpoint(every=None))
     store.use_up_files().result()
-    with pytest.raises(NotSerializable, match="Too many open files"):
-        store.echo(bytes(MIB)).result()
-    store.close_files().result()
-    assert store.echo(bytes(MIB)).result() == bytes(MIB)
+    futures = [store.echo(np.full(2**15, n)) for n in range(40)]
+    assert [future.result()[-1] for future in futures] == [*range(40)]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("descriptors", [True, False])
+def test_300_mb_arrive_in_both_directions(cluster, descriptors):
+    store = cluster.actor(Store, resources=sl.Resources(open_files=64), checkpoint=sl.Checkpoint(every=None))
+    if not descriptors:
+        store.use_up_files().result()
+    assert store.size(np.zeros(300_000_000, np.uint8)).result() == 300_000_000
+    assert len(store.zeros(300_000_000).result()) == 300_000_000
+
+
+@pytest.mark.slow
+def test_a_client_without_a_free_descriptor_gets_every_durable_reply(cluster):
+    store = cluster.actor(Store, durable=True)
+    store.echo(None).result()
+    here = Store()
+    before = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (256, before[1]))
+    try:
+        here.use_up_files()
+        futures = [store.zeros(200_000 + n) for n in range(100)]
+        assert [len(future.result()) - 200_000 for future in futures] == [*range(100)]
+    finally:
+        here.close_files()
+        resource.setrlimit(resource.RLIMIT_NOFILE, before)
+
+
+def test_a_python_without_memfd_create_shares_memory_too(monkeypatch):
+    for module, name in [(os, "memfd_create"), (fcntl, "F_ADD_SEALS"), (fcntl, "F_GET_SEALS")]:
+        monkeypatch.delattr(module, name, raising=False)  # as conda-forge builds it
+    sent = payload.dumps_large(bytes(MIB), "it")
+    assert Blob.adopt(os.dup(sent.blob.fd)).size == len(sent)
+
+
+@pytest.mark.parametrize("count", [1, 2, 7])
+def test_an_array_keeps_no_other_array_of_its_message_in_memory(count):
+    kept = payload.loads(payload.dumps_large([np.full(3 * MIB, n, np.uint8) for n in range(count)], "it"))[-1]
+    assert set(kept[::4096]) == {count - 1}
+    (mapping,) = (
+        region
+        for region in psutil.Process().memory_maps(grouped=False)
+        for start, end in [(int(bound, 16) for bound in region.addr.split("-"))]
+        if start <= kept.ctypes.data < end
+    )
+    assert ("superlearner-message" in mapping.path) == (count == 1)
+
+
+@pytest.mark.parametrize("client", ["unix socket", "tls"], indirect=True)
+def test_an_error_while_a_reply_is_received_reaches_the_caller(client, monkeypatch):
+    store = client.actor(Store, durable=True)
+    with monkeypatch.context() as patch:
+        patch.setattr(Parcel, "from_header", mock.Mock(side_effect=MemoryError))
+        with pytest.raises(NoConnection, match="could not handle a message: MemoryError") as raised:
+            store.zeros(MIB).result(20)
+    assert isinstance(raised.value.__cause__, MemoryError)
+    assert len(store.zeros(MIB).result(20)) == MIB
 
 
 def test_a_message_above_the_default_limit_is_refused_without_a_copy(cluster):
@@ -225,7 +288,7 @@ def test_a_message_above_the_default_limit_is_refused_without_a_copy(cluster):
 @pytest.mark.parametrize("shared", [True, False])
 def test_a_simulated_cluster_carries_large_messages(shared, monkeypatch):
     if not shared:  # as in Pyodide
-        monkeypatch.delattr(os, "memfd_create")
+        monkeypatch.setattr(memfd, "create", mock.Mock(side_effect=OSError))
     with VirtualCluster(nodes=2) as cluster:
         one, other = cluster.actor(Store, node="alpha"), cluster.actor(Store, node="beta", durable=True)
         array = np.arange(2**15)

@@ -13,7 +13,7 @@ from distributed.core import Server
 from superlearner.cluster.wire import faulty
 from superlearner.cluster.wire.channel import CHANNEL_OP, Channel, ChannelClosed, ServedChannel
 from superlearner.cluster.wire.link_faults import LOCAL_ENDPOINT, Endpoint
-from superlearner.cluster.wire.unix_socket import NearbyComm, NearbyListener
+from superlearner.cluster.wire.unix_socket import NearbyComm, NearbyListener, socket_path
 from superlearner.sandbox.protocol.frames import pack
 
 faulty.register()
@@ -86,7 +86,11 @@ def test_others_use_the_port(why, monkeypatch):
     run(work())
 
 
-@pytest.mark.parametrize("message", [bytes(16), "no key", bytes(2**20)], ids=["wrong", "other", "long"])
+@pytest.mark.parametrize(
+    "message",
+    [bytes(16), "no key", bytes(2**20), {"blob": 0, "chunk": b""}],
+    ids=["wrong", "other", "long", "chunk"],
+)
 def test_who_has_not_the_key_is_turned_away(message):
     async def work():
         async with node() as server:
@@ -94,7 +98,7 @@ def test_who_has_not_the_key_is_turned_away(message):
             loop = asyncio.get_running_loop()
             with socket.socket(socket.AF_UNIX) as stranger:
                 stranger.setblocking(False)
-                await loop.sock_connect(stranger, f"\0{name}")
+                await loop.sock_connect(stranger, socket_path(name))
                 await loop.sock_sendall(stranger, pack(message)[:100])
                 assert await loop.sock_recv(stranger, 1) == b""
 
@@ -123,7 +127,9 @@ def test_a_connection_that_is_opened_over_a_cut_link_works_once_that_heals():
             name, key = server.endpoint.nearby
             server.break_links(True)
             comm = NearbyComm("alpha")
-            await asyncio.get_running_loop().create_unix_connection(lambda: comm.stream, f"\0{name}")
+            sock = socket.socket(socket.AF_UNIX)
+            sock.connect(socket_path(name))
+            await comm.stream.attach(sock)
             answers = asyncio.Queue()
             comm.receive_with(answers.put_nowait)
             for message in (key, [["call", 1, "shop", 1, "counter", bytes(1000), 5.0]]):

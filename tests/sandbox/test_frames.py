@@ -3,10 +3,17 @@
 from __future__ import annotations
 
 import asyncio
+import os
+import resource
 import socket
+from contextlib import contextmanager
 
 import pytest
+import uvloop
 
+from superlearner.sandbox.pickling.parcel import Parcel
+from superlearner.sandbox.pickling.payload import dumps_large
+from superlearner.sandbox.protocol.blob_exchange import WINDOW
 from superlearner.sandbox.protocol.frames import HIGH_WATER, FrameError, FrameStream, pack
 
 
@@ -18,12 +25,14 @@ async def pair(limit=10 * 2**20):
     return sender, receiver, inbox, closed
 
 
-def run(test):
-    asyncio.run(asyncio.wait_for(test(), 20))
+@pytest.fixture(params=[asyncio.SelectorEventLoop, uvloop.new_event_loop], ids=["asyncio", "uvloop"])
+def run(request):
+    with asyncio.Runner(loop_factory=request.param) as runner:
+        yield lambda test: runner.run(asyncio.wait_for(test(), 20))
 
 
 @pytest.mark.parametrize("size", [0, 1, 65_530, 65_536, 300_000, 5_000_000])
-def test_frames_of_every_size_arrive_in_order(size):
+def test_frames_of_every_size_arrive_in_order(run, size):
     async def check():
         sender, receiver, inbox, closed = await pair()
         for number in range(5):
@@ -39,7 +48,7 @@ def test_frames_of_every_size_arrive_in_order(size):
     run(check)
 
 
-def test_a_frame_above_the_limit_is_refused_and_the_stream_goes_on():
+def test_a_frame_above_the_limit_is_refused_and_the_stream_goes_on(run):
     async def check():
         sender, receiver, inbox, _ = await pair(limit=1000)
         with pytest.raises(FrameError, match="split it into smaller ones"):
@@ -55,7 +64,7 @@ def test_a_frame_above_the_limit_is_refused_and_the_stream_goes_on():
 @pytest.mark.parametrize(
     "rubbish", [b"\xff\xff\xff\xff", b"\0\0\0\2\xc1\xc1"], ids=["too large", "no msgpack"]
 )
-def test_rubbish_closes_the_stream_with_its_reason(rubbish):
+def test_rubbish_closes_the_stream_with_its_reason(run, rubbish):
     async def check():
         left, right = socket.socketpair()
         closed = asyncio.get_running_loop().create_future()
@@ -67,7 +76,7 @@ def test_rubbish_closes_the_stream_with_its_reason(rubbish):
     run(check)
 
 
-def test_a_peer_that_does_not_read_makes_the_writer_wait():
+def test_a_peer_that_does_not_read_makes_the_writer_wait(run):
     async def check():
         sender, receiver, inbox, _ = await pair()
         receiver.pause_reading()
@@ -89,7 +98,7 @@ def test_a_peer_that_does_not_read_makes_the_writer_wait():
     run(check)
 
 
-def test_a_closed_stream_drops_what_is_written_and_lets_go_of_who_waits():
+def test_a_closed_stream_drops_what_is_written_and_lets_go_of_who_waits(run):
     async def check():
         sender, receiver, _, closed = await pair()
         receiver.close()
@@ -98,6 +107,83 @@ def test_a_closed_stream_drops_what_is_written_and_lets_go_of_who_waits():
             await asyncio.sleep(0)
         sender.write(["nobody reads this"])
         await sender.drained()
+
+    run(check)
+
+
+@pytest.mark.parametrize("callback", ["connection_made", "get_buffer"])
+def test_an_error_in_a_callback_closes_the_stream_and_is_reported(run, monkeypatch, callback):
+    async def check():
+        left, right = socket.socketpair()
+        closed = asyncio.get_running_loop().create_future()
+        monkeypatch.setattr(FrameStream, callback, lambda *_: 1 / 0)
+        with left:
+            left.sendall(pack(["ping"]))
+            (opened,) = await asyncio.gather(
+                FrameStream.open(right, print, closed.set_result), return_exceptions=True
+            )
+            assert isinstance(opened, ZeroDivisionError) == (callback == "connection_made")
+            assert isinstance(await closed, ZeroDivisionError)
+
+    run(check)
+
+
+@contextmanager
+def no_free_descriptor():
+    before = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (3, before[1]))
+    try:
+        yield
+    finally:
+        resource.setrlimit(resource.RLIMIT_NOFILE, before)
+
+
+async def exchange(sender, inbox, values, parcels):
+    """Send parcels between small frames, check that all arrive in order, and return which arrived as shared memory."""
+    for number, parcel in enumerate(parcels):
+        sender.write([parcel])
+        sender.write([number])
+    shared = []
+    for number, value in enumerate(values):
+        (parcel,) = await inbox.get()
+        assert (parcel.load() == value, await inbox.get()) == (True, [number])
+        shared.append(parcel.blob.fd is not None)
+    return shared
+
+
+def test_parcels_above_the_frame_limit_arrive_in_order_with_and_without_descriptors(run):
+    async def check():
+        sender, receiver, inbox, _ = await pair(limit=100_000)
+        values = [os.urandom(size) for size in [5_000_000, *[200_000] * 2 * WINDOW]]
+        parcels = [dumps_large(value, "it") for value in values]
+        # The receiver drops the descriptors. Unless this is root, the kernel also refuses to have many in transit.
+        with no_free_descriptor():
+            assert not any(await exchange(sender, inbox, values, parcels))
+            unshared = [dumps_large(value, "it") for value in values]
+        assert all(await exchange(sender, inbox, values, parcels))
+        assert all(await exchange(sender, inbox, values, unshared))
+        sender.close()
+        receiver.close()
+
+    run(check)
+
+
+def test_a_peer_that_does_not_read_holds_few_descriptors(run):
+    async def check():
+        left, right = socket.socketpair()
+        sender = await FrameStream.open(left, print, print)
+        parcel = Parcel.of([bytes(200_000)], [])
+        for _ in range(5 * WINDOW):
+            sender.write([parcel])
+        await asyncio.sleep(0)
+        sender.abort()
+        in_transit = []
+        with right:
+            while (received := socket.recv_fds(right, 2**16, 1))[0]:
+                in_transit += received[1]
+        for fd in in_transit:
+            os.close(fd)
+        assert len(in_transit) == WINDOW
 
     run(check)
 

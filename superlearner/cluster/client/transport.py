@@ -333,8 +333,9 @@ class ClusterTransport:
             try:
                 async with asyncio.timeout(limit):
                     status, body = await self._control.request(verb, payload.dumps(kwargs))
-            except ChannelClosed:
+            except ChannelClosed as closed:
                 self._reconnected.clear()
+                _raise_local_error(closed, f"the control plane at {self.address}")
                 if verb in _READ_VERBS or verb == "lookup":
                     continue  # reads can be repeated safely
                 raise NoConnection(f"the control plane at {self.address}", "it has exited") from None
@@ -513,7 +514,8 @@ class ClusterTransport:
                 except NotSent:
                     stale = place  # safe to send elsewhere
                     continue
-                except ChannelClosed:
+                except ChannelClosed as closed:
+                    _raise_local_error(closed, _named(sandbox, target))
                     stale, doubt = place, True
                     if decide("closed", idempotent=idempotent) == "unknown":
                         raise NoConnection(_named(sandbox, target), self._why_closed(place)) from None
@@ -653,6 +655,12 @@ def cluster_replaced(sandbox: str) -> NoSandbox:
         "cluster. Use cluster.actor(...) to get a proxy for the new cluster."
     )
     return error
+
+
+def _raise_local_error(closed: ChannelClosed, target: str) -> None:
+    """Raise if this process could not handle what it received: a retry would fail in the same way."""
+    if (error := closed.__cause__) is not None:
+        raise NoConnection(target, f"this process could not handle a message: {error!r}") from error
 
 
 def _named(sandbox: str, target: Any) -> str:

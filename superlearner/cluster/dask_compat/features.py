@@ -178,6 +178,7 @@ DAEMON = Feature(
     (
         *_of("distributed:Scheduler#", "aliases http_server"),
         "distributed:Scheduler.start_http_server",
+        "distributed.config:get_loop_factory",
         *_of("distributed:Nanny.", "_on_worker_exit _on_worker_exit_sync"),
     ),
 )

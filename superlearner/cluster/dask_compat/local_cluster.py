@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import socket
 from typing import Any
 
@@ -13,6 +14,13 @@ from superlearner.cluster.dask_compat.features import FAST_NANNY, QUIET_SCHEDULE
 _HEARTBEAT = 5.0
 #: Seconds between a nanny's checks whether its worker has started. Dask's 50 ms would delay each start.
 _POLL_INTERVAL = 0.01
+
+
+def runner() -> asyncio.Runner:
+    """Return a runner with the event loop of the setting ``distributed.admin.event-loop``, which workers use too."""
+    from distributed.config import get_loop_factory
+
+    return asyncio.Runner(loop_factory=get_loop_factory())
 
 
 class QuietScheduler(Scheduler):

@@ -46,6 +46,16 @@ def send_to_scheduler(worker: Worker, message: dict[str, Any], *, now: bool = Fa
     send_on(worker.batched_stream, now=now)
 
 
+async def close_worker(worker: Worker, reason: str) -> None:
+    """Close a worker without waiting for its tasks; its nanny restarts it, unless that is closing too."""
+    await worker.close(nanny=False, executor_wait=False, reason=reason)
+
+
+def is_signal_handler_of_dask(handler: object) -> bool:
+    """Return whether it is the handler with which ``dask worker`` exits."""
+    return getattr(handler, "__module__", None) == "distributed._signals"
+
+
 def tls_options(worker: Worker) -> dict[str, Any] | None:
     """Return the TLS settings with which a worker connects, as plain data; None if it has no certificate."""
     tls, arguments = worker.security.get_tls_config_for_role("worker"), connection_args(worker)

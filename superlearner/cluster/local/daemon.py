@@ -385,8 +385,8 @@ def main(settings: dict[str, Any]) -> None:
         with dask.config.set({**dask_settings, "superlearner": settings["config"]}):
             _share_imports()
             fork_server.start()
-            with _lock_journal(settings["journal"]):
-                asyncio.run(run(settings))
+            with _lock_journal(settings["journal"]), local_cluster.runner() as runner:
+                runner.run(run(settings))
     except LockHeld as error:
         sys.exit(f"{REFUSED}{refused(settings['journal'], error.holder)}")
     except SuperlearnerError as error:

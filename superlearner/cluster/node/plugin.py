@@ -21,6 +21,7 @@ from superlearner.cluster.node.agent import REPORT_OP, NodeAgent, node_name
 from superlearner.cluster.node.checkpoint_writer import CheckpointWriter
 from superlearner.cluster.node.renewer import Renewer
 from superlearner.cluster.node.sandbox_actor import SandboxActor
+from superlearner.cluster.node.termination import close_on_sigterm
 from superlearner.cluster.node.worker_log import WorkerLog
 from superlearner.cluster.storage import probe
 from superlearner.cluster.storage.bucket import Bucket
@@ -85,6 +86,7 @@ class NodePlugin(NodeAgent, WorkerPlugin):
         await super().setup(worker)
         servers.add_handlers(worker, rpc={CLUSTER_ID_OP: self._identify}, stream={})
         self._started = True
+        self._restore_sigterm = close_on_sigterm(worker)
         self._renewer = Renewer(self)
         self._keep_renewer_running()
 
@@ -109,6 +111,7 @@ class NodePlugin(NodeAgent, WorkerPlugin):
             try:
                 await super().teardown(worker)
             finally:
+                self._restore_sigterm()
                 self._renewer.close()
 
     def output_log(self, sandbox: str) -> Callable[[bytes], None]:

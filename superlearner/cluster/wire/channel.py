@@ -57,7 +57,10 @@ _LEAVE_TIMEOUT = 1.0
 
 
 class ChannelClosed(ConnectionError):
-    """The comm closed before the response came; the request may have been handled."""
+    """The comm closed before the response came; the request may have been handled.
+
+    If this process has closed it because handling a message raised an error, that is the ``__cause__``.
+    """
 
 
 class NotSent(ChannelClosed):
@@ -377,10 +380,15 @@ class Channel:
     async def _read(self) -> None:
         try:
             await _read_all(self.comm, self._writer, self._receive)
+            if isinstance(self.comm, NearbyComm):
+                self._release(self.comm.ended.result())
+        except Exception as error:
+            logger.exception("superlearner: a message from %s could not be handled", self.comm.peer_address)
+            self._release(error)
         finally:
             self._release()
 
-    def _release(self) -> None:
+    def _release(self, cause: Exception | None = None) -> None:
         """Close the comm and fail the requests in flight; safe to repeat."""
         self.closed, self.leaving = True, False
         self.comm.abort()
@@ -388,7 +396,9 @@ class Channel:
         pending, self._pending = self._pending, {}
         for future in pending.values():
             if not future.done():
-                future.set_exception(ChannelClosed())
+                closed = ChannelClosed()
+                closed.__cause__ = cause
+                future.set_exception(closed)
                 future.exception()  # no complaint if whoever waited has just been cancelled
         for limits in self._limits.values():
             limits.close()

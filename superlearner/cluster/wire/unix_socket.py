@@ -20,13 +20,14 @@ import socket
 import struct
 from collections import deque
 from collections.abc import Callable, Coroutine
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
 from superlearner.cluster.wire.link_faults import LOCAL_ENDPOINT, Endpoint, FaultQueue
 from superlearner.core.link_faults import CLIENT
-from superlearner.sandbox.protocol.descriptors import DescriptorSocket, loop_passes_descriptors
 from superlearner.sandbox.protocol.frames import FrameStream, frame_size
+from superlearner.sandbox.protocol.transport import until_ready
 
 logger = logging.getLogger(__name__)
 #: The field of a comm's handshake that has the data of superlearner.
@@ -37,6 +38,13 @@ _MOST = 2**32 - 1
 _KEY, _FIRST = 16, 18
 #: The credentials of the peer (``SO_PEERCRED``): pid, user and group.
 _PEER = struct.Struct("3i")
+#: Seconds after which a node that had no free descriptor accepts again.
+_ACCEPT_RETRY = 0.1
+
+
+def socket_path(name: str) -> str:
+    """Return the address of a socket. It has the version of the frames: a client with another one uses the port."""
+    return f"\0{name}/2"
 
 
 class NearbyComm:
@@ -66,8 +74,8 @@ class NearbyComm:
         #: Receives messages; None: they wait.
         self._receive: Callable[[Any], None] | None = None
         self._waiting: deque[Any] = deque()
-        #: Done when the connection has closed.
-        self.ended: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        #: Done when the connection has closed; with the error, if handling a message has raised one.
+        self.ended: asyncio.Future[Exception | None] = asyncio.get_running_loop().create_future()
 
     def write_plain(self, message: Any) -> None:
         """Send a message of msgpack types, or hold it while a fault acts; raise OSError if this end is closed."""
@@ -109,13 +117,14 @@ class NearbyComm:
             self._receive(message)
 
     def _on_close(self, error: Exception | None) -> None:
-        if error is not None and not isinstance(error, OSError):
+        error = None if isinstance(error, ConnectionError) else error
+        if error is not None:
             logger.error(
                 "superlearner: a message from %s could not be handled", self.peer_address, exc_info=error
             )
         for queue in self._faults or ():
             queue.clear()
-        self.ended.set_result(None)
+        self.ended.set_result(error)
 
 
 class NearbyListener:
@@ -135,19 +144,31 @@ class NearbyListener:
         self._key = secrets.token_bytes(_KEY)
         #: The socket's name and key while it listens. The endpoint may be shared with other workers of this process.
         self.address: tuple[str, bytes] | None = None
-        self._server: asyncio.Server | None = None
+        self._socket: socket.socket | None = None
+        self._accepting: asyncio.Task[None] | None = None
         self._open: set[NearbyComm] = set()
         self._serving: set[asyncio.Task[None]] = set()
 
     async def start(self) -> None:
         """Listen, and add the socket to the handshakes of the endpoint."""
-        if not loop_passes_descriptors():
-            return  # clients could send shared memory before they learn that it cannot be received
         name = f"superlearner-{secrets.token_hex(8)}"
-        listener = DescriptorSocket(socket.AF_UNIX)
-        listener.bind(f"\0{name}")
-        self._server = await asyncio.get_running_loop().create_unix_server(self._accept, sock=listener)
+        self._socket = socket.socket(socket.AF_UNIX)
+        self._socket.setblocking(False)
+        self._socket.bind(socket_path(name))
+        self._socket.listen()
+        self._accepting = asyncio.create_task(self._accept_all(self._socket), name="superlearner-accept")
         self.address = self._endpoint.nearby = (name, self._key)
+
+    async def _accept_all(self, listener: socket.socket) -> None:
+        while True:
+            await until_ready(listener)
+            try:
+                sock, _ = listener.accept()
+            except OSError:
+                await asyncio.sleep(_ACCEPT_RETRY)
+            else:
+                with suppress(Exception):  # the connection is closed, which logs the error
+                    await self._accept().attach(sock)
 
     def _accept(self) -> FrameStream:
         node = self._endpoint.name
@@ -173,11 +194,12 @@ class NearbyListener:
     async def close(self) -> None:
         """Close the socket and all connections."""
         self.address = self._endpoint.nearby = None
-        if self._server is not None:
-            self._server.close()
+        if self._socket is not None and self._accepting is not None:
+            self._accepting.cancel()
             for comm in self._open:
                 comm.abort()
-            await asyncio.gather(*self._serving, return_exceptions=True)
+            await asyncio.gather(self._accepting, *self._serving, return_exceptions=True)
+            self._socket.close()
 
 
 def note_nearby(comm: Any, address: tuple[str, bytes] | None) -> None:
@@ -194,7 +216,7 @@ async def connect_nearby(comm: Any) -> NearbyComm | None:
     sock = socket.socket(socket.AF_UNIX)
     sock.setblocking(False)
     try:
-        sock.connect(f"\0{name}")
+        sock.connect(socket_path(name))
         _, user, _ = _PEER.unpack(sock.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _PEER.size))
     except OSError:  # it is on another machine, or has no room
         user = None

@@ -7,6 +7,7 @@ import contextlib
 import os
 from collections import deque
 from collections.abc import Callable
+from typing import cast
 
 from superlearner._util.stderr_tail import last_words
 
@@ -44,8 +45,7 @@ class Output(asyncio.Protocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Called by the transport: the pipe is open."""
-        assert isinstance(transport, asyncio.ReadTransport)
-        self._transport = transport
+        self._transport = cast("asyncio.ReadTransport", transport)  # uvloop's is no subclass
 
     @property
     def tail(self) -> bytes:

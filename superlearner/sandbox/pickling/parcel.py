@@ -1,7 +1,7 @@
 """`Parcel`: a large pickled value, whose bytes stay outside the frames that carry it.
 
 A frame has only its `Parcel.header`. The content is passed as shared memory on one machine
-(`superlearner.sandbox.protocol.descriptors`) and in chunks between machines (`superlearner.cluster.wire.chunks`).
+(`superlearner.sandbox.protocol.blob_exchange`) and in chunks between machines (`superlearner.cluster.wire.chunks`).
 Arrays are out-of-band buffers (PEP 574), so they are copied once, into the blob.
 """
 

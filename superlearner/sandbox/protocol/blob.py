@@ -9,24 +9,25 @@ from __future__ import annotations
 
 import _thread
 import contextlib
-import functools
 import mmap
 import os
 import weakref
 from collections.abc import Callable
 from typing import Any
 
+from superlearner.sandbox.protocol import shared_memory
+from superlearner.sandbox.protocol.shared_memory import HUGE_PAGE
+
 #: Bytes from which a part is mapped instead of copied.
 _MAPPED = 2**19
 #: Bytes from which freeing shared memory takes a millisecond, so that a thread does it.
 _SLOW_TO_FREE = 2**22
-#: A mapping keeps the whole blob alive, so only parts that make up this share of it are mapped.
-_MAPPED_SHARE = 1 / 8
+#: A mapping keeps the whole blob alive, so only a part that makes up this share of it is mapped.
+_MAPPED_SHARE = 15 / 16
 #: Bytes from which a blob may use the second quarter of this process's file descriptors.
 _HUGE = 2**24
-#: ``F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_WRITE``
-_SEALS = 0xE
-_MAP_FIXED, _MADV_POPULATE_READ = 0x10, 22
+#: Number of huge pages that are allocated at a time.
+_HUGE_PAGES = 4
 #: Maximum bytes of one read; Linux reads less than 2 GiB per call.
 _MAX_READ = 2**30
 _shared: weakref.WeakSet[Blob] = weakref.WeakSet()
@@ -52,29 +53,30 @@ class Blob:
     def __init__(self, fd: int | None = None, size: int = 0) -> None:
         self.fd, self.size = fd, size
         self._memory = bytearray()
+        #: The end of the huge pages so far, and of the last one that is wanted.
+        self._allocated = self._wanted = 0
         if fd is not None:
             _shared.add(self)
 
     @classmethod
     def create(cls, expected: int) -> Blob:
-        """Return an empty blob for about `expected` bytes."""
-        with contextlib.suppress(AttributeError, OSError):  # no shared memory here, or no free descriptor
-            fd = os.memfd_create("superlearner-message", os.MFD_CLOEXEC | os.MFD_ALLOW_SEALING)
+        """Return an empty blob for at least `expected` bytes."""
+        with contextlib.suppress(OSError):  # no shared memory here, or no free descriptor
+            fd = shared_memory.create("superlearner-message")
             blob = cls(fd)
+            blob._wanted = expected - expected % HUGE_PAGE
             os.fchmod(fd, 0o600)
-            if _within_budget(expected):
+            if _within_budget(fd, expected):
                 return blob
         return cls()
 
     @classmethod
     def adopt(cls, fd: int) -> Blob:
         """Take over a descriptor from another process; raise OSError unless it is sealed shared memory."""
-        import fcntl  # not on Windows
-
         blob = cls(fd, os.fstat(fd).st_size)
-        if fcntl.fcntl(fd, fcntl.F_GET_SEALS) & _SEALS != _SEALS:
+        if not shared_memory.is_sealed(fd):
             raise OSError("the shared memory of a message is not sealed")
-        if not _within_budget(blob.size):
+        if not _within_budget(fd, blob.size):
             blob._unshare()
         return blob
 
@@ -83,7 +85,7 @@ class Blob:
         rest = memoryview(data)
         while rest and self.fd is not None:
             try:
-                written = os.write(self.fd, rest)
+                written = os.write(self.fd, rest[: self._allocate(self.fd) or None])
             except OSError:  # the sandbox's disk limit also applies to this file
                 self._unshare()
             else:
@@ -92,12 +94,19 @@ class Blob:
         self._memory += rest
         self.size += len(rest)
 
+    def _allocate(self, fd: int) -> int:
+        """Return the free bytes in its huge pages, after adding some if they are full; 0 if there are no more."""
+        if self._allocated == self.size < self._wanted:
+            count = min(_HUGE_PAGES, (self._wanted - self.size) // HUGE_PAGE)
+            with contextlib.suppress(OSError):  # the rest gets small pages
+                shared_memory.allocate_huge_pages(fd, self.size, count)
+                self._allocated += count * HUGE_PAGE
+        return max(0, self._allocated - self.size)
+
     def seal(self) -> None:
         """Make it read-only for all processes."""
         if self.fd is not None:
-            import fcntl  # not on Windows
-
-            fcntl.fcntl(self.fd, fcntl.F_ADD_SEALS, _SEALS)
+            shared_memory.seal(self.fd)
 
     def read(self, offset: int, size: int) -> bytes:
         """Return up to `size` bytes from `offset` on."""
@@ -112,12 +121,12 @@ class Blob:
         return memoryview(_map(self.fd, offset, min(size, self.size - offset)))
 
     def copy(self, offset: int, size: int) -> bytearray | mmap.mmap:
-        """Return a private, writable copy of a part; a large one is copied page by page when it is written to."""
+        """Return a private, writable copy of a part; nearly the whole is copied page by page when it is written to."""
         if self.fd is None:
             return self._memory[offset : offset + size]
         if size >= max(_MAPPED, self.size * _MAPPED_SHARE) and not offset % mmap.PAGESIZE:
             return _map(self.fd, offset, size)
-        copy = bytearray(size)
+        copy = bytearray(size) if size < HUGE_PAGE else _allocate(size)
         for start in range(0, size, _MAX_READ):
             os.preadv(self.fd, [memoryview(copy)[start : start + _MAX_READ]], offset + start)
         return copy
@@ -156,33 +165,20 @@ def _free(size: int, release: Callable[..., None], *args: Any) -> None:
     release(*args)
 
 
-def _within_budget(size: int) -> bool:
-    """Return whether the shared blobs leave enough file descriptors to the application."""
-    return len(_shared) <= os.sysconf("SC_OPEN_MAX") // (2 if size >= _HUGE else 4)
+def _within_budget(fd: int, size: int) -> bool:
+    """Return whether the shared blobs, of which `fd` is the newest, leave enough descriptors to the application."""
+    limit = os.sysconf("SC_OPEN_MAX")
+    # A new descriptor has the lowest free number, so all below it are in use.
+    return fd < limit * 7 // 8 and len(_shared) <= limit // (2 if size >= _HUGE else 4)
+
+
+def _allocate(size: int) -> mmap.mmap:
+    memory = _Mapping(-1, size, flags=mmap.MAP_PRIVATE)
+    shared_memory.prefer_huge_pages(memory)
+    return memory
 
 
 def _map(fd: int, offset: int, size: int) -> mmap.mmap:
-    """Map a part of a file, copy-on-write.
-
-    `mmap.mmap` would keep a descriptor open for as long as the application keeps the array. So it only reserves the
-    addresses, and owns them.
-    """
-    import ctypes
-
     mapped = _Mapping(-1, size, flags=mmap.MAP_PRIVATE)
-    address = ctypes.addressof(ctypes.c_char.from_buffer(mapped))
-    access = mmap.PROT_READ | mmap.PROT_WRITE
-    if _libc_mmap()(address, size, access, mmap.MAP_PRIVATE | _MAP_FIXED, fd, offset) != address:
-        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
-    with contextlib.suppress(OSError):  # before Linux 5.14
-        mapped.madvise(_MADV_POPULATE_READ)  # cheaper than page faults
+    shared_memory.map_into(mapped, fd, offset)
     return mapped
-
-
-@functools.cache
-def _libc_mmap() -> Any:
-    from ctypes import CDLL, c_int, c_long, c_size_t, c_void_p
-
-    function = CDLL(None, use_errno=True).mmap
-    function.restype, function.argtypes = c_void_p, (c_void_p, c_size_t, c_int, c_int, c_int, c_long)
-    return function

@@ -3,8 +3,8 @@ r"""Frames between an instance and its host: a 4-byte length, then a msgpack arr
 They use msgpack, not pickle, so that a corrupted sandbox cannot run code in the worker. Frames written in one iteration
 of the event loop are sent together. If the peer does not read, `FrameStream.drained` waits.
 
-A payload in a frame may be a `Parcel`, whose content is passed as shared memory; where that is impossible, it is sent
-inline as an ordinary pickle. An end that cannot receive shared memory says so with an empty frame.
+A payload in a frame may be a `Parcel`, whose content travels separately
+(`superlearner.sandbox.protocol.blob_exchange`). On a simulated stream, it is sent inline as an ordinary pickle.
 
 >>> pack(["ping", 1])
 b'\x00\x00\x00\x07\x92\xa4ping\x01'
@@ -13,22 +13,20 @@ b'\x00\x00\x00\x07\x92\xa4ping\x01'
 from __future__ import annotations
 
 import asyncio
-import os
-import pickle
 import socket
 import struct
 from collections.abc import Callable
-from errno import EMFILE
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, cast
 
 import msgpack
 
 from superlearner.errors import SuperlearnerError
-from superlearner.sandbox.pickling.parcel import Deferred, Parcel, Payload
+from superlearner.sandbox.pickling.parcel import Parcel
 from superlearner.sandbox.protocol.batch_policy import Turn
 from superlearner.sandbox.protocol.blob import Blob
-from superlearner.sandbox.protocol.descriptors import DescriptorSocket, loop_passes_descriptors
+from superlearner.sandbox.protocol.blob_exchange import CHUNK, BlobReceiver, BlobSender
 from superlearner.sandbox.protocol.statuses import OK
+from superlearner.sandbox.protocol.transport import Piece, UnixTransport
 
 #: Default maximum size of a frame in bytes.
 MAX_FRAME = 256 * 2**20
@@ -38,6 +36,8 @@ _BUFFER = 2**16
 #: Number of frames after which the stream is flushed before the end of the iteration.
 _TOGETHER = 64
 _LENGTH = struct.Struct(">I")
+#: The first bytes of msgpack's dicts of two and three items.
+_DICTS = (b"\x82", b"\x83")
 #: Size in bytes from which copying costs more than a second write.
 MUCH = 2**16
 #: Size in bytes after which the packer is replaced, as its buffer never shrinks.
@@ -90,7 +90,7 @@ def packed(thing: Any) -> bytes:
     return body
 
 
-def pack(frame: list[Any], limit: int = MAX_FRAME) -> bytes:
+def pack(frame: Any, limit: int = MAX_FRAME) -> bytes:
     """Return the bytes of a frame; raise `FrameError` if it is larger than `limit`."""
     return b"".join(_pieces(packed(frame), limit))
 
@@ -122,10 +122,6 @@ def _too_large(size: int, limit: int) -> FrameError:
     return FrameError(
         f"A message of {size:,} bytes exceeds the limit of {limit:,}; split it into smaller ones"
     )
-
-
-def _no_descriptor() -> None:
-    raise OSError(EMFILE, os.strerror(EMFILE))
 
 
 class FrameStream(asyncio.BufferedProtocol):
@@ -162,13 +158,15 @@ class FrameStream(asyncio.BufferedProtocol):
         self._start = 0
         self._end = 0
         self._needed = 4
-        self._outgoing: list[bytes] = []
+        self._outgoing: list[Any] = []
         self._turn = Turn(self._flush)
         self._waiters: list[asyncio.Future[None]] = []
         self._error: Exception | None = None
-        #: Its socket, if that passes shared memory, and whether the peer can receive it.
-        self.descriptors: DescriptorSocket | None = None
-        self._peer_shares = True
+        #: None on a simulated stream.
+        self._blobs_out: BlobSender | None = None
+        self._blobs_in = BlobReceiver(self.write)
+        #: Whether `_outgoing` has pieces that are not bytes.
+        self._has_blobs = False
         #: Bytes written but not yet passed to the transport.
         self.queued = 0
         #: Whether the peer reads too slowly.
@@ -193,16 +191,21 @@ class FrameStream(asyncio.BufferedProtocol):
 
     async def attach(self, sock: socket.socket) -> None:
         """Take ownership of a connected socket."""
-        real, passes = isinstance(sock, socket.socket), loop_passes_descriptors()
-        if real and passes:
-            sock = DescriptorSocket.replacing(sock)
-        await self._loop.create_unix_connection(lambda: self, sock=sock)
-        if real and not passes:
-            self.send(_LENGTH.pack(0))
+        if not isinstance(sock, socket.socket):  # a simulated one
+            await self._loop.create_unix_connection(lambda: self, sock=sock)
+            return
+        transport = UnixTransport(sock, self, self._blobs_in.on_descriptor)
+        self._blobs_out = BlobSender(pack, transport.send_descriptor)
+        try:
+            self.connection_made(transport)
+            transport.resume_reading()
+        except Exception as error:
+            transport.abort(error)
+            raise
 
     # -- Writing
 
-    def write(self, frame: list[Any]) -> None:
+    def write(self, frame: Any) -> None:
         """Send a frame at the end of this iteration of the event loop at the latest; on a closed stream, drop it.
 
         Raises
@@ -218,13 +221,12 @@ class FrameStream(asyncio.BufferedProtocol):
             self._send(_pieces(body, self.limit))
 
     def _write_with_parcels(self, frame: list[Any]) -> None:
-        sock = self.descriptors if self._peer_shares and not self.closed else None
         blobs: list[Blob] = []
 
         def convert(parcel: Any) -> Any:
             if type(parcel) is not Parcel:
                 raise TypeError(f"can not serialize {type(parcel).__name__!r} object")
-            if sock is not None and parcel.blob.fd is not None:
+            if self._blobs_out is not None:
                 blobs.append(parcel.blob)
                 return parcel.header()
             if len(parcel) > self.limit:
@@ -232,9 +234,14 @@ class FrameStream(asyncio.BufferedProtocol):
             return bytes(parcel)
 
         data = _pieces(msgpack.packb(frame, default=convert), self.limit)
-        if sock is not None:
-            sock.outgoing += blobs
+        if self._blobs_out is not None:
+            self._queue_blobs([*map(self._blobs_out.send, blobs)])
         self._send(data)
+
+    def _queue_blobs(self, pieces: list[Piece]) -> None:
+        if pieces and not self.closed:
+            self._outgoing += pieces
+            self._has_blobs = True
 
     def send(self, data: bytes) -> None:
         """Send bytes from `pack`, or the rest of them."""
@@ -251,9 +258,9 @@ class FrameStream(asyncio.BufferedProtocol):
 
     def _flush(self) -> None:
         if self._outgoing and not self.blocked and not self.closed and self._transport is not None:
-            pieces = self._outgoing if self.queued >= MUCH else [b"".join(self._outgoing)]
+            pieces = self._outgoing if self.queued >= MUCH or self._has_blobs else [b"".join(self._outgoing)]
             self._outgoing = []
-            self.queued = 0
+            self.queued, self._has_blobs = 0, False
             for piece in pieces:
                 self._transport.write(piece)
 
@@ -336,17 +343,7 @@ class FrameStream(asyncio.BufferedProtocol):
                     break
                 self._start = stop
                 self._needed = 4
-                if size:
-                    self._on_frame(
-                        msgpack.unpackb(
-                            view[start + 4 : stop],
-                            use_list=self._lists,
-                            strict_map_key=False,
-                            ext_hook=self._parcel,
-                        )
-                    )
-                else:
-                    self._peer_shares = False
+                self._handle(view[start + 4 : stop])
                 start = stop
         finally:
             view.release()
@@ -355,12 +352,31 @@ class FrameStream(asyncio.BufferedProtocol):
             if len(self._buffer) > _BUFFER and self._needed <= _BUFFER:
                 self._buffer = bytearray(_BUFFER)
 
-    def _parcel(self, _code: int, header: bytes) -> Payload:
-        if self.descriptors is None or not self.descriptors.incoming:
-            raise FrameError("Received a message without its shared memory.")
-        blob = self.descriptors.incoming.popleft()
-        # Without the content, only this message fails: when it is unpickled.
-        return pickle.dumps(Deferred(_no_descriptor)) if blob is None else Parcel.from_header(header, blob)
+    def _handle(self, body: memoryview) -> None:
+        # A stream whose limit is too low for chunks, as before its peer is authenticated, takes no blobs.
+        if body[:1] in _DICTS and self.limit > CHUNK and self._blobs_out is not None:
+            frame = msgpack.unpackb(body)
+            if "received" in frame:
+                self._queue_blobs(self._blobs_out.answered(frame))
+                self._flush()
+                return
+            self._blobs_in.on_frame(frame)
+            while (waited := self._blobs_in.next_frame()) is not None:
+                self._deliver(waited)
+        elif self._blobs_in.waiting:
+            self._blobs_in.waiting.append(bytes(body))
+        else:
+            self._deliver(body)
+
+    def _deliver(self, body: bytes | memoryview) -> None:
+        self._on_frame(
+            msgpack.unpackb(body, use_list=self._lists, strict_map_key=False, ext_hook=self._parcel)
+        )
+
+    def _parcel(self, _code: int, header: bytes) -> Parcel:
+        if not self._blobs_in.ready:
+            raise FrameError("Received a message without its content.")
+        return Parcel.from_header(header, self._blobs_in.ready.popleft())
 
     def _fail(self, error: Exception) -> None:
         self._error = error
@@ -370,11 +386,8 @@ class FrameStream(asyncio.BufferedProtocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Called by the transport: the stream is open."""
-        assert isinstance(transport, asyncio.Transport)
-        self._transport = transport
+        self._transport = transport = cast("asyncio.Transport", transport)
         transport.set_write_buffer_limits(high=HIGH_WATER)
-        if (sock := transport.get_extra_info("socket")) is not None:
-            self.descriptors = DescriptorSocket.by_number.get(sock.fileno())
         if self.closed:
             transport.abort()
 
@@ -386,6 +399,7 @@ class FrameStream(asyncio.BufferedProtocol):
         """Called by the transport: the stream has ended."""
         self.closed = True
         self._outgoing.clear()
+        self._blobs_in, self._blobs_out = BlobReceiver(self.write), None  # frees their blobs
         self.queued = 0
         self._wake()
         self._on_close(self._error or exc)

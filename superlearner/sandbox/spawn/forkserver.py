@@ -29,6 +29,7 @@ import msgpack
 from superlearner._util.immutable import immutable
 from superlearner.errors import StartFailed, SuperlearnerError
 from superlearner.sandbox.instance.output import Output
+from superlearner.sandbox.protocol.transport import until_ready
 from superlearner.sandbox.spawn import template
 from superlearner.sandbox.spawn.environment import of_new_interpreter
 from superlearner.sandbox.spawn.limits import ExitStatus
@@ -85,14 +86,9 @@ class HostProcess:
 
     async def loaded(self) -> None:
         """Wait until it has loaded its application, which it announces with its first frame, or has ended."""
-        loop, announced = asyncio.get_running_loop(), asyncio.Event()
         # A copy, as a sandbox that gets this host meanwhile watches the socket itself.
         with self.socket.dup() as watched:
-            loop.add_reader(watched, announced.set)
-            try:
-                await announced.wait()
-            finally:
-                loop.remove_reader(watched)
+            await until_ready(watched)
 
     def release(self) -> None:
         """Close this side's end of its frame stream and output."""
@@ -489,14 +485,5 @@ async def _send(control: socket.socket, data: bytes, descriptors: list[int]) -> 
             try:
                 sent = socket.send_fds(control, [data], descriptors)
             except BlockingIOError:
-                await _writable(loop, control)
+                await until_ready(control, write=True)
     await loop.sock_sendall(control, data[sent:])
-
-
-async def _writable(loop: asyncio.AbstractEventLoop, control: socket.socket) -> None:
-    ready = asyncio.Event()
-    loop.add_writer(control, ready.set)
-    try:
-        await ready.wait()
-    finally:
-        loop.remove_writer(control)

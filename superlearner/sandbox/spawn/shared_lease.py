@@ -40,9 +40,11 @@ class SharedLease:
     @classmethod
     def create(cls) -> SharedLease:
         """Return an expired lease in new shared memory."""
-        if hasattr(os, "memfd_create"):
-            descriptor = os.memfd_create("superlearner-lease")
-        else:
+        from superlearner.sandbox.protocol import shared_memory
+
+        try:
+            descriptor = shared_memory.create("superlearner-lease")
+        except OSError:
             import tempfile
 
             with tempfile.TemporaryFile() as file:
