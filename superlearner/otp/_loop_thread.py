@@ -69,7 +69,8 @@ class LoopThread:
             raise
 
     def _run(self) -> None:
-        self._loop = loop = asyncio.new_event_loop()
+        # Not the default loop, which may be uvloop: `find_blocking` needs the frames of asyncio's own.
+        self._loop = loop = asyncio.SelectorEventLoop()
         self._task = loop.create_task(self._run_main())
         try:
             while not self._task.done():
