@@ -15,7 +15,7 @@ from superlearner.core.checking.protocol_trace import (
     TracedMessage,
     TracedOperation,
 )
-from superlearner.testing.network.variables import text_of, variables_of
+from superlearner.testing.network.variables import text_of, timer_text, variables_of
 
 if TYPE_CHECKING:
     from superlearner.testing.network.world import Message, World
@@ -128,18 +128,7 @@ class Recorder:
     def timer(self, member: str, callback: Any, args: tuple[Any, ...]) -> None:
         """Record a timer, with its message if it has one."""
         if self._frame is not None:
-            match getattr(callback, "__name__", ""):
-                case "_fire":
-                    text = text_of(args[-1])
-                case "_expire":
-                    text = f"timeout of a call to {args[1]}" if args else "timeout of a call"
-                case "_on_silence":
-                    text = "Timeout()"
-                case name:
-                    text = {"_set_result_unless_cancelled": "sleep", "<lambda>": "callback"}.get(
-                        name, "timeout"
-                    )
-            self.effect(member, "timer", text)
+            self.effect(member, "timer", timer_text(callback, args))
 
     def sent(self, message: Message, *, by_member: bool) -> None:
         """Record a new message in flight."""

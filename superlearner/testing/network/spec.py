@@ -20,6 +20,8 @@ from superlearner.otp import GenServer, Reply
 from superlearner.otp._process import is_async
 
 if TYPE_CHECKING:
+    from superlearner.cluster.client.manager import Manager
+    from superlearner.testing.network.deployment import Deployment
     from superlearner.testing.network.run import NetworkRun
 
 #: Gets the run. It holds unless it raises `AssertionError`, or returns a false value other than None.
@@ -163,6 +165,19 @@ class Network:
         from superlearner.testing.network.run import NetworkRun
 
         return NetworkRun(self, seed)
+
+    def deploy(
+        self, cluster: Manager[Any], prefix: str = "", *, _create: Callable[..., Any] | None = None
+    ) -> Deployment:
+        """Run the same classes on a cluster, each member and client in a sandbox with the id ``prefix + name``.
+
+        A member runs on the node of its own name if there is one, and never leaves its node. After a fault it restarts
+        from ``init`` with only its disk, provided that `faults` includes ``restart``. Use the result in a ``with``
+        block, or close it.
+        """
+        from superlearner.testing.network.deployment import Deployment
+
+        return Deployment(self, cluster, prefix, _create)
 
     def redefined(self) -> Network:
         """Return this network with the newest definition of each class, as after its cell was run again."""

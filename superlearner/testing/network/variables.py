@@ -64,6 +64,19 @@ def text_of(value: Any) -> str:
     return text if len(text) <= _MAX_TEXT else f"{text[: _MAX_TEXT - 1]}…"
 
 
+def timer_text(callback: Any, args: tuple[Any, ...]) -> str:
+    """Describe a timer of the event loop: its message, or what has waited for it."""
+    match getattr(callback, "__name__", ""):
+        case "_fire":
+            return text_of(args[-1])
+        case "_expire":
+            return f"timeout of a call to {args[1]}" if args else "timeout of a call"
+        case "_on_silence":
+            return "Timeout()"
+        case name:
+            return {"_set_result_unless_cancelled": "sleep", "<lambda>": "callback"}.get(name, "timeout")
+
+
 def fields_of(state: Any) -> Mapping[str, Any] | None:
     """Return the named parts of a state; None if it has none."""
     if isinstance(state, dict):

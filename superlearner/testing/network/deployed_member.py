@@ -1,0 +1,464 @@
+"""What runs in each sandbox of a deployment: one member, with its disk and the log of its steps.
+
+As in the simulator, the member has a kernel of its own, which is never checkpointed. Its messages travel as casts
+between the sandboxes' `MemberHost` processes, so a peer that is down or cut off is silent.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import os
+import shutil
+import sys
+import traceback
+import uuid
+from collections import deque
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from contextvars import Context
+from dataclasses import astuple, dataclass
+from functools import partial
+from pathlib import Path
+from typing import Any, Literal
+
+from superlearner._util.paths import state_dir
+from superlearner.core.checking.operations import Operation
+from superlearner.core.checking.protocol_trace import StepKind, TracedMessage
+from superlearner.core.history import EventLog
+from superlearner.core.supervision.restart import is_normal
+from superlearner.errors import NoProcess, StartFailed, SuperlearnerError, Unsupported
+from superlearner.otp import GenServer, NoReply, Reply, child
+from superlearner.otp._gateway import OnDown, SandboxAddress
+from superlearner.otp._kernel import Kernel
+from superlearner.otp._pid import Pid
+from superlearner.otp._process import Sender, current
+from superlearner.otp._server import ServerProcess
+from superlearner.otp.messages import find_error, normalize_reason, one_line
+from superlearner.sandbox.pickling.payload import dumps, is_library_file, loads
+from superlearner.testing.network.step_log import TICK, LogWriter, Position, read_log
+from superlearner.testing.network.variables import text_of, timer_text, variables_of
+
+#: A step lasts for this many iterations of the event loop: enough for a reply to pass through nested tasks.
+_TURNS = 12
+#: The most effects that are logged of one step, and the most characters of a printed line.
+_MAX_EFFECTS, _MAX_TEXT = 200, 2000
+
+
+@dataclass(frozen=True)
+class Command:
+    """A call of a method of `DeployedMember`, as opposed to a request for the member."""
+
+    method: str
+    arguments: tuple[Any, ...] = ()
+
+
+@dataclass(frozen=True)
+class _Envelope:
+    message: TracedMessage
+    sent_at: float
+    value: Any
+    #: The process that it is for, or the exception of a reply; and the caller of a call.
+    process: Any
+    caller: Pid | None
+
+
+@dataclass(frozen=True, repr=False)
+class FileDisk:
+    """Holds one value across restarts. A write is atomic: if the power fails, the previous value remains."""
+
+    _path: Path
+    _sync: bool
+
+    def save(self, value: Any) -> None:
+        """Replace the stored value."""
+        data, member = dumps(value, "the value for the disk"), _running_member()
+        if member is not None and member.status != "running":
+            return
+        temporary = self._path.with_suffix(".new")
+        with open(temporary, "wb", opener=partial(os.open, mode=0o600)) as file:
+            file.write(data)
+        self._flush(temporary)
+        temporary.replace(self._path)
+        self._flush(self._path.parent)
+        if member is not None:
+            member.log("write", text_of(value))
+
+    def load(self) -> Any:
+        """Return the stored value; None if nothing was saved yet."""
+        return loads(self._path.read_bytes(), "the value on the disk") if self._path.exists() else None
+
+    def _flush(self, *paths: Path) -> None:
+        for path in paths if self._sync else ():
+            descriptor = os.open(path, os.O_RDONLY)
+            try:
+                os.fsync(descriptor)
+            finally:
+                os.close(descriptor)
+
+    def __repr__(self) -> str:
+        return f"Disk({self.load()!r})"
+
+
+class MemberHost(GenServer):
+    """The process of a member's sandbox. It starts the member when told to, once in each OS process."""
+
+    trap_exit = True
+
+    def init(self, *arguments: Any) -> Any:
+        """Wait for the command to start."""
+        self._member = DeployedMember(*arguments)
+        return NoReply(None)
+
+    async def handle_call(self, request: Any, sender: Sender, state: None) -> Any:
+        """Run a command, or pass a call on to the member."""
+        if not isinstance(request, Command):
+            await self._member.request("call", request, sender)
+            return NoReply(None)
+        result = getattr(self._member, request.method)(*request.arguments)
+        if asyncio.isfuture(result):
+            result.add_done_callback(partial(_pass_on, sender))
+            return NoReply(None)
+        return Reply(await result if asyncio.iscoroutine(result) else result, None)
+
+    async def handle_cast(self, message: Any, state: None) -> Any:
+        """Pass a message of a peer, or a cast from outside, on to the member."""
+        member = self._member
+        await (member.receive(message) if isinstance(message, _Envelope) else member.request("cast", message))
+        return NoReply(None)
+
+    async def handle_info(self, message: Any, state: None) -> Any:
+        """Pass a message from outside on to the member."""
+        await self._member.request("send", message)
+        return NoReply(None)
+
+    def terminate(self, reason: Any, state: None) -> None:
+        """Stop the member, and delete its files if the sandbox is destroyed."""
+        self._member.stop()
+        if reason == "destroyed":
+            shutil.rmtree(self._member.folder, ignore_errors=True)
+            with suppress(OSError):  # other members still have theirs
+                self._member.folder.parent.rmdir()
+
+
+class DeployedMember:
+    """One start of a member or client. It is also its kernel's `Gateway`.
+
+    Parameters
+    ----------
+    name, arguments
+        Its name, and the result of `Network.start`, with ``...`` in place of the disk.
+    folder
+        The deployment's folder: relative to the node's state directory, or absolute in a simulation.
+    """
+
+    def __init__(self, name: str, arguments: tuple[Any, ...], folder: str, is_client: bool) -> None:
+        self._name, self._arguments, self._is_client = name, arguments, is_client
+        self._real = not Path(folder).is_absolute()
+        self.folder = (state_dir() if self._real else Path()) / folder / name
+        self.status: Literal["idle", "running", "ended"] = "idle"
+        self._outer = current.get().kernel
+        self._loop = self._outer.loop
+        self._token = uuid.uuid4().hex
+        #: Messages of peers that have started earlier; None after the first start.
+        self._early: deque[_Envelope] | None = None if self.folder.exists() else deque(maxlen=10_000)
+        self._calls: dict[str, asyncio.Future[Any]] = {}
+        self._numbers = itertools.count()
+        self._offset = -self._loop.time()
+        self._time = 0.0
+        #: Iterations of the event loop until the current step ends, and how many effects it has had.
+        self._turns = self._effects = 0
+        self._printed = ""
+
+    # -- Commands
+
+    def poll(self, now: float, positions: Mapping[str, Position]) -> tuple[str, str, dict[str, Any]]:
+        """Return the status, a token for `start`, and what is new in those logs that are on this machine."""
+        self._offset = max(self._offset, now - self._loop.time())
+        logs = {name: read_log(self.folder.parent / name, after) for name, after in positions.items()}
+        return self.status, self._token, logs
+
+    async def start(self, token: str, number: int, after: float, ids: Mapping[str, str]) -> Any:
+        """Run ``init``; return the exception that has prevented the start, if any."""
+        if token != self._token or self.status != "idle":
+            return None
+        disk = FileDisk(self.folder / "disk", self._real)
+        if number == 0:
+            self.folder.parent.mkdir(0o700, parents=True, exist_ok=True)
+            self.folder.mkdir(0o700, exist_ok=True)
+            disk._flush(*self.folder.parents[:3])  # noqa: SLF001
+        elif not self.folder.exists():
+            self.status = "ended"
+            return StartFailed(f"its disk is missing from node {self._outer.node}", self._name)
+        self.status, self._number, self._ids, self._log = "running", number, ids, LogWriter(self.folder)
+        self._kernel = kernel = Kernel(
+            self._loop,
+            node=self._outer.node,
+            sandbox=self._name,
+            epoch=number + 1,
+            first_serial=number * 10**6 + 1,
+            log=EventLog(),
+            on_event=self._on_event,
+            gateway=self,
+        )
+        kernel.aliases = {name: SandboxAddress(name, name) for name in ids}
+        spec = child(*(disk if argument is ... else argument for argument in self._arguments))
+        self._server = server = ServerProcess(kernel, spec, parent=kernel.outside, path=None)
+        kernel.add(server, self._name)
+        kernel.warned_classes.add(server.behaviour)  # nothing restores a state here, so `self` may hold data
+        kernel.watch(server.pid, self._on_exit)
+        self._observe()
+        self._begin_step("restart" if number else "start", after)
+        server.context.run(server._init)  # noqa: SLF001
+        await self._settle()
+        failed = find_error(server.reason) if server.dead else None
+        early, self._early = self._early, None
+        for envelope in early or ():
+            await self.receive(envelope)
+        return failed and StartFailed(one_line(failed), self._name)
+
+    def stop(self) -> None:
+        """End the member without running any of the user's code that could have an effect."""
+        self._end_step()
+        running, self.status = self.status == "running", "ended"
+        for process in list(self._kernel.processes.values()) if running else ():
+            process.die("noconnection")
+
+    def remove(self) -> None:
+        """Delete the files of all members on this machine, including those of a node that is down."""
+        shutil.rmtree(self.folder.parent, ignore_errors=True)
+
+    def find(self, target: Any) -> Pid | None:
+        """Answer a peer's `whereis`."""
+        process = self._kernel.addresses.get(target) if self.status == "running" else None
+        return process and process.pid
+
+    def await_exit(self, target: Any) -> asyncio.Future[Any]:
+        """Answer a peer's `watch`."""
+        exited = self._loop.create_future()
+        if self.find(target):
+            self._kernel.watch(target, lambda *pid_and_reason: exited.set_result(pid_and_reason))
+        else:
+            exited.set_result((None, "noproc" if self.status == "running" else "noconnection"))
+        return exited
+
+    # -- Incoming messages
+
+    async def request(self, verb: str, value: Any, sender: Sender | None = None) -> None:
+        """Take a message from outside the protocol."""
+        if self.status != "running":
+            if sender is not None:
+                sender.fail(NoProcess(self._name))
+            return
+        self._begin_step("request")
+        is_operation = self._is_client and sender is not None and isinstance(value, tuple) and value
+        self.log("request", operation(self._name, *value).call if is_operation else text_of(value))
+        if sender is None:
+            getattr(self._kernel, verb)(self._name, value)
+        else:
+            reply = self._kernel.post_call(self._name, value, sender.pid)
+            reply.add_done_callback(partial(self._return, sender))
+        await self._settle()
+
+    def _return(self, sender: Sender, reply: asyncio.Future[Any]) -> None:
+        if reply.exception() is None:
+            value, error = reply.result() if self._is_client else (reply.result(), None)
+            self.log("return", one_line(error) if error else text_of(value))
+        _pass_on(sender, reply)
+
+    async def receive(self, envelope: _Envelope) -> None:
+        """Take a peer's message."""
+        message = envelope.message
+        if self.status != "running":
+            if self._early is not None:
+                self._early.append(envelope)
+            return
+        self._begin_step("deliver", envelope.sent_at, message)
+        if message.kind == "reply":
+            caller = Sender(self._kernel.outside, self._calls.get(message.related))
+            caller.answer(envelope.value) if envelope.process is None else caller.fail(envelope.process)
+        elif envelope.caller is None:
+            getattr(self._kernel, message.kind)(envelope.process, envelope.value)
+        else:
+            try:
+                reply = self._kernel.post_call(envelope.process, envelope.value, envelope.caller)
+            except NoProcess as error:
+                reply = self._loop.create_future()
+                reply.set_exception(error)
+            reply.add_done_callback(partial(self._reply, message))
+        await self._settle()
+
+    def _reply(self, call: TracedMessage, reply: asyncio.Future[Any]) -> None:
+        error = reply.exception()
+        if error is not None and self._server.dead:
+            return
+        value = reply.result() if error is None else one_line(error)
+        try:
+            self._send("reply", SandboxAddress(call.source, error), value, related=call.id)
+        except SuperlearnerError as unsent:
+            self._server.die(unsent)
+
+    # -- The gateway
+
+    def post(self, verb: Literal["cast", "send"], to: SandboxAddress, message: Any) -> None:
+        """See `Gateway`."""
+        self._send(verb, to, message)
+
+    def call(
+        self, to: SandboxAddress, request: Any, caller: Pid, timeout: float | None, request_id: str | None
+    ) -> asyncio.Future[Any]:
+        """See `Gateway`."""
+        if request_id is not None:
+            raise Unsupported("A Network does not deduplicate calls; nothing was sent. Omit request_id=.")
+        id = self._send("call", to, request, caller)
+        reply = self._calls[id] = self._loop.create_future()
+        reply.add_done_callback(lambda _: self._calls.pop(id))
+        return reply
+
+    def watch(self, to: SandboxAddress, on_down: OnDown) -> Callable[[], None]:
+        """See `Gateway`."""
+        exited = self._ask("await_exit", to, (None, "noconnection"))
+        exited.add_done_callback(lambda _: exited.cancelled() or on_down(*exited.result()))
+        return exited.cancel  # type: ignore[return-value]
+
+    def whereis(self, to: SandboxAddress) -> asyncio.Future[Pid | None]:
+        """See `Gateway`."""
+        return self._ask("find", to, None)
+
+    def _ask(self, method: str, to: SandboxAddress, otherwise: Any) -> asyncio.Future[Any]:
+        async def ask() -> Any:
+            with suppress(SuperlearnerError, KeyError):
+                host = f"{self._ids[to.sandbox]}/{to.sandbox}"
+                return await self._outer.call(host, Command(method, (to.target,)), None, self._outer.outside)
+            return otherwise
+
+        return self._loop.create_task(ask())
+
+    def _send(
+        self, kind: Any, to: SandboxAddress, value: Any, caller: Pid | None = None, related: str = ""
+    ) -> str:
+        id = f"{self._name}.{self._number}.{next(self._numbers)}"
+        message = TracedMessage(id, self._name, to.sandbox, kind, text_of(value), related)
+        if to.sandbox not in self._ids:
+            self.log("error", f"There is no member {to.sandbox!r} for {message.text}.")
+        elif self.status == "running":
+            self.log("send", astuple(message))
+            envelope = _Envelope(message, self._time, value, to.target, caller)
+            self._outer.cast(f"{self._ids[to.sandbox]}/{to.sandbox}", envelope)
+        return id
+
+    # -- The log
+
+    def log(self, *fields: Any) -> None:
+        """Log an effect of the current step."""
+        if self.status == "running":
+            if not self._turns:
+                self._begin_step("wait")
+            self._turns, self._effects = _TURNS, self._effects + 1
+            if self._effects <= _MAX_EFFECTS or fields[0] in ("error", "return"):
+                self._log.write(*fields)
+            elif self._effects == _MAX_EFFECTS + 1:
+                self._log.write("print", "(further output of this step is cut)")
+
+    def _begin_step(self, kind: StepKind, after: float = 0.0, message: TracedMessage | None = None) -> None:
+        self._end_step()
+        self._time = max(self._loop.time() + self._offset, self._time + TICK, after + TICK)
+        self._log.write("step", self._number, kind, self._time, message and astuple(message), after)
+        self._turns, self._effects, self._step = _TURNS, 0, object()
+        self._loop.call_soon(self._count_turn, self._step, context=Context())
+
+    def _count_turn(self, step: object) -> None:
+        if step is self._step and self._turns > 1:
+            self._turns -= 1
+            self._loop.call_soon(self._count_turn, step)
+        elif step is self._step:
+            self._end_step()
+
+    def _end_step(self) -> None:
+        if self._turns:
+            self._print("\n" if self._printed else "")
+            self._log.write("variables", None if self._server.dead else variables_of(self._server))
+            self._turns = 0
+
+    async def _settle(self) -> None:
+        """Let the member finish its step before it gets the next message; a busy one does not hold that up."""
+        for _ in range(3 * _TURNS):
+            if self._turns:
+                await asyncio.sleep(0)
+
+    def _print(self, text: str) -> None:
+        *lines, rest = (self._printed + text).split("\n")
+        self._printed = rest[:_MAX_TEXT]
+        for line in lines:
+            self.log("print", line[:_MAX_TEXT])
+
+    def _log_error(self, error: BaseException, *, fatal: bool) -> None:
+        codes = [(frame.f_code, line) for frame, line in traceback.walk_tb(error.__traceback__)]
+        stack = [(code.co_qualname, line) for code, line in codes if not is_library_file(code.co_filename)]
+        self.log("error", stack[-5:], one_line(error), fatal)
+
+    def _on_exit(self, _pid: Pid | None, reason: Any) -> None:
+        if not is_normal(normalize_reason(reason)):
+            self._log_error(
+                find_error(reason) or RuntimeError(f"it exited with {one_line(reason)}"), fatal=True
+            )
+        self._loop.call_soon(self.stop)  # after the reply of `Stop` has been sent
+
+    def _on_event(self, event: Any) -> None:
+        if event.kind == "process_exited" and event.pid != self._server.pid and "traceback" in event.detail:
+            self.log("error", event.detail["traceback"])
+
+    def _observe(self) -> None:
+        """Log the member's timers, failed tasks and output. The loop and the streams belong to this sandbox alone."""
+        loop: Any = self._loop
+        call_at, create_task = loop.call_at, loop.create_task
+
+        def set_timer(when: float, callback: Any, *args: Any, context: Context | None = None) -> Any:
+            if _running_member(context) is self:
+                return call_at(when, self._fire, callback, args, context=context)
+            return call_at(when, callback, *args, context=context)
+
+        def start_task(coro: Any, **options: Any) -> Any:
+            task = create_task(coro, **options)
+            if _running_member(options.get("context")) is self:
+                task.add_done_callback(self._on_task_done)
+            return task
+
+        def write(original: Callable[[str], int], text: str) -> int:
+            if _running_member() is self:
+                self._print(text)
+            return original(text)
+
+        loop.call_at, loop.create_task = set_timer, start_task
+        for stream in (sys.stdout, sys.stderr):
+            stream.write = partial(write, stream.write)  # type: ignore[method-assign]
+            if not self._real:  # both streams are the same
+                break
+
+    def _fire(self, callback: Any, args: tuple[Any, ...]) -> None:
+        if self.status == "running":
+            self._begin_step("timer")
+            self.log("timer", timer_text(callback, args))
+            callback(*args)
+
+    def _on_task_done(self, task: asyncio.Task[Any]) -> None:
+        error = None if task.cancelled() else task.exception()
+        if error is not None and not isinstance(error, SuperlearnerError | TimeoutError):
+            self._log_error(error, fatal=False)
+
+
+def operation(client: str, method: str, *arguments: Any) -> Operation:
+    """Return a client's request as an operation whose outcome is still unknown."""
+    argument = arguments if len(arguments) > 1 else next(iter(arguments), None)
+    return Operation(client, method, argument, outcome="unknown")
+
+
+def _running_member(context: Context | None = None) -> DeployedMember | None:
+    process = current.get(None) if context is None else context.get(current)
+    gateway = None if process is None else process.kernel.gateway
+    return gateway if isinstance(gateway, DeployedMember) else None
+
+
+def _pass_on(sender: Sender, reply: asyncio.Future[Any]) -> None:
+    error = reply.exception()
+    sender.answer(reply.result()) if error is None else sender.fail(error)

@@ -1,0 +1,208 @@
+"""The recording of a deployment: each member logs its steps on its node, and the client merges the logs into a trace.
+
+A line is written before its effect can be seen, so the log survives a SIGKILL. Times come from a hybrid logical clock:
+they are seconds since the start, and a delivery is always later than its send.
+"""
+
+from __future__ import annotations
+
+import json
+import traceback
+from collections import deque
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from dataclasses import replace
+from pathlib import Path
+from types import FunctionType
+from typing import Any
+
+from superlearner.core.checking.protocol_trace import (
+    Effect,
+    Frame,
+    ProtocolTrace,
+    TracedMessage,
+    TracedOperation,
+)
+from superlearner.sandbox.pickling.payload import is_library_file
+
+#: The most steps of a trace; earlier ones are dropped.
+MAX_STEPS = 5000
+#: Seconds between two steps that a clock cannot tell apart.
+TICK = 1e-6
+#: A log is a series of files of this many bytes, of which the last two are kept.
+_FILE_SIZE = 2**20
+#: The number of a file, and an offset in it.
+Position = tuple[int, int]
+
+
+def _files(folder: Path) -> list[int]:
+    return sorted(int(path.stem) for path in folder.glob("*.log"))
+
+
+class LogWriter:
+    """Appends lines to the log in a member's folder."""
+
+    def __init__(self, folder: Path) -> None:
+        self._folder, self._number, self._size = folder, max(_files(folder), default=0), _FILE_SIZE
+
+    def write(self, *fields: Any) -> None:
+        """Append a line. A failure is ignored, since it must not affect the member."""
+        line = f"{json.dumps(fields)}\n".encode()
+        with suppress(OSError):
+            if self._size >= _FILE_SIZE and fields[0] == "step":
+                self._number, self._size = self._number + 1, 0
+                (self._folder / f"{self._number - 2}.log").unlink(missing_ok=True)
+            with (self._folder / f"{self._number}.log").open("ab") as file:
+                self._size += file.write(line)
+
+
+def read_log(folder: Path, after: Position) -> list[tuple[Position, bytes]]:
+    """Return the complete lines after a position, in one piece for each file."""
+    pieces = []
+    for number in _files(folder):
+        if number >= after[0]:
+            offset = after[1] if number == after[0] else 0
+            with suppress(OSError), (folder / f"{number}.log").open("rb") as file:
+                file.seek(offset)
+                data = file.read()
+                pieces.append(((number, offset), data[: data.rfind(b"\n") + 1]))
+    return pieces
+
+
+class MemberLog:
+    """The client's copy of the latest steps of one member."""
+
+    def __init__(self, name: str, cls: type) -> None:
+        self.name, self._cls = name, cls
+        self.position: Position = (0, 0)
+        #: Each frame, with the message that it delivers and the time at which that was sent.
+        self.frames: deque[tuple[Frame, TracedMessage | None, float]] = deque(maxlen=MAX_STEPS)
+        #: For each start: the time of its last step, and when it was found dead.
+        self.last_steps: list[float] = []
+        self.killed: dict[int, float] = {}
+        #: Whether steps were deleted before they could be read.
+        self.has_gap = False
+        #: The member's first exception, with its lines of the user's code.
+        self.crash = ""
+
+    def add(self, position: Position, data: bytes) -> None:
+        """Take a piece from `read_log`, unless it is known already."""
+        if position[0] < self.position[0]:
+            return
+        self.has_gap |= position[0] > self.position[0] + 1
+        known = self.position[1] - position[1] if position[0] == self.position[0] else 0
+        self.position = max(self.position, (position[0], position[1] + len(data)))
+        for line in data[known:].splitlines():
+            with suppress(ValueError):  # a full disk has cut the line
+                self._parse(json.loads(line))
+
+    def _parse(self, line: list[Any]) -> None:
+        if line[0] == "step":
+            _, start, kind, at, fields, sent_at = line
+            message = TracedMessage(*fields) if fields else None
+            self.frames.append((Frame(kind, at, self.name, message.id if message else ""), message, sent_at))
+            self.last_steps += [at] * (start + 1 - len(self.last_steps))
+            self.last_steps[start] = at
+            return
+        frame = self.frames[-1][0]
+        match line:
+            case "variables", variables:
+                frame.variables[self.name] = variables
+            case "send", fields:
+                frame.sent.append(TracedMessage(*fields))
+                frame.effects.append(Effect(self.name, "send", fields[0]))
+            case "error", stack, summary, fatal:
+                lines = traceback.format_list([_locate(*entry, self._cls) for entry in stack])
+                frame.effects.append(Effect(self.name, "error", "".join([*lines, summary])))
+                self.crash = self.crash or (frame.effects[-1].text if fatal else "")
+            case kind, text:
+                frame.effects.append(Effect(self.name, kind, text))
+
+
+def _locate(function: str, line: int, cls: type) -> traceback.FrameSummary:
+    """Find the file of a function that a class uses; code that is pickled by value does not know it."""
+    found: list[Any] = [cls]
+    for one in found:
+        parts: Iterable[Any] = ()
+        if isinstance(one, type):
+            parts = [*vars(one).values(), *one.__bases__]
+        elif isinstance(one, FunctionType) and not is_library_file((code := one.__code__).co_filename):
+            if f"{function}.".startswith(f"{code.co_qualname}.") and code.co_firstlineno <= line:
+                return traceback.FrameSummary(code.co_filename, line, function.rpartition(".")[2])
+            parts = one.__globals__.values()
+        for part in parts:
+            if issubclass(type(part), type | FunctionType) and part not in found:
+                found.append(part)
+    return traceback.FrameSummary("<unknown>", line, function)
+
+
+def merge(logs: Mapping[str, MemberLog], faults: Iterable[Frame], trace: ProtocolTrace) -> None:
+    """Fill an empty trace with the members' steps and the faults, in causal order."""
+    frames = [replace(frame, lost=[]) for frame in faults]
+    sent = {one.id for log in logs.values() for frame, _, _ in log.frames for one in frame.sent}
+    for name, log in logs.items():
+        for frame, message, sent_at in log.frames:
+            frames.append(replace(frame, lost=[], effects=list(frame.effects), sent=list(frame.sent)))
+            if message is not None and message.id not in sent:  # the sender's log is out of reach
+                sent.add(message.id)
+                frames.append(Frame("wait", sent_at, sent=[message]))
+        for start, at in log.killed.items():
+            if start < len(log.last_steps):
+                frames.append(
+                    Frame("kill", max(at, log.last_steps[start] + TICK), name, variables={name: None})
+                )
+    frames.sort(key=lambda frame: (frame.kind != "start", frame.at))
+    delivered = {frame.message for frame in frames}
+    starts = sum(frame.kind == "start" for frame in frames)
+    first = max(starts, len(frames) - MAX_STEPS)
+    trace.frames = [_summary(frames[:first], {frame.message for frame in frames[first:]}, cut=first > starts)]
+    if first > starts:
+        links = [frame for frame in frames[:first] if frame.kind in ("partition", "heal")]
+        trace.frames += [frame for frame in links[-1:] if frame.groups]
+        trace.note += f" The recording is cut: it shows the last {MAX_STEPS:,} steps."
+    if any(log.has_gap for log in logs.values()):
+        trace.note += " Some steps are missing, because they could not be read in time."
+    trace.frames += frames[first:]
+    _mark_losses(trace.frames, delivered)
+    trace.operations = _operations(trace)
+
+
+def _summary(frames: list[Frame], needed: set[str], *, cut: bool) -> Frame:
+    """Return the frame before the first step, which stands for the given frames."""
+    summary = Frame("start", frames[-1].at if cut else 0.0)
+    for frame in frames:
+        summary.variables |= frame.variables
+        summary.sent += [message for message in frame.sent if not cut or message.id in needed]
+        summary.effects += [] if cut else frame.effects
+    return summary
+
+
+def _mark_losses(frames: list[Frame], delivered: set[str]) -> None:
+    """Mark each message that never arrives as lost, in the first frame in which its target is down."""
+    waiting: dict[str, list[str]] = {}
+    down: dict[str, bool] = {}
+    for frame in frames:
+        down |= {name: variables is None for name, variables in frame.variables.items()}
+        for message in frame.sent:
+            if message.id not in delivered:
+                waiting.setdefault(message.target, []).append(message.id)
+        for name in filter(down.get, list(waiting)):
+            frame.lost += waiting.pop(name)
+
+
+def _operations(trace: ProtocolTrace) -> list[TracedOperation]:
+    operations: list[TracedOperation] = []
+    pending: dict[str, deque[int]] = {client: deque() for client in trace.clients}
+    for index, frame in enumerate(trace.frames):
+        if (queue := pending.get(frame.member)) is None:
+            continue
+        if frame.kind == "restart":
+            queue.clear()
+        for effect in frame.effects:
+            if effect.kind == "request":
+                queue.append(len(operations))
+                operations.append(TracedOperation(frame.member, effect.text, index))
+            elif effect.kind == "return" and queue:
+                number = queue.popleft()
+                operations[number] = replace(operations[number], ended=index, result=effect.text)
+    return operations
