@@ -825,6 +825,10 @@ class DrainFailed(SuperlearnerError):
 
 def unsaved_advice(reason: Any) -> str:
     """Return what to do about a state that cannot be saved for this reason."""
+    if "does not await" in str(reason):
+        return "Define that method without async, and move what needs the event loop to __actor_start__."
+    if "a Dask future" in str(reason):
+        return "Store the computed result, or publish the collection with client.publish_dataset() and store its name."
     if "(loading " in str(reason):
         return (
             "That value can be pickled but not unpickled: store plain data instead, such as an exception's message, "

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from typing import Any
 
 from superlearner.otp.genserver import GenServer
@@ -16,6 +16,17 @@ class ClassHost(GenServer):
 
     async def load(self, unpickle: Callable[[], Any], state: Any) -> Any:
         """Unpickle the saved state, and return what `restore` would."""
+        raise NotImplementedError
+
+    def activate(self, expected: Collection[str], on_stop_hook: Callable[[bool], None]) -> None:
+        """Start the object, as this instance owns the sandbox; report which `expected` background work it then lacks.
+
+        `on_stop_hook` is told whether a stop hook has yet to run.
+        """
+        raise NotImplementedError
+
+    def skip_queued_calls(self) -> None:
+        """Handle a pending stop next."""
         raise NotImplementedError
 
     def dump(self, pickle: Callable[[], Any]) -> Any:
@@ -34,6 +45,6 @@ class ClassHost(GenServer):
         """Withdraw a queued call; return False if it has started, or is unknown."""
         raise NotImplementedError
 
-    def background_work(self, state: Any) -> list[str]:
+    def background_work(self) -> list[str]:
         """Describe what the object has set up outside its state, which no checkpoint restores."""
         raise NotImplementedError

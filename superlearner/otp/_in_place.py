@@ -18,6 +18,10 @@ class InPlaceChanges:
         self._loop = loop
         #: How many handlers exclude a checkpoint, and how many allow one at their ``await``s.
         self.atomic = self.interruptible = 0
+        #: How many handled messages are known not to have changed a state.
+        self.read_only = 0
+        #: Called before each change that excludes a checkpoint.
+        self.on_begin: Callable[[], None] | None = None
         self._waiting: dict[Hashable, Callable[[], None]] = {}
 
     def __bool__(self) -> bool:
@@ -41,6 +45,8 @@ class InPlaceChanges:
         """Mark a state as changing; unless the change is `atomic`, it may still be saved."""
         if atomic:
             self.atomic += 1
+            if self.on_begin is not None:
+                self.on_begin()
         else:
             self.interruptible += 1
 

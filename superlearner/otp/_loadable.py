@@ -24,6 +24,14 @@ from weakref import WeakKeyDictionary
 Reducer = Callable[[Any], Any]
 _REDUCE: Reducer = methodcaller("__reduce_ex__", 5)
 _NEW = copyreg.__newobj__  # type: ignore[attr-defined]
+_HOOKS = (
+    "__getstate__",
+    "__setstate__",
+    "__reduce__",
+    "__reduce_ex__",
+    "__getnewargs__",
+    "__getnewargs_ex__",
+)
 #: By class: the combinations of state and argument types that have passed the checks.
 _passed: WeakKeyDictionary[type, set[tuple[str, ...]]] = WeakKeyDictionary()
 
@@ -56,6 +64,10 @@ class CheckedReducers(dict[type, Reducer]):
             raise KeyError(cls)  # a class with a metaclass, which is pickled by name
         if cls.__name__ == "memmap" and cls.__module__.startswith("numpy"):
             return _reduce_memmap
+        if cls not in _passed:
+            if (cls.__module__, cls.__name__) == ("distributed.client", "Future"):
+                raise Unloadable("a Dask future would be restored without its data")
+            check_hooks(cls)
         return self._check
 
     def _check(self, obj: Any) -> Any:
@@ -88,6 +100,14 @@ class CheckedReducers(dict[type, Reducer]):
         except RecursionError:  # too deep to check
             return
         pickle.loads(file.getvalue())
+
+
+def check_hooks(cls: type) -> None:
+    """Raise `Unloadable` if pickle would call a method of `cls` without running its body."""
+    for name in _HOOKS:
+        hook = getattr(cls, name, None)
+        if inspect.iscoroutinefunction(hook) or inspect.isasyncgenfunction(hook):
+            raise Unloadable(f"pickle does not await {cls.__name__}.{name}")
 
 
 def _describe(error: Exception) -> str:

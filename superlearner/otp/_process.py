@@ -437,6 +437,13 @@ def died(reason: Any, process: Process, target: Any = None) -> ProcessDied:
     return error
 
 
+def refuse_simulated_connection() -> None:
+    """Raise `Unsupported` in a sandbox of a simulated cluster, which must not reach a real one."""
+    loop = getattr(current.get(None), "loop", None)
+    if (unsupported := getattr(loop, "unsupported", None)) is not None:
+        raise unsupported("connect() inside a sandbox", "Create the actors outside it and pass their proxies")
+
+
 def this_process(verb: str) -> Process:
     """Return the process whose code is running; raise `NotInProcess` for `verb` if there is none."""
     process = current.get(None)

@@ -17,6 +17,7 @@ from superlearner.cluster.wire.names import node_names
 #: Modules that leave a cluster as good as they found it, and so have one together: to start one takes seconds.
 SHARING = {
     "test_actors.py",
+    "test_actor_contract.py",
     "test_actor_futures.py",
     "test_bad_input.py",
     "test_between_sandboxes.py",

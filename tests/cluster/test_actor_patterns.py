@@ -127,8 +127,8 @@ def test_max_concurrency_limits_the_running_calls(cluster, limit, seconds):
 
 def test_plain_methods_run_one_at_a_time_beside_async_ones(cluster):
     signal, began = cluster.actor(Signal, max_concurrency=10), cluster.time()
-    first, second = signal.block(1), signal.block(1)
-    signal.set().result()
+    first, beside, second = signal.block(1), signal.set(), signal.block(1)
+    beside.result()
     assert not first.done()
     second.result()
     assert cluster.time() - began == pytest.approx(2, abs=0.2)

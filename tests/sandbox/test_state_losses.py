@@ -405,7 +405,7 @@ def test_class_attributes_and_globals_that_a_reload_resets_are_named(cluster, st
 def test_timers_are_found_on_a_real_event_loop():
     async def find():
         with_timer(Holder())
-        return list(background_work.timers(Holder))
+        return list(background_work.on_loop(Holder).values())
 
     assert asyncio.run(find()) == ["timer ring"]
 

@@ -180,6 +180,10 @@ CASES = {
         Event("state_at_risk", sandbox="shop", reason="its checkpoint is overdue"),
         "The state of shop is at risk (its checkpoint is overdue).",
     ),
+    "checkpoint_delayed": (
+        Event("checkpoint_delayed", sandbox="shop", reason="a method is still running"),
+        "The checkpoint of shop is delayed (a method is still running).",
+    ),
     "state_safe": (Event("state_safe", sandbox="shop"), "The state of shop is being saved again."),
     "sandbox_reset": (Event("sandbox_reset", sandbox="shop"), "shop was reset: its stored state is discarded."),
     "state_on_self": (

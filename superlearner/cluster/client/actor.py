@@ -24,7 +24,6 @@ from weakref import WeakKeyDictionary
 
 from superlearner.cluster.client.actor_future import ActorFuture
 from superlearner.cluster.client.dask_arguments import (
-    PICKLED_FUTURE,
     HeldCalls,
     find_futures,
     results_of,
@@ -33,6 +32,7 @@ from superlearner.cluster.client.dask_arguments import (
 from superlearner.errors import CallsItself, MessageTooLarge, SuperlearnerError
 from superlearner.otp._process import current
 from superlearner.sandbox.host.actor import PROCESS, ActorClass, ActorServer, Invoke, MethodResult, Read
+from superlearner.sandbox.host.dask_client import PICKLED_FUTURE
 from superlearner.sandbox.host.held_actors import held_actors
 from superlearner.sandbox.pickling import payload
 from superlearner.sandbox.pickling.parcel import Payload
@@ -41,6 +41,17 @@ from superlearner.sandbox.pickling.parcel import Payload
 BUSY_TIMEOUT = 1.0
 #: The source of `Invoke.ticket` for the calls on each event loop.
 _tickets: WeakKeyDictionary[asyncio.AbstractEventLoop, Iterator[int]] = WeakKeyDictionary()
+#: How many forks lie between the first process and this one.
+_forks = 0
+
+
+def _count_fork() -> None:
+    global _forks  # noqa: PLW0603 - cheaper for each call than asking for the pid
+    _forks += 1
+
+
+if hasattr(os, "register_at_fork"):  # not in a browser
+    os.register_at_fork(after_in_child=_count_fork)
 
 
 class ActorCalls(Protocol):
@@ -178,7 +189,7 @@ class Actor:
         vars(self)["_cluster_id"] = cluster_id
         vars(self).update(_sandbox=sandbox, _described=described, _address=address, _calls=calls)
         vars(self).update(_reference=held_actors.reference(sandbox), _held=HeldCalls())
-        vars(self)["_request_ids"] = _RequestIds()
+        vars(self).update(_request_ids=_RequestIds(), _forks=_forks, _is_copy=calls is None)
 
     @_UnlessHidden
     def result(self, timeout: Any = None) -> Actor:
@@ -228,7 +239,7 @@ class Actor:
         if (server := self._own_server(way)) is not None and server.would_deadlock(""):
             raise _deadlock(self._sandbox, f"self.{name}")
         read = _Attribute(way, self, name)
-        self._start(read, Read(name))
+        self._start(read, Read(name, _next_ticket(way.loop)))
         return read if asyncio._get_running_loop() is way.loop else read.result()  # noqa: SLF001
 
     # -- Implementation ------------------------------------------------------------------------------
@@ -248,7 +259,13 @@ class Actor:
             future = ActorFuture(way, self) if server is None else _OwnCall(way, self, server, name)
             future._ticket = ticket = _next_ticket(way.loop)  # noqa: SLF001 - its own future
             request = Invoke(name, body, ticket)
-            self._start(future, request, find_futures((args, kwargs)) if PICKLED_FUTURE in body else ())
+            if PICKLED_FUTURE in body:
+                # Persisted collections stay on the cluster while the caller refers to them.
+                kept = [args, kwargs]
+                future.add_done_callback(lambda _: kept.clear())
+                self._start(future, request, find_futures((args, kwargs)))
+            else:
+                self._start(future, request)
             return future
 
         doc, signature = self._described.methods.get(name, (None, None))
@@ -271,8 +288,7 @@ class Actor:
         try:
             if futures or self._held.unsent:
                 prepare = partial(_without_futures, request, futures, way)
-                future._held = True  # noqa: SLF001
-                work = self._held.send(prepare, partial(self._send_held, future))
+                work = self._held.send(prepare, lambda ready: way.call_actor(self._sandbox, ready, id))
             elif type(request) is Invoke and way.submit_call(future, self._sandbox, request, id):
                 return
             else:
@@ -281,12 +297,6 @@ class Actor:
         except BaseException:
             future._withdraw()  # noqa: SLF001
             raise
-
-    def _send_held(self, future: ActorFuture[Any], request: Invoke | Read) -> Awaitable[MethodResult]:
-        if future.cancelled():  # its task has not been cancelled yet
-            raise asyncio.CancelledError
-        future._held = False  # noqa: SLF001 - its own future
-        return future._way.call_actor(self._sandbox, request, future._request_id)  # noqa: SLF001
 
     async def _why_waiting(self) -> str:
         if self._held.unsent:
@@ -304,6 +314,9 @@ class Actor:
         return server
 
     def _way(self) -> ActorCalls:
+        if self._forks != _forks:  # the connection and the request ids belong to the parent
+            vars(self).update(_calls=None, _held=HeldCalls(), _request_ids=_RequestIds())
+            vars(self).update(_forks=_forks, _is_copy=True)
         # A thread that an actor has started does not inherit its context.
         process, cluster = current.get(ActorServer.hosted if self._calls is None else None), self._cluster_id
         if (
@@ -312,7 +325,7 @@ class Actor:
             and cluster in {None, held_actors.cluster_id}
         ):
             return FromSandbox(process)
-        if self._calls is None:
+        if self._calls is None or (self._is_copy and self._calls.closed):
             from superlearner.cluster.client.current_session import (
                 session_to,  # loads Dask, which no sandbox needs
             )

@@ -16,6 +16,7 @@ from datetime import timedelta
 from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
 from superlearner._util.durations import in_seconds
+from superlearner.cluster.client.send_order import queued_tasks
 from superlearner.errors import ClusterClosed, NotSerializable, SuperlearnerError
 from superlearner.sandbox.host.actor import PROCESS, MethodResult
 from superlearner.sandbox.pickling import payload
@@ -35,9 +36,6 @@ class ActorFuture(Future[T]):
     It works with `concurrent.futures.wait` and `concurrent.futures.as_completed`; Dask's functions do not wait for it.
     Callbacks run on the event loop of the connection, so they must not block.
     """
-
-    #: Whether the call is unsent, as it or an earlier call waits for a Dask future.
-    _held = False
 
     def __init__(self, way: ActorCalls, proxy: Actor) -> None:
         super().__init__()
@@ -139,7 +137,10 @@ class ActorFuture(Future[T]):
             del self
 
     async def _cancel(self) -> None:
-        if self._held or await self._command("cancel_call", (PROCESS, self._ticket)):
+        if (task := self._task) in queued_tasks and task is not None:
+            task.cancel()  # before it can send the call
+            self._withdraw()
+        elif await self._command("cancel_call", (PROCESS, self._ticket)):
             self._withdraw()
 
     async def _command(self, verb: str, argument: Any) -> Any:

@@ -10,12 +10,12 @@ import sys
 from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from superlearner.cluster.client.send_order import queued_in_client
+
 if TYPE_CHECKING:
     from distributed import Future
 
 T = TypeVar("T")
-#: Occurs in every pickle that contains a future; a search for it is faster than `find_futures`.
-PICKLED_FUTURE = b"distributed.client"
 _CONTAINERS = (dict, list, set, tuple)
 
 
@@ -91,8 +91,9 @@ class HeldCalls:
 
         async def in_turn() -> T:
             try:
-                async with self._turn:
-                    request = await prepare()
+                with queued_in_client():
+                    async with self._turn:
+                        request = await prepare()
             finally:
                 self.unsent.pop()
             return await send(request)

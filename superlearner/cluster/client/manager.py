@@ -49,7 +49,7 @@ from superlearner.core.timeouts import seconds
 from superlearner.errors import InvalidSpec, NotDurable, SandboxExists, SuperlearnerError, unsaved_advice
 from superlearner.otp import as_application
 from superlearner.otp.application import to_send
-from superlearner.sandbox.host.actor import ActorClass, Describe, actor_application, described_by
+from superlearner.sandbox.host.actor import ActorClass, Describe, described_by
 from superlearner.sandbox.host.held_actors import held_actors
 from superlearner.sandbox.pickling import payload
 
@@ -360,7 +360,9 @@ class Manager(HasMode[Mode]):
         InvalidSpec, SandboxExists, UnknownNode, NoPlacement, StartFailed
             Nothing was created.
         """
-        return self._session.run(self._create_sandbox(id, app, options))
+        validate_id(id, "sandbox id")
+        application = validation.serialized_application(to_send(app))
+        return self._session.run(self._create_sandbox(id, application, options))
 
     @awaitable_if_async
     def destroy_sandbox(self, id: str) -> None:
@@ -452,7 +454,10 @@ class Manager(HasMode[Mode]):
         """
         if isinstance(what, str) and not args and not keywords:
             return self._session.run(self._find_actor(what))
-        return self._session.run(self._make_actor(NewActor.of(what, args, keywords)))
+        new = NewActor.of(what, args, keywords)
+        return self._session.run_prepared(
+            new.resolved(self._session.transport.ask), lambda new: self._make_actor(new, new.application())
+        )
 
     # -- Groups ------------------------------------------------------------------------------------------
 
@@ -556,23 +561,20 @@ class Manager(HasMode[Mode]):
 
     # -- Implementation ---------------------------------------------------------------------------------
 
-    async def _create_sandbox(self, id: str, app: Any, options: dict[str, Any]) -> Sandbox[Mode]:
-        validate_id(id, "sandbox id")
-        application = validation.serialized_application(to_send(app))
+    async def _create_sandbox(self, id: str, application: bytes, options: dict[str, Any]) -> Sandbox[Mode]:
         spec = _spec(id, application, options)
         await self._session.state_warnings.check_state_dir(spec)
         self._session.state_warnings.watch(id)
         await self._session.transport.ask("create", spec=spec)
         return Sandbox(self._session, id)
 
-    async def _make_actor(self, new: NewActor) -> Actor:
-        new = await new.resolved(self._session.transport.ask)
+    async def _make_actor(self, new: NewActor, application: bytes) -> Actor:
         if new.named:
-            return await self._start_actor(new, {})
+            return await self._start_actor(new, application, {})
         owner = self._session.actors
         reference = held_actors.reference(new.id)  # stands in for the proxy while __init__ runs
         try:
-            actor = await self._start_actor(new, await owner.register(new.id))
+            actor = await self._start_actor(new, application, await owner.register(new.id))
         except BaseException:
             owner.release(new.id, "its creation failed")
             raise
@@ -581,21 +583,9 @@ class Manager(HasMode[Mode]):
         owner.release_with(actor, new.id)
         return actor
 
-    async def _start_actor(self, new: NewActor, labels: Mapping[str, str]) -> Actor:
-        start_timeout = new.options.get("start_timeout", new_actor.OPTIONS["start_timeout"])
-        application = actor_application(
-            new.cls,
-            new.args,
-            new.kwargs,
-            durable=new.durable,
-            start_timeout=start_timeout,
-            max_concurrency=new.max_concurrency,
-        )
-        options = {
-            **new.options,
-            "start_timeout": start_timeout,
-            "labels": {**new.options.get("labels", {}), **labels},
-        }
+    async def _start_actor(self, new: NewActor, application: bytes, labels: Mapping[str, str]) -> Actor:
+        labels = {**new.options.get("labels", {}), **labels}
+        options = {**new.options, "start_timeout": new.start_timeout, "labels": labels}
         try:
             await self._create_sandbox(new.id, application, options)
         except SandboxExists as error:

@@ -7,13 +7,16 @@ import functools
 import inspect
 import re
 import uuid
+import warnings
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
 from typing import Any
+from weakref import WeakSet
 
 from superlearner._util.immutable import immutable
 from superlearner._util.signatures import options_of
 from superlearner.cluster.client.dask_arguments import find_futures, results_of, with_results
+from superlearner.cluster.client.validation import serialized_application
 from superlearner.cluster.wire.addresses import location
 from superlearner.core.childspec import nearest
 from superlearner.core.info import NodeInfo
@@ -21,6 +24,7 @@ from superlearner.core.spec import Checkpoint, Resources, SandboxSpec, validate_
 from superlearner.errors import InvalidSpec, no_such_node
 from superlearner.otp.messages import safe_repr
 from superlearner.otp.supervisor import is_behaviour
+from superlearner.sandbox.host.actor import ActorClass, actor_application
 
 #: Options that released programs may pass to their class, which therefore gets them if it accepts them.
 _YIELDING = {
@@ -51,6 +55,8 @@ _FOREIGN = {
     "max_task_retries": "Use durable=True: interrupted calls are then retried, and take effect once.",
     "concurrency_groups": "Use max_concurrency=, and an asyncio.Semaphore for each group.",
 }
+#: The classes that `_warn_if_mixed` has warned about.
+_warned: WeakSet[type] = WeakSet()
 
 
 @immutable
@@ -133,6 +139,23 @@ class NewActor:
             others,
         )
 
+    @property
+    def start_timeout(self) -> Any:
+        """Seconds that ``__init__`` may take."""
+        return self.options.get("start_timeout", OPTIONS["start_timeout"])
+
+    def application(self) -> bytes:
+        """Return the serialised application of its sandbox."""
+        application = actor_application(
+            self.cls,
+            self.args,
+            self.kwargs,
+            durable=self.durable,
+            start_timeout=self.start_timeout,
+            max_concurrency=self.max_concurrency,
+        )
+        return serialized_application(application)
+
     async def resolved(self, ask: Callable[[str], Awaitable[Any]]) -> NewActor:
         """Return the actor with results in place of Dask futures, and node names in place of Dask workers.
 
@@ -198,6 +221,26 @@ def _check_concurrency(cls: Any, limit: Any, checkpoint: Any) -> None:
                 f"max_concurrency={limit} has no effect, as {cls.__name__} has no async methods and plain ones "
                 "share one thread; nothing was created. Define an async method that awaits asyncio.to_thread(...)."
             )
+        _warn_if_mixed(cls)
+
+
+def _warn_if_mixed(cls: type) -> None:
+    """Warn, once for each class, if some of its public methods are plain and so run beside the async ones."""
+    plain = [
+        name
+        for name in ActorClass.of(cls).methods
+        if inspect.isfunction(method := inspect.getattr_static(cls, name, None))
+        and not any(map(inspect.iscoroutinefunction, (method, inspect.unwrap(method))))
+    ]
+    if plain and cls not in _warned:
+        _warned.add(cls)
+        warnings.warn(
+            f"With max_concurrency, the methods of {cls.__name__} run in two threads: plain ones, such as "
+            f"{plain[0]}(), run in parallel with the async ones. Make them all async, or protect the data "
+            "that they share.",
+            RuntimeWarning,
+            stacklevel=5,
+        )
 
 
 def _sort_keywords(

@@ -309,7 +309,7 @@ class Sandbox(HasMode[Mode]):
         Processes missing from the new version are stopped, with an alert if they had a state; `roll_back` restarts them
         with their states.
         """
-        return self._session.run(self._reload(new_app))
+        return self._session.run_prepared(self._new_version(new_app), self._reload)
 
     @awaitable_if_async
     def start_child(self, supervisor: Any, spec: Any) -> Pid | None:
@@ -491,10 +491,10 @@ class Sandbox(HasMode[Mode]):
         _notify_observers(ended(completed=unix_time(), value=value))
         return value
 
-    async def _post(self, verb: str, target: Any, message: Any) -> None:
+    def _post(self, verb: str, target: Any, message: Any) -> Coroutine[Any, Any, None]:
         body = validation.serialized_message(message, "the message")
         work = self._session.transport.post(verb, self.id, target, body)
-        await (self._reported(work, verb, target, message) if call_reports.listeners else work)
+        return self._reported(work, verb, target, message) if call_reports.listeners else work
 
     def _reported(
         self, work: Coroutine[Any, Any, Any], verb: str, target: Any, message: Any, id: str | None = None
@@ -505,15 +505,12 @@ class Sandbox(HasMode[Mode]):
     def _command(self, verb: str, *args: Any, timeout: float = INSPECT_TIMEOUT, **kwargs: Any) -> Any:
         return self._session.run(self._request("command", verb, (args, kwargs), timeout))
 
-    async def _reload(self, new_app: Any, timeout: float = 60.0) -> Any:
-        app = await self._new_version(new_app)
-        status, answer = await self._session.transport.ask(
-            "reload",
-            sandbox=self.id,
-            body=validation.serialized_application(((app,), {})),
-            application=validation.serialized_application(app),
-            timeout=timeout,
-        )
+    def _reload(self, app: Any, timeout: float = 60.0) -> Coroutine[Any, Any, Any]:
+        body, application = map(validation.serialized_application, (((app,), {}), app))
+        return self._send_reload(body=body, application=application, timeout=timeout)
+
+    async def _send_reload(self, **fields: Any) -> Any:
+        status, answer = await self._session.transport.ask("reload", sandbox=self.id, **fields)
         return self._reload_result(status, answer)
 
     def _reload_result(self, status: int, answer: Any) -> Any:

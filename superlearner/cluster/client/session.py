@@ -25,6 +25,7 @@ from superlearner.cluster.client.event_handlers import EventHandler
 from superlearner.cluster.client.observer import current_observer, observed_by
 from superlearner.cluster.client.offers import OfferHandler
 from superlearner.cluster.client.runner import Runner
+from superlearner.cluster.client.send_order import queued_in_client
 from superlearner.cluster.client.state_warnings import StateWarnings
 from superlearner.cluster.client.transport import ClusterTransport, cluster_replaced
 from superlearner.cluster.storage.connection_file import ConnectionInfo, SchedulerAddress
@@ -61,7 +62,7 @@ def open_sessions() -> list[Session]:
     """
     # Another thread may open one meanwhile, so it iterates over a copy.
     sessions = (reference() for reference in _open_sessions.valuerefs())
-    found = [session for session in sessions if session is not None and not session.closed]
+    found = [one for one in sessions if one is not None and not one.closed and not one.inherited]
     return sorted(found, key=lambda session: session.observer is current_observer.get())
 
 
@@ -280,6 +281,19 @@ class Session:
         """Return the result of `work`; or `work` itself, if the caller awaits."""
         return self._runner.run(work)
 
+    def run_prepared(
+        self, first: Coroutine[Any, Any, Any], then: Callable[[Any], Coroutine[Any, Any, T]]
+    ) -> T:
+        """Run ``then(await first)``, but call `then` in the caller's thread.
+
+        Pickling imports modules, so the connection's thread would wait forever for one that the caller is importing.
+        """
+
+        async def both() -> T:
+            return await then(await first)
+
+        return self.run(both() if self.asynchronous else then(self.run(first)))
+
     def wait(self, happened: threading.Event, timeout: float) -> bool:
         """Wait until an event handler has set `happened`; return False after `timeout` seconds."""
         return self._runner.wait(happened, timeout)
@@ -337,11 +351,15 @@ class Session:
 
     async def _in_turn(self, sandbox: str, send: Callable[[], Coroutine[Any, Any, T]]) -> T:
         """Send a call of a durable actor when fewer are under way."""
-        cluster = self.cluster_id
-        async with self._durable_calls[sandbox]:
+        cluster, slots = self.cluster_id, self._durable_calls[sandbox]
+        with queued_in_client():
+            await slots.acquire()
+        try:
             if self.cluster_id != cluster:
                 raise cluster_replaced(sandbox)
             return await send()
+        finally:
+            slots.release()
 
     async def why_waiting(self, sandbox: str) -> str:
         """Return why an actor does not run, or which of its calls block others; else an empty string."""
@@ -369,6 +387,11 @@ class Session:
     def closed(self) -> bool:
         """Whether it was closed."""
         return self._closed
+
+    @property
+    def inherited(self) -> bool:
+        """Whether it belongs to the process from which this one was forked."""
+        return self._runner.forked
 
     @property
     def connection_info(self) -> ConnectionInfo | SchedulerAddress:

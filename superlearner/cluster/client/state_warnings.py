@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 import warnings
+from collections import deque
 from typing import TYPE_CHECKING
 
 from superlearner.core.health.state_loss import loss_of, risk_of
@@ -25,6 +26,8 @@ class StateWarnings:
         self._session = session
         #: The sandboxes that the session uses, with the kinds of warning that were logged.
         self._watched: dict[str, set[str]] = {}
+        #: The latest of them to be destroyed; they report a skipped stop hook after that.
+        self._destroyed: deque[str] = deque(maxlen=1000)
         self._checked_state_dir = False
 
     def watch(self, sandbox: str) -> None:
@@ -56,9 +59,12 @@ class StateWarnings:
     def handle(self, event: Event) -> None:
         """Log the event if it reports a loss or a new risk."""
         if event.sandbox is None or (logged := self._watched.get(event.sandbox)) is None:
+            if (loss := loss_of(event)) is not None and event.sandbox in self._destroyed:
+                self._log(loss)
             return
         if event.kind == "sandbox_destroyed":
             del self._watched[event.sandbox]
+            self._destroyed.append(event.sandbox)
         elif (loss := loss_of(event)) is not None:
             logged.add(_LOST)
             self._log(loss)

@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable
+from contextlib import nullcontext
 from typing import Any, NamedTuple, Protocol
 
 from superlearner import setting
@@ -20,7 +21,7 @@ from superlearner.cluster.client.event_handlers import EventHandler, EventHandle
 from superlearner.cluster.client.long_waits import LongWaits
 from superlearner.cluster.client.offers import OfferHandler, OfferHandlers
 from superlearner.cluster.client.routes import NodeRoutes
-from superlearner.cluster.client.send_order import Lane, Position
+from superlearner.cluster.client.send_order import Lane, Position, queued_in_client
 from superlearner.cluster.wire.addresses import EXEMPT, can_break
 from superlearner.cluster.wire.channel import (
     CHANNEL_OP,
@@ -507,7 +508,10 @@ class ClusterTransport:
                         first = False
                         async with asyncio.timeout_at(deadline):
                             patience = None if timeout is None else 0.8 * timeout
-                            place, channel = await self._connect_in_turn(position, sandbox, stale, patience)
+                            with nullcontext() if doubt else queued_in_client():
+                                place, channel = await self._connect_in_turn(
+                                    position, sandbox, stale, patience
+                                )
                         status, answer = await channel.request(
                             verb, sandbox, place.epoch, target, body, timeout, deadline=deadline
                         )

@@ -36,6 +36,7 @@ from superlearner.core.health.alert_rules import (
 from superlearner.core.health.alerts import Alert, AlertBook, Condition
 from superlearner.core.health.bottlenecks import Bottlenecks, Resource, bottlenecks, of_node, of_sandbox
 from superlearner.core.health.scores import SAMPLES, ClusterScore, cluster_score, node_score, sandbox_score
+from superlearner.core.health.state_loss import DelayedCheckpoints
 from superlearner.core.health.thresholds import ROOM, Thresholds
 from superlearner.core.history import Event, EventLog
 from superlearner.core.link_faults import silencing
@@ -113,10 +114,11 @@ class AlertMonitor:
         self.book.recall(plane.log)
         self._show_alerts()
         self._flaps = Flaps(setting.get("alerts.flapping-most"), float(setting.get("alerts.flapping-window")))
-        self._lost = LostStates()
+        self._lost, self._delayed = LostStates(), DelayedCheckpoints()
         for event in plane.log:
             plane.snapshots.unsaved.note(event)
             self._lost.note(event)
+            self._delayed.note(event)
         #: The ends of workers that somebody asked for.
         self.planned = PlannedEnds()
         #: What was wrong with the disk when the rules were last checked.
@@ -135,6 +137,8 @@ class AlertMonitor:
         self.planned.note(event)
         failed = self._flaps.note(event, self.planned)
         failed |= self._lost.note(event)
+        if (loss := self._delayed.note(event)) is not None:
+            self._loop.call_soon(self._plane.record, loss)  # after the events that are being recorded
         if failed or event.kind in _URGENT or (event.kind in _RECOVERIES and self._concerns(event)):
             self._judge_within(self._delay)
 

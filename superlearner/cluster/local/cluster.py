@@ -27,6 +27,7 @@ from superlearner.cluster.storage.connection_file import ConnectionInfo, Schedul
 from superlearner.cluster.wire.addresses import is_gateway
 from superlearner.cluster.wire.names import NodesWanted, node_labels, node_names
 from superlearner.errors import ClusterNotFound, InvalidSpec
+from superlearner.otp._process import refuse_simulated_connection
 
 if TYPE_CHECKING:
     from distributed import Client, Security
@@ -259,6 +260,7 @@ def connect(
     InvalidSpec
         The arguments conflict, or `state_dir` is in use or cannot be used; nothing was changed.
     """
+    refuse_simulated_connection()
     directory = None
     if storage_options or (target is not None and state_dir is not None):
         from superlearner.cluster.storage.bucket import state_location

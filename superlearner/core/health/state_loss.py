@@ -60,6 +60,36 @@ def ends(event: Event, risk: Risk) -> bool:
     return event.kind == "sandbox_destroyed"
 
 
+class DelayedCheckpoints:
+    """Infers the loss of a sandbox that restarts while its checkpoint is delayed; its node may have died with it.
+
+    >>> delayed = DelayedCheckpoints()
+    >>> delayed.note(Event("checkpoint_delayed", sandbox="shop"))
+    >>> delayed.note(Event("sandbox_restarted", sandbox="shop")).kind
+    'state_lost'
+    """
+
+    def __init__(self) -> None:
+        self._sandboxes: set[str | None] = set()
+
+    def note(self, event: Event) -> Event | None:
+        """Return the ``state_lost`` event that follows from this one, if any."""
+        if event.kind == "checkpoint_delayed":
+            self._sandboxes.add(event.sandbox)
+        elif event.kind == "sandbox_destroyed" or event.detail.get("risk") == "delayed":  # state_safe
+            self._sandboxes.discard(event.sandbox)
+        elif event.kind == "sandbox_restarted" and event.sandbox in self._sandboxes:
+            self._sandboxes.remove(event.sandbox)
+            reason = (
+                "a long method held back its checkpoint, so the calls that returned before it are not saved"
+            )
+            advice = "Call checkpoint() on the sandbox before a long method, split the method, or use durable=True."
+            return Event(
+                "state_lost", at=event.at, sandbox=event.sandbox, reason=reason, detail={"advice": advice}
+            )
+        return None
+
+
 def loss_of(event: Event) -> str | None:
     """Describe the loss of state that an event reports, if any.
 

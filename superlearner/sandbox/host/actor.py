@@ -14,10 +14,11 @@ import dis
 import functools
 import inspect
 import os
+import sys
 import threading
 import types
 import uuid
-from collections.abc import Awaitable, Callable, Coroutine, Generator, Mapping
+from collections.abc import Awaitable, Callable, Collection, Coroutine, Generator, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import field, replace
 from typing import Any, Literal, NamedTuple
@@ -28,12 +29,15 @@ from superlearner.errors import NotSerializable, StartFailed
 from superlearner.otp import ExitSignal, NoReply, Reply, Stop, child, supervisor
 from superlearner.otp._async_runtime import timed_out
 from superlearner.otp._class_host import ClassHost
-from superlearner.otp._process import CALL, TRACED, Sender, this_process
+from superlearner.otp._loadable import check_hooks
+from superlearner.otp._process import CALL, TRACED, Sender, current, this_process
 from superlearner.otp._server import ServerProcess
-from superlearner.otp.messages import exit_reason
-from superlearner.sandbox.host import background_work
+from superlearner.otp.messages import exit_reason, one_line
+from superlearner.sandbox.host import background_work, state_losses
 from superlearner.sandbox.host.concurrent_calls import ConcurrentCalls
+from superlearner.sandbox.host.dask_client import PICKLED_FUTURE, dask_clients
 from superlearner.sandbox.host.held_actors import held_actors
+from superlearner.sandbox.host.lifecycle_hooks import START_HOOK, STOP_HOOK, LifecycleHooks
 from superlearner.sandbox.host.quick_calls import NOT_RUN, QuickCalls
 from superlearner.sandbox.pickling.parcel import Payload
 from superlearner.sandbox.pickling.payload import dumps, dumps_error, dumps_large, loads
@@ -42,8 +46,12 @@ from superlearner.sandbox.pickling.payload import dumps, dumps_error, dumps_larg
 PROCESS = "actor"
 #: The label of the sandboxes of actors that end with their proxy.
 UNNAMED_ACTOR = "superlearner-unnamed-actor"
-#: The method that is called before a planned stop, and the class attribute that allows checkpoints within methods.
-STOP_HOOK, CHECKPOINT_AT_AWAIT = "__actor_stop__", "__checkpoint_at_await__"
+#: The class attribute that allows checkpoints within methods.
+CHECKPOINT_AT_AWAIT = "__checkpoint_at_await__"
+#: A caller counts its tickets up from a random number, so the bits above these identify it.
+_TICKET_BITS = 40
+#: Seconds that a plain method runs before its caller's next call starts beside it, unless it returns earlier.
+_HEAD_START = 0.1
 #: Seconds that a reload waits for concurrent calls.
 _DRAIN_TIMEOUT = 2.0
 _GENERATORS = (types.GeneratorType, types.AsyncGeneratorType)
@@ -160,6 +168,8 @@ class Read:
     """Return a public attribute."""
 
     attribute: str
+    #: See `Invoke.ticket`.
+    ticket: int = field(default=0, repr=False)
 
 
 @immutable
@@ -213,6 +223,7 @@ class ActorServer(ClassHost):
         limit = self._setup.max_concurrency
         self._concurrent = ConcurrentCalls(self._process, limit) if limit > 1 else None
         self._quick = QuickCalls(self._process, self._thread, self._small_call_of, self._invoke_here)
+        self._hooks = LifecycleHooks(self._process, self._context)
 
     @property
     def _setup(self) -> _Setup:
@@ -225,7 +236,7 @@ class ActorServer(ClassHost):
             self._adopt(factory)
         if held_actors.sandbox is not None:
             ActorServer.hosted = self._process
-            os.register_at_fork(after_in_child=functools.partial(setattr, ActorServer, "hosted", None))
+            os.register_at_fork(after_in_child=_leave_actor)
         return NoReply(_Unmade(), continue_="__init__")
 
     def _adopt(self, cls: type) -> None:
@@ -237,24 +248,57 @@ class ActorServer(ClassHost):
     async def handle_continue(self, value: Any, state: Any) -> Any:
         """Run ``__init__``; if it raises or takes too long, every call gets that error."""
         setup = self._setup
-        cls, limit = setup.factory, setup.start_timeout
+
+        def make() -> Any:
+            dask_clients.adopt_futures((setup.args, dict(setup.kwargs)))
+            return setup.factory(*setup.args, **setup.kwargs)
+
+        try:
+            made = await self._run_limited("__init__", make)
+            if made is None:
+                raise TypeError(f"{setup.factory.__name__} returned None; it must return the actor's object.")  # noqa: TRY301
+        except Exception as raised:
+            return self._fail_creation(raised)
+        self._adopt(type(made))
+        self._hooks.is_new = True
+        self._hooks.schedule(made)
+        return NoReply(made)
+
+    async def _run_limited(self, name: str, work: Callable[[], Any]) -> Any:
+        """Run `work` as `_run` does; raise `StartFailed` after the actor's ``start_timeout``."""
+        limit = self._setup.start_timeout
         try:
             async with asyncio.timeout(limit) as waiting:
-                made = await self._run("__init__", functools.partial(cls, *setup.args, **setup.kwargs))
-            if made is None:
-                raise TypeError(f"{cls.__name__} returned None; it must return the actor's object.")  # noqa: TRY301
+                return await self._run(name, work)
+        except Exception:
+            if not waiting.expired():
+                raise
+            error = StartFailed(timed_out(limit), self._setup.factory.__name__)
+            error.advice = "If it needs more time, increase the actor's start_timeout."
+            raise error from None
+
+    def _fail_creation(self, raised: Exception) -> NoReply:
+        error = _for_caller(raised, self._setup.factory)
+        reason = raised.reason if isinstance(raised, StartFailed) else exit_reason(error)
+        self._process.kernel.record("start_failed", this_process("__init__"), reason=reason)
+        return NoReply(_Unmade(dumps_error(error)))
+
+    def activate(self, expected: Collection[str], on_stop_hook: Callable[[bool], None]) -> None:
+        """Start the object, as this instance owns the sandbox; see `ClassHost.activate`."""
+        self._hooks.expected, self._hooks.on_stop_hook = expected, on_stop_hook
+        if not isinstance(self._process.state, _Unmade):
+            self._hooks.schedule(self._process.state)
+
+    async def _start_object(self, state: Any) -> NoReply:
+        """Run the start hook; if it fails, so does a creation, while a restored or reloaded object is kept."""
+        is_new = self._hooks.is_new
+        try:
+            await self._hooks.start(state, self._run_limited, self._threads)
         except Exception as raised:
-            error = _for_caller(raised, cls)
-            reason = exit_reason(error)
-            if limit is not None and waiting.expired():
-                reason = timed_out(limit)
-                error = StartFailed(reason, cls.__name__)
-                error.advice = "If it needs more time, increase the actor's start_timeout."
-            process = this_process("__init__")
-            process.kernel.record("start_failed", process, reason=reason)
-            return NoReply(_Unmade(dumps_error(error)))
-        self._adopt(type(made))
-        return NoReply(made)
+            if is_new:
+                return self._fail_creation(raised)
+            state_losses.report_failed_start(self._process.kernel, one_line(_for_caller(raised, type(state))))
+        return NoReply(state)
 
     def format_status(self, state: Any) -> Any:
         """Show the object, once there is one."""
@@ -265,6 +309,7 @@ class ActorServer(ClassHost):
         saved = await self._rebuild(unpickle)
         if isinstance(saved, _Unmade):
             return NoReply(state, continue_="__init__")
+        check_hooks(type(saved))  # earlier releases saved objects that load without their attributes
         self._adopt(type(saved))
         return NoReply(saved)
 
@@ -285,11 +330,13 @@ class ActorServer(ClassHost):
             raise TypeError(f"{cls.__name__} is a factory function; reload the actor with a class instead")
         if self._concurrent is not None and not await self._concurrent.drained(_DRAIN_TIMEOUT):
             raise TimeoutError(f"calls of {self._concurrent.describe()} are still running; retry after them")
+        check_hooks(cls)
         self._adopt(cls)
         self._quick.forget()
         converted = await self._rebuild(copy.copy, _AsOther(state, cls))
         if type(converted) is not cls:  # its own __reduce__ has named a class
             converted.__class__ = cls
+        self._hooks.schedule(converted)  # the process is suspended until the reload has succeeded or failed
         return converted
 
     async def _rebuild(self, work: Callable[..., Any], *args: Any) -> Any:
@@ -301,16 +348,18 @@ class ActorServer(ClassHost):
         finally:
             this_process("__setstate__").current = None
 
-    def background_work(self, state: Any) -> list[str]:
+    def _threads(self, cls: type) -> Iterable[str]:
+        return background_work.threads(cls) if self._has_thread.is_set() else ()
+
+    def background_work(self) -> list[str]:
         """Describe what the object has outside its state."""
-        if isinstance(state, _Unmade):
+        if isinstance(state := self._process.state, _Unmade):
             return []
         cls = type(state)
         return sorted(
             {
-                *(background_work.threads(cls) if self._has_thread.is_set() else ()),
-                *background_work.tasks(cls),
-                *background_work.timers(cls),
+                *self._threads(cls),
+                *background_work.on_loop(cls).values(),
                 *background_work.attributes(state),
                 *background_work.decimal_context(self._context),
                 *self._class_data.changes(cls),
@@ -322,6 +371,8 @@ class ActorServer(ClassHost):
         process, calls = self._process, self._concurrent
         if calls is not None and calls.waiting is not None:
             return f"all {calls.limit} slots of max_concurrency are taken by calls of {calls.describe()}"
+        if calls is not None and calls.thread.locked() and len(calls.running) > 1:
+            return f"of {calls.describe()}, the plain methods share one thread, and each caller's calls start in order"
         if calls is not None or not process.mailbox or not process.kernel.in_place:
             return ""
         return f"calls are queued behind {process.current}(), as the actor runs one method at a time"
@@ -331,11 +382,15 @@ class ActorServer(ClassHost):
         if (loop := asyncio._get_running_loop()) is self._process.loop:  # noqa: SLF001 - None elsewhere
             task = asyncio.current_task(loop)
             return self._concurrent is None and task is not None and task is self._process.task
-        in_thread = getattr(_actor_thread, "server", None) is self
+        simulated = getattr(self._process.loop, "executor", None) is self._thread
+        in_thread = simulated or getattr(_actor_thread, "server", None) is self
         return in_thread and (self._concurrent is None or not _is_async(self._process.state, method))
 
     def handle_info(self, message: Any, state: Any) -> Any:
-        """Exit on an exit signal, as an actor without a stop hook does."""
+        """Start a new object; exit on an exit signal, as an actor without a stop hook does."""
+        if message is START_HOOK:
+            self._process.kernel.in_place.read_only += 1  # the hook runs again after a restore
+            return NoReply(state) if state is self._hooks.started else self._start_object(state)
         if isinstance(message, ExitSignal):
             return NoReply(state) if message.reason == "normal" else Stop(message.reason)
         return super().handle_info(message, state)
@@ -343,16 +398,26 @@ class ActorServer(ClassHost):
     def terminate(self, reason: Any, state: Any) -> Any:
         """Call the object's stop hook if the stop is planned."""
         planned = isinstance(reason, str) and reason == "shutdown"
-        return self._stop(state) if planned and hasattr(type(state), STOP_HOOK) else None
+        if not planned or self._hooks.on_stop_hook is None:
+            return None
+        return self._stop(state, self._hooks.on_stop_hook)
 
-    async def _stop(self, state: Any) -> None:
+    def skip_queued_calls(self) -> None:
+        """Handle a pending stop next."""
+        self._process.suspended = True
+        if self._concurrent is not None:
+            self._concurrent.cancel()
+
+    async def _stop(self, state: Any, on_stop_hook: Callable[[bool], None]) -> None:
         if self._concurrent is not None:
             self._concurrent.cancel()
             await self._concurrent.drained()
         try:
-            await self._run(STOP_HOOK, getattr(state, STOP_HOOK))
+            if hasattr(type(state), STOP_HOOK):  # a reload may have removed it
+                await self._run(STOP_HOOK, getattr(state, STOP_HOOK))
         except _Raised as raised:
             raise raised.error from None
+        on_stop_hook(False)
 
     def cancel_call(self, ticket: int) -> bool:
         """Withdraw a queued call; return False if it has started, or is unknown."""
@@ -381,11 +446,15 @@ class ActorServer(ClassHost):
             return Reply(("error", state.error), state)
         if sender.future is not None and sender.future.cancelled():  # withdrawn by the actor itself
             return NoReply(state)
+        changes = self._process.kernel.in_place
         if self._concurrent is not None and isinstance(request, Invoke | Read):
-            if not await self._concurrent.free_slot(getattr(request, "ticket", 0)):
+            changes.read_only += 1  # while it waits
+            if not await self._concurrent.free_slot(request.ticket):
                 return Reply(("cancelled", b""), state)
+            changes.read_only -= isinstance(request, Invoke)
             self._start(self._concurrent, request, sender, state)
             return NoReply(state)
+        changes.read_only += not isinstance(request, Invoke)
         try:
             return Reply(await self._answer(request, state, begun), state)
         except Exception as error:
@@ -396,17 +465,21 @@ class ActorServer(ClassHost):
         name = request.method if isinstance(request, Invoke) else request.attribute
         on_loop = isinstance(request, Invoke) and _is_async(state, name)
 
-        async def call() -> MethodResult:
+        async def call(started: Callable[[], None]) -> MethodResult:
             if isinstance(request, Invoke) and on_loop:
+                started()  # the next call wakes when this one first waits
                 outcome = _guarded(_invoke, state, name, request.arguments)
             else:
+                loop = self._process.loop
+                begins = functools.partial(loop.call_soon_threadsafe, loop.call_later, _HEAD_START, started)
                 work = (
-                    (_invoke, state, name, request.arguments)
+                    (_invoke, state, name, request.arguments, begins)
                     if isinstance(request, Invoke)
                     else (_read, state, name)
                 )
                 async with calls.thread:
                     outcome = await self._in_thread(*work)
+                started()
             # As any asyncio task, it has a copy of the context.
             return await _stepped(outcome, self._context.copy()) if inspect.iscoroutine(outcome) else outcome  # type: ignore[no-any-return]
 
@@ -415,7 +488,7 @@ class ActorServer(ClassHost):
             self._process.kernel.reply(sender, task.result() if error is None else _failure(error, state))
 
         interruptible = on_loop and getattr(type(state), CHECKPOINT_AT_AWAIT, False)
-        calls.start(name, call(), reply, atomic=not interruptible)
+        calls.start(name, request.ticket >> _TICKET_BITS, call, reply, atomic=not interruptible)
 
     async def _answer(self, request: Any, state: Any, begun: Any) -> MethodResult:
         outcome: MethodResult
@@ -477,6 +550,12 @@ class ActorServer(ClassHost):
 
 
 _actor_thread = threading.local()
+
+
+def _leave_actor() -> None:
+    """Make a forked child an ordinary client: the event loop that would send its calls does not run there."""
+    ActorServer.hosted = None
+    current.set(None)  # type: ignore[arg-type] # as if it was unset
 
 
 @types.coroutine
@@ -567,9 +646,13 @@ def _read(state: Any, name: str) -> MethodResult:
     return ("method", b"") if inspect.isroutine(value) else ("value", dumps_large(value, "the attribute"))
 
 
-def _invoke(state: Any, name: str, arguments: Payload) -> Any:
+def _invoke(state: Any, name: str, arguments: Payload, begins: Callable[[], object] | None = None) -> Any:
     """Run a method and return its `MethodResult`; for an async method, a coroutine that returns it."""
     args, kwargs = loads(arguments, "the arguments")
+    if "distributed" in sys.modules and PICKLED_FUTURE in arguments:
+        dask_clients.adopt_futures((args, kwargs))
+    if begins is not None:
+        begins()
     value = _public(state, name)(*args, **kwargs)
     if type(value) in _GENERATORS and not inspect.isawaitable(value):
         error = NotSerializable("the result", f"{name}() is a generator, and actors do not stream results")

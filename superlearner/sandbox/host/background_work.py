@@ -26,7 +26,7 @@ from typing import Any
 from superlearner.sandbox.pickling.payload import is_library_file
 
 _RECREATE = (
-    "A restore does not run __init__: recreate them in __setstate__, or in a method that you call again."
+    "A restore does not run __init__: recreate them in __actor_start__, which runs after every restore."
 )
 #: The advice for passive data, by the first word of its description.
 _PASSIVE = {
@@ -65,32 +65,33 @@ def threads(cls: type) -> Iterator[str]:
                 yield f"thread {name}"
 
 
-def tasks(cls: type) -> Iterator[str]:
-    """Describe the tasks of this event loop that run application code."""
+def on_loop(cls: type) -> dict[Any, str]:
+    """Return the tasks and timers of this event loop that run application code, each with its description."""
+    found: dict[Any, str] = {}
     for task in asyncio.all_tasks():
         if name := _entry_point(_awaited_frames(task.get_coro()), cls):
-            yield f"task {name}"
+            found[task] = f"task {name}"
+    for timer in pending_timers():
+        called = function_of(timer)
+        if isinstance(called, FunctionType) and _is_application(called.__code__, called.__globals__, cls):
+            found[timer] = f"timer {called.__name__}"
+    return found
 
 
-def timers(cls: type) -> Iterator[str]:
-    """Describe the pending ``call_later`` and ``call_at`` timers of this event loop that call application code."""
-    for pending in _timer_callbacks(asyncio.get_running_loop()):
-        callback = pending
-        while isinstance(callback, functools.partial):
-            callback = callback.func
-        if isinstance(callback, MethodType):
-            callback = callback.__func__
-        if isinstance(callback, FunctionType) and _is_application(
-            callback.__code__, callback.__globals__, cls
-        ):
-            yield f"timer {callback.__name__}"
+def pending_timers() -> list[Any]:
+    """Return the ``call_later`` and ``call_at`` timers of this event loop; asyncio has no public way to list them."""
+    loop: Any = asyncio.get_running_loop()
+    real = (timer for queue in ("_scheduled", "_ready") for timer in getattr(loop, queue, ()))
+    timers = loop.timers() if hasattr(loop, "timers") else real
+    return [timer for timer in timers if hasattr(timer, "when") and not timer.cancelled()]
 
 
-def _timer_callbacks(loop: Any) -> Iterable[Any]:
-    if hasattr(loop, "timer_callbacks"):  # a simulated loop
-        return list(loop.timer_callbacks())
-    # asyncio has no public way to list timers. The callback of a cancelled one is None.
-    return [getattr(timer, "_callback", None) for timer in getattr(loop, "_scheduled", ())]
+def function_of(timer: Any) -> Any:
+    """Return the function that a timer calls."""
+    called = getattr(timer, "_callback", None) or timer.callback  # the latter on a simulated loop
+    while isinstance(called, functools.partial):
+        called = called.func
+    return called.__func__ if isinstance(called, MethodType) else called
 
 
 def attributes(actor: Any) -> Iterator[str]:

@@ -84,10 +84,13 @@ class Checkpointer:
         self._listed_at = -1
         #: Whether that includes threads, tasks or timers, which change the actor without a message.
         self._has_running_work = False
+        #: The `_changes` that the last checkpoint has.
+        self._saved_changes = 0
 
     def start(self, restored: Mapping[str, Any] | None, data_before: int) -> None:
         """Start following the policy; `data_before` is the private memory in bytes before the application started."""
         self._data_before = data_before
+        self._watch_methods()
         if restored is not None:
             self._fork_stalled = restored.get("fork_stalled", False)
             self._unsaved.remember(restored)
@@ -110,8 +113,9 @@ class Checkpointer:
         if not self._dirty or (self._config["every"] is None and kernel.handled < self._save_due):
             return None
         if kernel.in_place:
-            # The running calls themselves have not been acknowledged yet.
-            acknowledged = kernel.handled > self._saved_at + kernel.in_place.atomic
+            if kernel.in_place.on_begin is not None:  # calls have finished since that method began
+                self._announce_unsaved()
+            acknowledged = self._changes > self._saved_changes
             return "a method of the actor is still running" if acknowledged else None
         if self._falling:
             return "a process is still shutting down"
@@ -120,6 +124,28 @@ class Checkpointer:
             if self._pace.allows(self._loop.time())
             else "checkpoints of this state are slow, so they are spaced out"
         )
+
+    @property
+    def _changes(self) -> int:
+        """How many finished messages may have changed a state."""
+        in_place = self._kernel.in_place
+        return self._kernel.handled - in_place.read_only - in_place.atomic - in_place.interruptible
+
+    def _watch_methods(self) -> None:
+        self._saved_changes = self._changes
+        if self._config["every"] is not None and not self._config["durable"]:
+            self._kernel.in_place.on_begin = self._announce_unsaved
+
+    def _announce_unsaved(self) -> None:
+        """Tell the node, once for each checkpoint, that a method may hold it back: this one may block the loop."""
+        if (
+            self._changes > self._saved_changes
+            and self._forked is None
+            and self._pace.allows(self._loop.time())
+        ):
+            self._kernel.in_place.on_begin = None
+            self._write(["unsaved", self._config["every"] + _PING_INTERVAL])
+            self._stream.push()
 
     @property
     def _dirty(self) -> bool:
@@ -233,6 +259,7 @@ class Checkpointer:
         """Note that the present state is being saved; return the time, and the path for a large state."""
         # If the state could not be saved, do not retry before it has changed.
         self._saved_at = self._kernel.handled
+        self._watch_methods()
         if self._config["messages"] is not None:
             self._save_due = self._saved_at + self._config["messages"]
         if self._kernel.in_place.interruptible:  # these methods continue to change the state

@@ -18,6 +18,8 @@ class ConcurrentCalls:
         self.running: dict[asyncio.Task[Any], str] = {}
         #: Held by the call that uses the actor's thread.
         self.thread = asyncio.Lock()
+        #: By caller: set when its latest call has started.
+        self._latest: dict[int, asyncio.Event] = {}
         #: Set while the next call waits for a free slot.
         self.waiting: asyncio.Future[None] | None = None
         #: The ticket of the call that waits; None once it is withdrawn.
@@ -47,24 +49,39 @@ class ConcurrentCalls:
     def start(
         self,
         name: str,
-        call: Coroutine[Any, Any, Any],
+        caller: int,
+        call: Callable[[Callable[[], None]], Coroutine[Any, Any, Any]],
         reply: Callable[[asyncio.Task[Any]], None],
         *,
         atomic: bool,
     ) -> None:
-        """Run a call and pass its finished task to `reply`; if it is `atomic`, no checkpoint is taken meanwhile."""
+        """Run a call and pass its finished task to `reply`; if it is `atomic`, no checkpoint is taken meanwhile.
+
+        `call` gets a function to call when it has started. The next call of the same `caller` waits for that.
+        """
+        previous = self._latest.get(caller)
+        started = self._latest[caller] = asyncio.Event()
+
+        async def in_order() -> Any:
+            if previous is not None:
+                await previous.wait()
+            return await call(started.set)
+
         # Before the task's first step: a checkpoint in between would count this call as saved.
         changes = self._process.kernel.in_place
         changes.begin(atomic=atomic)
 
         def finish(task: asyncio.Task[Any]) -> None:
             del self.running[task]
+            started.set()
+            if self._latest.get(caller) is started:
+                del self._latest[caller]
             reply(task)
             changes.end(atomic=atomic)
             if self.waiting is not None and not self.waiting.done():
                 self.waiting.set_result(None)
 
-        task = self._process.loop.create_task(call)
+        task = self._process.loop.create_task(in_order())
         self.running[task] = name
         task.add_done_callback(finish)
 

@@ -13,10 +13,14 @@ import pickle
 import sys
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from contextvars import Context
 from importlib.machinery import ModuleSpec
 from types import ModuleType
 from typing import Any
+
+#: Occurs in every pickle that contains a Dask future; a search for it is faster than one for the futures.
+PICKLED_FUTURE = b"distributed.client"
 
 
 class DaskClients:
@@ -56,27 +60,37 @@ class DaskClients:
             spec.loader.exec_module = execute_and_wrap  # type: ignore[method-assign]
         return spec
 
+    def adopt_futures(self, arguments: Any) -> None:
+        """Connect the persisted collections in `arguments` to the cluster, which keeps their data while they exist."""
+        if self.opener is None or (dask := sys.modules.get("distributed")) is None:
+            return
+        if unbound := [future for future in dask.futures_of(arguments) if future.client is None]:
+            client = self._client(self.opener, asynchronous=False)
+            wanted = client.get({}, [future.key for future in unbound], sync=False)
+            for future in unbound:
+                future.bind_client(client)
+            del wanted  # only now: each key needs a reference
+
     def _connecting(self, original: Callable[..., Any]) -> Callable[..., Any]:
         def get_client(address: str | None = None, *args: Any, **kwargs: Any) -> Any:
             # compute() probes for a client; until the application has asked for one, it computes locally.
             probing = sys._getframe(1).f_globals.get("__name__") == "dask.base"  # noqa: SLF001 - documented
             if address or probing or self.opener is None:
                 return original(address, *args, **kwargs)
-            try:
-                found = original(address, *args, **kwargs)
-            except ValueError:
-                return self._client(self.opener)
-            return self._client(self.opener) if found in self._clients.values() else found
+            with suppress(ValueError):
+                if (found := original(address, *args, **kwargs)) not in self._clients.values():
+                    return found
+            return self._client(self.opener, asynchronous=asyncio._get_running_loop() is not None)  # noqa: SLF001
 
         return get_client
 
-    def _client(self, opener: bytes) -> Any:
-        """Return the client for the calling code: an asynchronous one on the event loop."""
-        asynchronous = asyncio._get_running_loop() is not None  # noqa: SLF001 - raises no error where there is none
+    def _client(self, opener: bytes, *, asynchronous: bool) -> Any:
+        """Return a client; it is opened in an empty context, as its tasks do not belong to its first user."""
         with self._lock:
             client = self._clients.get(asynchronous)
             if client is None or client.status in {"closing", "closed"}:
-                client = self._clients[asynchronous] = pickle.loads(opener)(asynchronous=asynchronous)
+                client = Context().run(pickle.loads(opener), asynchronous=asynchronous)
+                self._clients[asynchronous] = client
         return client
 
 

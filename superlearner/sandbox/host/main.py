@@ -5,6 +5,7 @@
  ``["env", variables]``, before ``load`` | none |
  ``["load", title, limits, application]`` | ``["loaded"]``, also if it has failed, which ``start`` reports |
  ``["start", config]`` | ``["ready"]`` or ``["failed", reason]`` |
+ ``["own"]``: its instance is the sandbox's owner, not a migration's target | none |
  ``["call" or "command", number, target, payload, timeout]`` | ``[number, OK, value]`` or ``[number, ERROR, error]`` |
  ``["calls", first number, target, payloads, timeout]`` | as for calls, or ``[numbers, OK, values]`` |
  ``["cast" or "send", 0, target, payload, None]`` | none |
@@ -25,6 +26,8 @@ The host also sends, without a request:
 - ``["saved", 0, ...]``, by its checkpoint policy; the payload of a large one is ``[file, size, checksum]``;
 - ``["ended", reason]``, when its root supervisor ends by itself;
 - ``["durable", number, status, payload]``, a response with ``durability="reply"``; a checkpoint with its effect follows
+- ``["stop_hook", pending]``: whether its actor has an ``__actor_stop__`` that has yet to run;
+- ``["unsaved", seconds]``: a method begins although acknowledged calls are unsaved; their checkpoint is due by then;
 - ``["confirm"]``: send ``stored`` as soon as it is true, instead of with the next request;
 - ``["out", verb, number, sandbox, target, payload, timeout]``, a message to another sandbox. The verb is ``ask``,
   ``once``, ``cast``, ``send``, ``watch``, ``command``, or ``drop``, which cancels the request with that number.
@@ -75,7 +78,7 @@ from superlearner.sandbox.host.event_sender import EventSender
 from superlearner.sandbox.host.held_actors import held_actors
 from superlearner.sandbox.host.message_reporter import MessageReporter
 from superlearner.sandbox.host.response_encoder import ResponseEncoder
-from superlearner.sandbox.host.state_losses import check_restore, report_dropped, report_reset
+from superlearner.sandbox.host.state_losses import actor_of, check_restore, report_dropped, report_reset
 from superlearner.sandbox.host.tree_reports import TreeReports
 from superlearner.sandbox.pickling.payload import cut, loads
 from superlearner.sandbox.protocol.frames import FrameStream
@@ -221,6 +224,8 @@ class Host:
         #: Whether the whole tree has started; a checkpoint before that would lack processes.
         self._started = False
         self._leaving = False
+        #: The background work in the restored checkpoint; None once this host knows that it is the owner.
+        self._expected: list[str] | None = []
 
     async def run(self, sock: socket.socket) -> int:
         """Serve until the application has ended; return the exit code."""
@@ -311,6 +316,10 @@ class Host:
                 self.write(["not_saved", number, "it has not started yet"])
             case ["save", number, settle]:
                 self._checkpointer.save_soon(number, settle)
+            case ["own"] if self._started and self._expected is not None:
+                expected, self._expected = self._expected, None
+                if (actor := actor_of(self._kernel)) is not None:
+                    actor.activate(expected, lambda pending: self.write(["stop_hook", pending]))
             case ["stop", reason, timeout]:
                 self._spawn(self._stop(reason, timeout))
             case ["env", variables]:
@@ -380,6 +389,7 @@ class Host:
             self._kernel = kernel = self._rt.kernel
             if restore is not None:
                 check_restore(kernel, restore, strict=config.get("strict", False))
+                self._expected = restore.get("background", [])
             self._attach(config, once_calls, encoder)
         except BaseException as error:
             reason = error.reason if isinstance(error, StartFailed) else error
@@ -436,6 +446,8 @@ class Host:
         self._finish(0)
 
     async def _stop(self, reason: str, timeout: float) -> None:
+        if self._started and (actor := actor_of(self._kernel)) is not None:
+            self._loop.call_later(timeout / 2, actor.skip_queued_calls)  # the rest is for its stop hook
         await self._rt.stop(reason, timeout)
 
 

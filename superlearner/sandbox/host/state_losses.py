@@ -51,17 +51,41 @@ def check_restore(kernel: Kernel, snapshot: Mapping[str, Any], *, strict: bool) 
         origin = "an older state" if path in snapshot["states"] else "its initial state"
         reason = f"process {path_name(path)!r} restarted from {origin}, as it could not be saved: {why}"
         _report(kernel, reason, unsaved_advice(why))
-    if expected := snapshot.get("background"):
+
+
+def expect_background(kernel: Kernel, expected: Collection[str]) -> None:
+    """Report the `background_work` of a checkpoint that the restored actor does not have now, or soon."""
+    if expected:
         missing = set(expected).difference(background_work(kernel))
         kernel.loop.call_later(_GRACE, check_background, kernel, missing, "restored")
 
 
-def background_work(kernel: Kernel) -> list[str]:
-    """Describe what the sandbox's actor, if it runs one, has outside its state."""
+def report_failed_start(kernel: Kernel, why: str) -> None:
+    """Report that the start hook of a restored or reloaded actor has failed."""
+    advice = "The actor keeps its attributes and serves calls. Fix the cause, then restart or reload it."
+    _report(kernel, f"its background work was not restarted, as __actor_start__ failed ({why})", advice)
+
+
+def report_survivors(kernel: Kernel, survivors: Collection[str]) -> None:
+    """Report background work that continues with the code and the object from before a reload."""
+    if survivors:
+        reason = f"its {', '.join(sorted(survivors))} survived a reload, and may change only the old object"
+        advice = "Restart the sandbox to end that work; threads cannot be cancelled."
+        detail = {"risk": "survivors", "advice": advice, "until_restart": True}
+        kernel.record("state_at_risk", reason=reason, detail=detail)
+
+
+def actor_of(kernel: Kernel) -> ClassHost | None:
+    """Return the server of the sandbox's actor, if it runs one."""
     for process in kernel.processes.values():
         if isinstance(process, ServerProcess) and isinstance(process.server, ClassHost):
-            return process.server.background_work(process.state)
-    return []
+            return process.server
+    return None
+
+
+def background_work(kernel: Kernel) -> list[str]:
+    """Describe what the sandbox's actor, if it runs one, has outside its state."""
+    return [] if (actor := actor_of(kernel)) is None else actor.background_work()
 
 
 def check_background(kernel: Kernel, expected: Collection[str], how: str) -> None:

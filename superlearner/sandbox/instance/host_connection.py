@@ -131,6 +131,10 @@ class HostConnection:
             process, spec, self.ping, self._kill_now, self._on_health, fork_server.suspended_since
         )
         self._overdue = OverdueChanges(spec.checkpoint.every)
+        #: Reports that a method holds back a checkpoint, unless one arrives first; and whether it has.
+        self._delay_timer: asyncio.TimerHandle | None = None
+        self._delayed = False
+        self._stop_hook_pending = False
         #: The sandbox, node and epoch, for events.
         self._origin: dict[str, Any] = {}
         #: Number of handled messages at the last pong.
@@ -252,11 +256,15 @@ class HostConnection:
 
         Afterwards nothing of the host is left.
         """
+        planned = not self.ended.done()
         self.write(["stop", reason, timeout])
         await asyncio.wait((self.ended,), timeout=timeout)
         if not self.ended.done():
             self._cause = f"killed: it did not stop within {timeout:g} s"
         await self.kill()
+        if planned and self._stop_hook_pending:
+            advice = "It raised, or it or a running method took too long; shutdown= sets the time limit."
+            self._report("state_lost", "it stopped before __actor_stop__ had finished", advice=advice)
         return await self.ended
 
     async def kill(self, cause: str | None = None) -> None:
@@ -285,8 +293,8 @@ class HostConnection:
         # Read its last frames: they contain used serials and responses.
         await asyncio.wait((self._drained,), timeout=_DRAIN_TIMEOUT)
         self._watchdog.close()
-        if self._linger_timer is not None:
-            self._linger_timer.cancel()
+        for timer in filter(None, (self._linger_timer, self._delay_timer)):
+            timer.cancel()
         for saved in self._saves.values():
             if not saved.done():
                 saved.set_exception(CheckpointFailed(None, "the sandbox died while it was being saved"))
@@ -347,6 +355,10 @@ class HostConnection:
                 self._on_not_saved(number, reason)
             case ["confirm"]:
                 self._owner.on_confirmation_wanted()
+            case ["unsaved", seconds] if self._delay_timer is None:
+                self._delay_timer = self._loop.call_later(seconds, self._report_delay)
+            case ["stop_hook", pending]:
+                self._stop_hook_pending = pending
             case ["ready"]:
                 self._watchdog.health()
                 self._set_started(None)
@@ -381,6 +393,11 @@ class HostConnection:
             self._ready.exception()
 
     def _on_saved(self, number: int, saved: Saved) -> None:
+        if self._delay_timer is not None:
+            self._delay_timer.cancel()
+        if self._delayed:
+            self._report("state_safe", risk="delayed")
+        self._delay_timer, self._delayed = None, False
         if saved.skipped:
             self.checkpoint_kept()  # an incomplete checkpoint has its own alert
         else:
@@ -436,15 +453,18 @@ class HostConnection:
         self._watchdog.pinged = True
         self.write(["ping"])
         if (reason := self._overdue.check(self._loop.time())) is not None and not self.ended.done():
-            self._report_overdue("state_at_risk", reason)
+            self._report("state_at_risk", reason, risk="overdue", until_restart=True)
 
     def checkpoint_kept(self) -> None:
         """Record that the node has stored the host's latest checkpoint."""
         if self._overdue.saved():
-            self._report_overdue("state_safe")
+            self._report("state_safe", risk="overdue", until_restart=True)
 
-    def _report_overdue(self, kind: str, reason: str | None = None) -> None:
-        detail = {"risk": "overdue", "until_restart": True}
+    def _report_delay(self) -> None:
+        self._delayed = True
+        self._report("checkpoint_delayed", "a method of the actor is still running")
+
+    def _report(self, kind: str, reason: str | None = None, **detail: Any) -> None:
         event = Event(kind, at=unix_time(), reason=reason, detail=detail, **self._origin)
         self._owner.on_events([event.as_dict()], None)
 

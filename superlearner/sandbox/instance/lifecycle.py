@@ -169,6 +169,7 @@ class Instance:
 
     async def set_peers(self, peers: Sequence[Peer]) -> None:
         """Set the nodes that store copies of the newest checkpoint and of every later one."""
+        self._confirm_owner()
         await self._run(self._checkpoints.set_peers(peers))
 
     async def complete_copies(self) -> None:
@@ -188,6 +189,7 @@ class Instance:
         """
         if self._checkpoints.on_trial and Request(*frame).epoch == self.epoch:
             # Clients only know this epoch if this instance is the owner, although `set_peers` has not arrived yet.
+            self._confirm_owner()
             self._spawn(self._run(self._checkpoints.end_trial()))
         self._requests.request(frame, answer)
 
@@ -316,7 +318,14 @@ class Instance:
         if self._stopping.is_set():
             await host.kill("it was stopped meanwhile")
         await host.started(self.spec.start_timeout)
+        if not self._checkpoints.on_trial:
+            host.write(["own"])
         return host.pid
+
+    def _confirm_owner(self) -> None:
+        """Tell the host of a migration's target that the migration is committed."""
+        if self._checkpoints.on_trial and self._host is not None:
+            self._host.write(["own"])
 
     def ping(self) -> None:
         """Ask the host whether it responds."""

@@ -32,9 +32,9 @@ def _readable(request: Invoke) -> Invoke:
 class TracedCluster(VirtualCluster):
     """Traces every sandbox that it creates."""
 
-    async def _create_sandbox(self, id: str, app: Any, options: dict[str, Any]) -> Any:
+    async def _create_sandbox(self, id: str, application: bytes, options: dict[str, Any]) -> Any:
         labels = {TRACED: "yes", **options.get("labels", {})}
-        return await super()._create_sandbox(id, app, options | {"labels": labels})
+        return await super()._create_sandbox(id, application, options | {"labels": labels})
 
 
 class TracedSession(VirtualSession):

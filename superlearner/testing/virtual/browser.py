@@ -8,6 +8,7 @@ from typing import Any
 from superlearner.cluster.client.manager import Manager
 from superlearner.cluster.wire.names import NodesWanted
 from superlearner.errors import Unsupported
+from superlearner.otp._process import refuse_simulated_connection
 from superlearner.testing.virtual.cluster import VirtualCluster
 from superlearner.testing.virtual.interrupts import interrupt_cells
 from superlearner.testing.virtual.runaway_handlers import stop_endless_handlers
@@ -34,6 +35,7 @@ def connect(
     Unsupported
         A cluster elsewhere was asked for, which simulated mode cannot reach.
     """
+    refuse_simulated_connection()
     if target is not None or any(value is not None for value in others.values()):
         raise Unsupported(
             f"In {'a browser' if _IN_BROWSER else 'simulated mode'} there is only the simulated cluster: write "

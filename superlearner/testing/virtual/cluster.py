@@ -95,6 +95,10 @@ class Simulation:
         SuperlearnerError
             It is called from code that is being played.
         """
+        if (host := self.world.host_threads.get(threading.current_thread())) is not None:
+            raise host.unsupported(
+                "a thread that waits for an actor", "Make the method async and await the call"
+            )
         me = threading.get_ident()
         if self._player == me:
             raise SuperlearnerError(

@@ -6,6 +6,7 @@ of the current thread, and falls back to the original, so other threads and the 
 
 from __future__ import annotations
 
+import asyncio
 import copyreg
 import os
 import pkgutil
@@ -15,12 +16,16 @@ import threading
 import time
 import uuid
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from functools import cached_property
-from types import BuiltinFunctionType
-from typing import Any, Protocol, TextIO
+from types import BuiltinFunctionType, MethodType
+from typing import TYPE_CHECKING, Any, Protocol, TextIO
 
 from cloudpickle import cloudpickle
+
+if TYPE_CHECKING:
+    from superlearner.testing.virtual.threads import SimulatedThreads
 
 
 class VirtualClock(Protocol):
@@ -61,6 +66,8 @@ class SimulatedEnvironment(Environment):
         super().__init__(output)
         self.clock, self.began, self.pid = clock, began, pid
         self._seed = seed
+        #: The threads of a host; None for other processes.
+        self.threads: SimulatedThreads | None = None
         #: Its own copies of the classes that were pickled by value, by cloudpickle's id.
         self.classes: dict[str, type] = {}
 
@@ -105,7 +112,7 @@ class _Function:
         self.__name__ = self.__qualname__ = name
         self.module, self.original = module, getattr(module, name)
 
-    def __call__(self, *args: Any, **kwargs: Any) -> Any:
+    def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
         environment = current.environment
         if isinstance(environment, SimulatedEnvironment):
             return self._simulate(environment, *args, **kwargs)
@@ -113,6 +120,13 @@ class _Function:
 
     def __reduce__(self) -> tuple[Any, ...]:
         return pkgutil.resolve_name, (f"{self.module.__name__}:{self.__name__}",)
+
+
+class _Method(_Function):
+    """Stands in for a method of a class."""
+
+    def __get__(self, instance: Any, owner: type) -> Any:
+        return self if instance is None else MethodType(self, instance)
 
 
 class _Stream:
@@ -181,6 +195,29 @@ def _class_id(environment: SimulatedEnvironment, cls: type) -> Any:
     return id
 
 
+def _start_thread(own: SimulatedEnvironment, thread: threading.Thread) -> None:
+    if own.threads is not None:
+        own.threads.start(thread)
+    _start.original(thread)
+
+
+def _submit_job(own: SimulatedEnvironment, /, *args: Any, **kwargs: Any) -> Any:
+    job = _submit.original(*args, **kwargs)
+    if own.threads is not None:
+        own.threads.submitted(job)
+    return job
+
+
+def _wait_on(own: SimulatedEnvironment, condition: Any, timeout: float | None = None) -> Any:
+    if own.threads is not None and timeout != 0:
+        own.threads.wait()
+    return _wait.original(condition, timeout)
+
+
+def _new_loop(own: SimulatedEnvironment) -> Any:
+    return _new_loops[0].original() if own.threads is None else own.threads.new_event_loop()
+
+
 def _reduce_builtin(function: Any) -> Any:
     """Pickle a replaced function, as from ``from time import sleep``; pickle would not find it under its name."""
     return next((one for one in _FUNCTIONS if one.original is function), function).__reduce__()
@@ -191,7 +228,14 @@ _find_class = _Function(cloudpickle, "_lookup_class_or_track", _own_class)
 _name_class = _Function(cloudpickle, "_get_or_create_tracker_id", _class_id)
 _getpid: _Function = _Function(os, "getpid", lambda own: own.pid or _getpid.original())
 _DRAWS = [_draw(name) for name in ("random", "getrandbits", "gauss", "seed", "getstate", "setstate")]
+_start: _Function = _Method(threading.Thread, "start", _start_thread)
+_submit: _Function = _Method(ThreadPoolExecutor, "submit", _submit_job)
+_wait: _Function = _Method(threading.Condition, "wait", _wait_on)
+_new_loops: list[_Function] = [
+    _Function(module, "new_event_loop", _new_loop) for module in (asyncio, asyncio.events)
+]
 _FUNCTIONS = [
+    *(_start, _submit, _wait, *_new_loops),
     _getpid,
     _find_class,
     _name_class,

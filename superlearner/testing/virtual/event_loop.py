@@ -130,9 +130,9 @@ class HostedLoop(asyncio.BaseEventLoop):
         """Call a function after some seconds."""
         return self.call_at(self.time() + delay, callback, *args, context=context)
 
-    def timer_callbacks(self) -> list[Any]:
-        """Return the callback of each pending timer; None for a cancelled one."""
-        return [call.callback for _, _, call in self._timers]
+    def timers(self) -> list[Any]:
+        """Return the timers that have not fired, including cancelled ones."""
+        return [*(call for _, _, call in self._timers), *(call for call in self._calls if call.due)]
 
     def create_task(self, coro: Coroutine[Any, Any, T], **options: Any) -> asyncio.Task[T]:  # type: ignore[override]
         """Make a task that may be forgotten before it is done, as a killed process forgets its own."""
@@ -262,6 +262,7 @@ class HostedLoop(asyncio.BaseEventLoop):
                     if (task := reference()) is not None and not task.done():
                         _close(task.get_coro())
                 for call in list(self._calls):  # `run_coroutine_threadsafe` has not yet made its task
+                    _close_unstarted(call.args)
                     if getattr(call.callback, "__module__", None) == tasks.__name__:
                         _close_unstarted(inspect.getclosurevars(call.callback).nonlocals.values())
 

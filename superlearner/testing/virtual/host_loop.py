@@ -11,10 +11,12 @@ from contextvars import Context
 from time import monotonic as wall_clock
 from typing import TYPE_CHECKING, Any, TextIO, TypeVar, TypeVarTuple
 
+from superlearner.errors import Unsupported
 from superlearner.otp import _process
 from superlearner.testing.virtual.environment import Environment, SimulatedEnvironment, current
 from superlearner.testing.virtual.event_loop import HostedLoop
 from superlearner.testing.virtual.runaway_handlers import running_turns
+from superlearner.testing.virtual.threads import SimulatedThreads, as_worker_thread
 from superlearner.testing.virtual_time import SimulatedProcess
 
 if TYPE_CHECKING:
@@ -70,6 +72,21 @@ class HostLoop(HostedLoop):
         self.actor_calls: dict[Any, object] = {}
         #: Its own environment variables, which are set during its turns.
         self.variables: dict[str, str] = {}
+        #: The executor whose job is running.
+        self.executor: Any = None
+        self._threads = self._environment.threads = SimulatedThreads(world, self)
+        self.wait_until = self._refuse_to_wait
+
+    def unsupported(self, what: str, alternative: str) -> Unsupported:
+        """Record that the host's code does something that only a real cluster can run; return the error for it."""
+        message = f"The simulation cannot run {what}. {alternative}, or test this on a real Cluster."
+        self._world.unsupported = self._world.unsupported or message
+        return Unsupported(message)
+
+    def _refuse_to_wait(self, *_: object) -> bool:
+        raise self.unsupported(
+            "a plain method that waits for an actor", "Make the method async and await the call"
+        )
 
     def time(self) -> float:
         """Return the time of the host."""
@@ -103,8 +120,12 @@ class HostLoop(HostedLoop):
 
     def run_in_executor(self, executor: Any, func: Callable[[*Ts], T], *args: *Ts) -> asyncio.Future[T]:
         """Call a function here and now. If it sleeps, its result is late, but the loop runs on, as beside a thread."""
-        began = self.time()
-        outcome = super().run_in_executor(executor, func, *args)
+        began, self.executor = self.time(), executor
+        try:
+            with as_worker_thread():
+                outcome = super().run_in_executor(executor, func, *args)
+        finally:
+            self.executor = None
         ended, self._blocked_until = self.time(), began
         if ended == began:
             return outcome
@@ -136,6 +157,7 @@ class HostLoop(HostedLoop):
         finally:
             turns.pop()
             current.environment = before
+        self._threads.end_turn()
         if (watcher := self._world.watcher) is not None:
             watcher.host_ran(self)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import atexit
 import itertools
+import threading
 import time
 from typing import TYPE_CHECKING, Any, Protocol, TextIO, TypeVar
 
@@ -65,6 +66,8 @@ class World:
         self.pids = itertools.count(_FIRST_PID)
         #: The running hosts, by their loops.
         self.hosts: dict[HostLoop, HostedProcess] = {}
+        #: The real threads that hosts have started.
+        self.host_threads: dict[threading.Thread, HostLoop] = {}
         self.watcher: Watcher | None = None
         #: What ``cluster.chaos.explored()`` returns during an exploration.
         self.explored_block: object = None

@@ -435,6 +435,8 @@ def _state(event: Event) -> Said | None:
             return Said("▲", "bad", f"{event.sandbox} {what_was_lost(event)}.")
         case "state_at_risk":
             return Said("▲", "warn", f"The state of {event.sandbox} is at risk{why(event)}.")
+        case "checkpoint_delayed":
+            return Said("·", "quiet", f"The checkpoint of {event.sandbox} is delayed{why(event)}.")
         case "state_safe":
             return Said("·", "quiet", f"The state of {event.sandbox} is being saved again.")
         case "sandbox_reset":

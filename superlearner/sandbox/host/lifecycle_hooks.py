@@ -1,0 +1,103 @@
+"""When an actor's ``__actor_start__`` runs, and what happens to the work that it has started.
+
+That work is recognised by a context variable, which asyncio passes on to each task and timer.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+from collections.abc import Awaitable, Callable, Collection, Iterable
+from contextlib import suppress
+from contextvars import Context, ContextVar
+from typing import Any
+
+from superlearner.otp._process import INFO, Process
+from superlearner.sandbox.host import background_work, state_losses
+
+#: The methods that are called before the first call to an object, and before a planned stop.
+START_HOOK, STOP_HOOK = "__actor_start__", "__actor_stop__"
+#: Seconds that cancelled tasks have to finish.
+_CANCEL_TIMEOUT = 2.0
+#: Modules whose tasks and timers serve the host or another task, even if the hook has triggered them.
+_INFRASTRUCTURE = ("superlearner.", "asyncio.futures", "asyncio.tasks", "asyncio.timeouts")
+_in_hook: ContextVar[bool] = ContextVar("superlearner_start_hook")
+
+
+class LifecycleHooks:
+    """The hooks of the objects that one process runs, in `context`; each reload brings a new object."""
+
+    def __init__(self, process: Process, context: Context) -> None:
+        self._process, self._context = process, context
+        #: Tells the node whether the stop hook has yet to run; None while this instance does not own the sandbox.
+        self.on_stop_hook: Callable[[bool], None] | None = None
+        #: The background work in the restored checkpoint.
+        self.expected: Collection[str] = ()
+        #: Whether ``__init__`` has made the object that starts next.
+        self.is_new = False
+        #: The object that was started last.
+        self.started: Any = None
+
+    def schedule(self, state: Any) -> None:
+        """Make `START_HOOK` the process's next message, if there is a hook to run or an old object to clean up."""
+        if self.on_stop_hook is None:
+            return
+        if hasattr(type(state), STOP_HOOK):
+            self.on_stop_hook(True)
+        if self.started is not None or hasattr(type(state), START_HOOK):
+            self._process.deliver((INFO, START_HOOK))
+            self._process.mailbox.rotate()
+        else:
+            self.started, self.is_new = state, False
+            state_losses.expect_background(self._process.kernel, self.expected)
+
+    async def start(
+        self, state: Any, run: Callable[[str, Any], Awaitable[Any]], threads: Callable[[type], Iterable[str]]
+    ) -> None:
+        """Have `run` call the start hook; after a reload, first cancel what it started for the old object."""
+        cls, kernel = type(state), self._process.kernel
+        reloaded, self.started, self.is_new = self.started is not None, state, False
+        expected, self.expected = self.expected, ()
+        if reloaded:
+            for _ in range(2):  # a cancelled task may start something as it ends
+                await _cancel(_started_by_hook())
+        old, survivors = (background_work.on_loop(cls), set(threads(cls))) if reloaded else ({}, set())
+        self._context.run(_in_hook.set, True)
+        try:
+            if hasattr(cls, START_HOOK):
+                await run(START_HOOK, getattr(state, START_HOOK))
+        finally:
+            with suppress(RuntimeError):  # after a timeout, the actor's thread is still inside the context
+                self._context.run(_in_hook.set, False)
+        # What a method had started, and the hook has now started again, must not run twice.
+        again = {name for work, name in background_work.on_loop(cls).items() if work not in old}
+        await _cancel(work for work, name in old.items() if name in again)
+        survivors.update(name for work, name in background_work.on_loop(cls).items() if work in old)
+        state_losses.report_survivors(kernel, survivors)
+        state_losses.expect_background(kernel, expected)
+
+
+def _started_by_hook() -> list[Any]:
+    return [
+        work
+        for work in (*background_work.pending_timers(), *asyncio.all_tasks())
+        if _context_of(work).get(_in_hook) and not _module_of(work).startswith(_INFRASTRUCTURE)
+    ]
+
+
+async def _cancel(work: Iterable[Any]) -> None:
+    if tasks := [one for one in work if one.cancel()]:  # a timer returns None
+        await asyncio.wait(tasks, timeout=_CANCEL_TIMEOUT)
+
+
+def _context_of(work: Any) -> Context:
+    if hasattr(work, "get_context"):
+        return work.get_context()  # type: ignore[no-any-return]
+    return next((one for one in gc.get_referents(work) if type(one) is Context), Context())  # Python 3.11
+
+
+def _module_of(work: Any) -> str:
+    if isinstance(work, asyncio.Task):
+        frame = getattr(work.get_coro(), "cr_frame", None)
+        return "" if frame is None else str(frame.f_globals.get("__name__"))
+    return str(getattr(background_work.function_of(work), "__module__", ""))

@@ -1,0 +1,102 @@
+"""Threads in a simulated host, which has only one: what can be simulated, and what is reported as unsupported."""
+
+from __future__ import annotations
+
+import asyncio
+import selectors
+import sys
+import threading
+from collections.abc import Callable, Iterator
+from concurrent.futures import Future
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, Any
+
+from superlearner.sandbox.pickling.payload import is_library_file
+from superlearner.testing.virtual.event_loop import outside_loops
+
+if TYPE_CHECKING:
+    from superlearner.testing.virtual.host_loop import HostLoop
+    from superlearner.testing.virtual.world import World
+
+_OUTLIVES = "a thread or threading.Timer that outlives its method"
+_USE_TASKS = "Use an asyncio task or loop.call_later instead"
+#: The modules between an application and the condition variable that it waits on.
+_WAITING = {"threading", "queue", "concurrent.futures._base"}
+
+
+class SimulatedThreads:
+    """The threads of one host. Those that it starts are real, so they must finish within the turn that starts them."""
+
+    def __init__(self, world: World, loop: HostLoop) -> None:
+        self._world, self._loop = world, loop
+        self._has_started_any = False
+        #: For each thread or pool job of this turn, a function that returns whether it still runs.
+        self._running: list[Callable[[], bool]] = []
+
+    def start(self, thread: threading.Thread) -> None:
+        """Take note of a thread that is about to start."""
+        self._has_started_any = True
+        self._world.host_threads[thread] = self._loop
+        if _called_by_application():
+            thread.daemon = True  # it would end with the host's OS process
+            self._running.append(thread.is_alive)
+
+    def submitted(self, job: Future[Any]) -> None:
+        """Take note of a job for a thread pool."""
+        self._has_started_any = True
+        if _called_by_application():
+            self._running.append(lambda: not job.done())
+
+    def wait(self) -> None:
+        """Refuse to wait on an event or queue that only other code of the simulation could set."""
+        if not self._has_started_any and _called_by_application():
+            raise self._loop.unsupported(
+                "code that blocks on a threading or queue object",
+                "Use time.sleep, or asyncio's Event or Queue",
+            )
+
+    def end_turn(self) -> None:
+        """Report the threads that still run."""
+        running, self._running = self._running, []
+        if any(is_running() for is_running in running):
+            self._loop.unsupported(_OUTLIVES, _USE_TASKS)
+
+    def new_event_loop(self) -> asyncio.AbstractEventLoop:
+        """Return a loop, as for `asyncio.run`, that waits in virtual time."""
+        host = self._loop
+
+        class Selector(selectors.SelectSelector):
+            def select(self, timeout: float | None = None) -> Any:
+                if timeout is None or len(self.get_map()) > 1:  # it always watches its own wake-up socket
+                    raise host.unsupported(
+                        "an event loop in a plain method that waits for more than time",
+                        "Make the method async",
+                    )
+                host.block(timeout)
+                return []
+
+        return asyncio.SelectorEventLoop(Selector())
+
+
+@contextmanager
+def as_worker_thread() -> Iterator[None]:
+    """Run the block as in a new thread: it has no running event loop, and `asyncio.get_event_loop` makes none."""
+    events: Any = asyncio.events
+    policy = (getattr(events, "_get_event_loop_policy", None) or events.get_event_loop_policy)()
+    local = vars(policy._local) if hasattr(policy, "_local") else {}  # noqa: SLF001 - there is no public getter
+    before = dict(local)
+    local.update(_loop=None, _set_called=True)
+    try:
+        with outside_loops():
+            yield
+    finally:
+        local.clear()
+        local.update(before)
+
+
+def _called_by_application() -> bool:
+    """Return whether a stand-in was called by the application's own code; libraries manage their threads."""
+    frame: Any = sys._getframe()  # noqa: SLF001 - documented
+    while (module := frame.f_globals.get("__name__", "")) in _WAITING or module.startswith(__package__):
+        frame = frame.f_back
+    return not is_library_file(frame.f_code.co_filename)

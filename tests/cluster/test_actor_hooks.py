@@ -1,0 +1,339 @@
+"""``__actor_start__`` and ``__actor_stop__``, and the reports of what an actor loses, on a simulated cluster."""
+
+# ruff: noqa: T201 - the output of a sandbox outlives its objects
+from __future__ import annotations
+
+import asyncio
+import time
+import warnings
+from pathlib import Path
+
+import pytest
+
+import superlearner as sl
+from superlearner import errors
+from superlearner.testing import VirtualCluster
+
+
+@pytest.fixture
+def cluster():
+    with VirtualCluster(nodes=3) as simulated:
+        yield simulated
+
+
+def alerts(cluster):
+    cluster.sleep(2)
+    return {alert.rule: alert.summary for alert in cluster.alerts("firing") if alert.sandbox}
+
+
+class Counter:
+    n = 0
+
+    def add(self):
+        self.n += 1
+        return self.n
+
+    def train(self):
+        time.sleep(60)
+
+    async def spin(self):
+        time.sleep(60)  # noqa: ASYNC251 - it blocks the event loop on purpose
+
+
+class Journal(Counter):
+    """Writes to a file which of its hooks ran."""
+
+    def __init__(self, path, failing=()):
+        self.path, self.failing = path, failing
+
+    def write(self, word):
+        with Path(self.path).open("a") as file:
+            file.write(f"{word} ")
+        if (word, self.n) in self.failing:
+            raise ValueError(f"cannot {word}")
+
+    def __actor_start__(self):
+        self.write("start")
+
+    def __actor_stop__(self):
+        self.write("stop")
+
+
+@pytest.fixture
+def log(tmp_path):
+    return tmp_path / "log"
+
+
+# -- Start
+
+
+def test_the_start_hook_runs_once_for_each_object_before_its_first_call(cluster, log):
+    actor, sandbox = cluster.actor(Journal, log, name="it"), cluster.sandbox("it")
+    for step in (
+        lambda: cluster.chaos.kill_sandbox("it"),
+        lambda: cluster.chaos.kill_node(sandbox.info().node) or cluster.sleep(5),
+        sandbox.migrate,
+        lambda: sandbox.reload(Journal),
+        sandbox.roll_back,
+    ):
+        log.write_text("")
+        sandbox.checkpoint()
+        step()
+        actor.write("call").result()
+        assert log.read_text() == "start call "
+
+
+def test_no_hook_runs_on_the_target_of_a_migration_that_rolls_back(cluster, log):
+    class Slow(Journal):
+        def __setstate__(self, saved):
+            vars(self).update(saved)
+            self.write("load")
+
+    actor = cluster.actor(Slow, log, name="it", node="alpha")
+    cluster.chaos.delay("beta", "scheduler", 0.4)
+
+    async def migrate():
+        moving = asyncio.ensure_future(cluster.awaited().migrate_sandbox("it", "beta"))
+        while "load" not in log.read_text():  # noqa: ASYNC110 - nothing signals it
+            await asyncio.sleep(0.01)
+        await asyncio.sleep(0.1)
+        await cluster.awaited().chaos.kill_node("beta")
+        await moving
+
+    with pytest.raises(sl.MoveFailed):
+        cluster.run(migrate())
+    assert (actor.add().result(), log.read_text()) == (1, "start load ")
+
+
+def test_a_failing_start_hook_fails_the_creation(cluster, log):
+    with pytest.raises(ValueError, match="cannot start"):
+        cluster.actor(Journal, log, [("start", 0)])
+    assert cluster.sandboxes() == []
+
+
+def test_a_start_hook_that_never_returns_times_out(cluster):
+    class Endless:
+        async def __actor_start__(self):
+            await asyncio.Event().wait()
+
+    with pytest.raises(sl.StartFailed, match="timed out after 3 s"):
+        cluster.actor(Endless, start_timeout=3)
+
+
+@pytest.mark.parametrize("durable", [False, True])
+def test_a_start_hook_that_fails_after_a_restore_keeps_the_state(cluster, log, durable):
+    actor = cluster.actor(Journal, log, [("start", 1)], name="it", durable=durable)
+    actor.add().result()
+    cluster.sandbox("it").checkpoint()
+    cluster.chaos.kill_sandbox("it")
+    assert "__actor_start__ failed (ValueError: cannot start)" in alerts(cluster)["lost_state"]
+    assert actor.add().result() == 2
+
+
+class Clock:
+    """Ticks once a second in a task, and once in a chain of timers."""
+
+    def __init__(self):
+        self.ticks = []
+
+    async def __actor_start__(self):
+        asyncio.ensure_future(self._run())  # noqa: RUF006 - its timer refers to it
+        asyncio.get_running_loop().call_later(1, self._tick)
+
+    async def _run(self):
+        while True:
+            await asyncio.sleep(1)
+            print("task")
+
+    def _tick(self):
+        print("timer")
+        asyncio.get_running_loop().call_later(1, self._tick)
+
+    async def upload(self):
+        asyncio.ensure_future(self._upload())  # noqa: RUF006
+
+    async def _upload(self):
+        await asyncio.sleep(5)
+        print("uploaded")
+
+
+def printed_in(cluster, seconds):
+    before = cluster.sandbox("it").logs()
+    cluster.sleep(seconds)
+    words = cluster.sandbox("it").logs().removeprefix(before).split()
+    return {word: words.count(word) for word in words}
+
+
+def test_a_reload_cancels_what_the_start_hook_has_started(cluster):
+    cluster.actor(Clock, name="it")
+    for _ in range(3):
+        cluster.sleep(1.5)
+        cluster.sandbox("it").reload(Clock)
+    assert printed_in(cluster, 10.5) == {"task": 10, "timer": 10}
+    cluster.sandbox("it").migrate()
+    assert alerts(cluster) == {}
+    cluster.sandbox("it").reload(Counter)
+    assert printed_in(cluster, 3) == {}
+
+
+def test_a_failed_reload_leaves_the_background_work_alone(cluster):
+    class Broken(Clock):
+        def __setstate__(self, _):
+            raise ValueError
+
+    cluster.actor(Clock, name="it")
+    with pytest.raises(errors.ReloadFailed):
+        cluster.sandbox("it").reload(Broken)
+    assert printed_in(cluster, 3.5) == {"task": 3, "timer": 3}
+
+
+def test_a_task_that_a_method_started_survives_a_reload_with_an_alert(cluster):
+    cluster.actor(Clock, name="it").upload().result()
+    cluster.sandbox("it").reload(Clock)
+    assert "task _upload survived a reload" in alerts(cluster)["unsaved_state"]
+    assert printed_in(cluster, 4)["uploaded"] == 1
+
+
+@pytest.mark.parametrize("hook", ["__getstate__", "__setstate__", "__reduce__"])
+def test_an_async_pickling_hook_counts_as_unsaveable(cluster, hook):
+    async def ignored(self, *_): ...
+
+    broken = type("Broken", (Counter,), {hook: ignored})
+    actor = cluster.actor(broken, name="it")
+    actor.add().result()
+    assert f"pickle does not await Broken.{hook}" in alerts(cluster)["unsaved_state"]
+    with pytest.raises(sl.MoveFailed, match="does not await"):
+        cluster.migrate_sandbox("it")
+    assert actor.add().result() == 2
+    with pytest.raises(sl.NotDurable, match="__actor_start__"):
+        cluster.actor(broken, durable=True)
+    cluster.actor(Counter, name="other")
+    with pytest.raises(errors.ReloadFailed, match="does not await"):
+        cluster.sandbox("other").reload(broken)
+
+
+# -- Stop
+
+
+class Recorder(Journal):
+    def record(self):
+        time.sleep(0.1)
+
+    async def wait(self):
+        await asyncio.Event().wait()
+
+
+@pytest.mark.parametrize(("method", "limit"), [("record", 1), ("record", 2), ("wait", 2)])
+def test_the_stop_hook_runs_behind_a_backlog(cluster, log, method, limit):
+    actor = cluster.actor(Recorder, log, name="it", max_concurrency=limit)
+    calls = [getattr(actor, method)() for _ in range(200)]
+    cluster.sleep(0.5)
+    cluster.destroy_sandbox("it")
+    assert log.read_text() == "start stop "
+    assert isinstance(calls[-1].exception(), sl.SuperlearnerError)
+    assert cluster.events(kind="state_lost") == []
+
+
+def test_a_short_backlog_runs_before_the_stop_hook(cluster, log):
+    actor = cluster.actor(Recorder, log, name="it")
+    calls = [actor.record() for _ in range(10)]
+    calls[0].result()
+    cluster.destroy_sandbox("it")
+    assert [call.exception() for call in calls] == [None] * 10
+
+
+@pytest.mark.parametrize("method", ["train", "spin", "add"])
+def test_a_stop_hook_that_is_skipped_or_fails_is_reported(cluster, log, caplog, method):
+    getattr(cluster.actor(Recorder, log, [("stop", 1)], name="it"), method)()
+    cluster.sleep(0.5)
+    with caplog.at_level("INFO"):
+        cluster.destroy_sandbox("it")
+    assert "stopped before __actor_stop__ had finished" in caplog.text
+
+
+# -- Checkpoints behind a long method
+
+
+@pytest.mark.parametrize("method", ["train", "spin"])
+@pytest.mark.parametrize("fault", ["kill_sandbox", "kill_node"])
+def test_a_kill_behind_a_long_method_reports_the_unsaved_calls(cluster, method, fault):
+    actor = cluster.actor(Counter, name="it", node="alpha")
+    cluster.sandbox("it").checkpoint()
+    actor.add().result()
+    getattr(actor, method)()
+    cluster.sleep(3)
+    getattr(cluster.chaos, fault)("it" if fault == "kill_sandbox" else "alpha")
+    cluster.sleep(5)
+    assert actor.n == 0
+    assert "a long method held back its checkpoint" in alerts(cluster)["lost_state"]
+
+
+@pytest.mark.parametrize("case", ["new", "restored", "saved", "finished", "durable", "no policy"])
+def test_a_kill_that_loses_no_more_than_allowed_is_not_reported(cluster, case):
+    policy = sl.Checkpoint(every=None) if case == "no policy" else sl.Checkpoint()
+    actor = cluster.actor(Counter, name="it", durable=case == "durable", checkpoint=policy)
+    if case != "new":
+        actor.add().result()
+    if case in {"restored", "saved"}:
+        cluster.sandbox("it").checkpoint()
+    if case == "restored":
+        cluster.sandbox("it").migrate()
+    assert actor.n == (case != "new")
+    actor.train()
+    cluster.sleep(62 if case == "finished" else 5)
+    cluster.chaos.kill_sandbox("it")
+    assert "lost_state" not in alerts(cluster)
+
+
+# -- Concurrency
+
+
+def test_mixed_methods_are_warned_about_once(cluster):
+    class Mixed(Counter): ...
+
+    class Async:
+        async def get(self): ...
+
+        def _helper(self): ...
+
+    with warnings.catch_warnings(record=True) as warned:
+        warnings.simplefilter("always")
+        for cls, limit in ((Mixed, 1), (Async, 2), (Mixed, 2), (Mixed, 2)):
+            cluster.actor(cls, max_concurrency=limit)
+    (warning,) = (one for one in warned if "two threads" in str(one.message))
+    assert ("Mixed" in str(warning.message), warning.filename) == (True, __file__)
+
+
+def test_only_a_callers_own_calls_wait_for_its_plain_call_to_start(cluster):
+    class Busy(Counter):
+        async def ping(self):
+            return self.n
+
+    class Other:
+        async def ask(self, busy):
+            return await busy.ping()
+
+    busy, other = cluster.actor(Busy, max_concurrency=10), cluster.actor(Other)
+    busy.train(), busy.add()
+    own = busy.ping()
+    cluster.sleep(1)
+    assert (other.ask(busy).result(1), own.done()) == (0, False)
+    assert own.result() == 1
+
+
+def test_cancel_withdraws_calls_that_wait_for_the_actor_to_run_again(cluster):
+    actor = cluster.actor(Counter, name="it", workers=["alpha"])
+    cluster.sandbox("it").checkpoint()
+    cluster.chaos.kill_node("alpha")
+    cluster.sleep(0.1)
+    calls, began = [actor.add() for _ in range(3)], cluster.time()
+    assert (calls[1].cancel(), cluster.time()) == (True, began)
+    assert (calls[0].result(), calls[2].result()) == (1, 2)
+
+
+def test_cancel_withdraws_durable_calls_beyond_those_in_flight(cluster):
+    actor = cluster.actor(Counter, durable=True)
+    actor.train()
+    calls = [actor.add() for _ in range(260)]
+    assert all(call.cancel() for call in calls[245:])
+    assert actor.add().result() == 246
