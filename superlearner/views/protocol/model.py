@@ -13,6 +13,8 @@ from superlearner.views.protocol.steps import MAX_LANES, Step, Steps
 
 #: The most characters of a message's label in the diagram, and of a note beside a step.
 LABEL, NOTE = 14, 20
+#: If more variables than this change, the busiest one, such as a timer's counter, gets no notes.
+FEW = 4
 #: The heading of a frame in a traceback.
 _FRAME = re.compile(r'^ *File "(?:.*[/\\])?(.*)", (line \d+)', re.MULTILINE)
 #: A class name at the start of a ``repr``, or a string, with the colon that makes it a key.
@@ -25,6 +27,8 @@ def view(trace: ProtocolTrace) -> dict[str, Any]:
     frequency = Counter(
         key for step in run.steps[1:] for values in step.changes.values() for key in values or ()
     )
+    if len(frequency) > FEW:
+        del frequency[frequency.most_common(1)[0][0]]
     start = run.steps[0].changes if run.steps else {}
     return {
         "lanes": run.lanes,
@@ -61,7 +65,7 @@ def label(text: str, names: Collection[str]) -> str:
         word = match[1] or match[2] or match[4]
         if word and word not in names and not (match[3] or match[5]):
             return _shortened(word, LABEL)
-    return _shortened(text, LABEL)
+    return _shortened(text.replace(", ", ",").replace("''", '""').replace("'", ""), LABEL)
 
 
 def _shortened(text: str, length: int) -> str:
@@ -101,5 +105,6 @@ def _note(step: Step, frequency: Counter[str], start: Mapping[str, str]) -> str:
     notes = [
         (len(value) > LABEL, value == start.get(key), frequency[key], f"{key}={value}")
         for key, value in (step.changes.get(step.frame.member) or {}).items()
+        if key in frequency
     ]
     return _shortened(min(notes, key=lambda note: note[:3])[3], NOTE) if notes else ""

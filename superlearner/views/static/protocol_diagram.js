@@ -15,8 +15,9 @@ import { describeOperation } from "./protocol_run.js";
 const AXIS = 16;
 const MIN_PITCH = 24;
 const MAX_PITCH = 76;
-const FOLD_WIDTH = 64;
-const STUB = 13;
+const FOLD_WIDTH = 44;
+const STUB_X = 22;
+const STUB_Y = 10;
 /** @type {Record<string, string>} What the axis says of the network's own steps. */
 const NETWORK = { start: "start", partition: "split", heal: "heal", stabilize: "calm", duplicate: "copy" };
 /** @type {Record<string, [disc: boolean, path: string]>} Symbols on a lane; the first that applies is drawn. */
@@ -57,7 +58,7 @@ export class Diagram {
   }
 
   /** @type {(lane: string) => number} */
-  y = (lane) => AXIS + 21 + this.run.view.lanes.indexOf(lane) * this.spacing;
+  y = (lane) => AXIS + 22 + this.run.view.lanes.indexOf(lane) * this.spacing;
   /** @type {(step: number) => number} */
   x = (step) => this.columnOf[step]?.x ?? this.width;
 
@@ -69,7 +70,7 @@ export class Diagram {
     this.run = run;
     const { lanes, steps, members } = run.view;
     this.spacing = Math.max(29, Math.min(56, Math.floor(168 / Math.max(1, lanes.length - 1))));
-    this.height = this.y(lanes.at(-1) ?? "") + 22;
+    this.height = this.y(lanes.at(-1) ?? "") + 25;
     this.names.replaceChildren(
       ...lanes.map((name, lane) =>
         html(
@@ -126,21 +127,23 @@ export class Diagram {
    * @param {number} pitch
    */
   place(pitch) {
-    /** @type {Map<string, number>} Where the last label in each row ends. */
+    /** @type {Map<number, number>} Where the last label in each row ends. */
     const rows = new Map();
     const bars = new Map(this.run.view.operations.map((each) => [each.ended ?? this.run.last, each]));
+    // Between close lanes there is room for only one row.
+    /** @type {(lane: string, side: number) => number} */
+    const row = (lane, side) => this.y(lane) + side * (this.spacing < 42 ? this.spacing / 2 : 1);
     let x = 18 - pitch;
     for (const column of this.columns) {
-      const padding = column.last > column.first ? (FOLD_WIDTH - MIN_PITCH) / 2 : 0;
+      const padding = column.last > column.first ? FOLD_WIDTH / 2 : 0;
       const bar = bars.get(column.last);
       x += pitch + padding;
       if (bar && bar.began < column.first)
         x = Math.max(x, this.x(bar.began) + this.measure(describeOperation(bar)) + 16);
       for (const { text, lane, side } of column.labels) {
-        x = Math.max(x, (rows.get(`${side}${lane}`) ?? 0) + this.measure(text) / 2 + 8);
+        x = Math.max(x, (rows.get(row(lane, side)) ?? 0) + this.measure(text) / 2 + 8);
       }
-      for (const { text, lane, side } of column.labels)
-        rows.set(`${side}${lane}`, x + this.measure(text) / 2);
+      for (const { text, lane, side } of column.labels) rows.set(row(lane, side), x + this.measure(text) / 2);
       column.x = Math.round(x);
       x += padding;
     }
@@ -214,11 +217,11 @@ export class Diagram {
    */
   arrow = ({ source, target, sent, kind, text }, x, style) => {
     const [x0, y0] = [this.x(sent), this.y(source)];
-    let [dx, dy] = [x - x0, this.y(target) - y0];
-    const stub = style === "waiting" || !dx;
-    if (stub) dx = 2 * this.spacing;
-    const length = Math.hypot(dx, dy);
-    const share = stub ? (STUB + 7) / length : 1 - (style === "bad" ? 0 : 4) / length;
+    const stub = style === "waiting" || x === x0;
+    const rise = this.y(target) - y0;
+    const [dx, dy] = stub ? [STUB_X, Math.sign(rise) * STUB_Y] : [x - x0, rise];
+    const onBar = dy && this.run.view.lanes.indexOf(target) >= this.run.view.members;
+    const share = stub || style === "bad" ? 1 : 1 - (onBar ? 8 / Math.abs(dy) : 4 / Math.hypot(dx, dy));
     const [x1, y1] = [x0 + dx * share, y0 + dy * share];
     const bend = dy || stub ? "L" : `Q${x0 + dx / 2} ${y0 - 24} `;
     return svg(
@@ -245,7 +248,11 @@ export class Diagram {
         height: this.height - 1,
         rx: 4,
       }),
-      svg("text", { class: "axis middle", x, y: 12 }, NETWORK[step.kind] ?? String(index)),
+      svg(
+        "text",
+        { class: "axis middle", x, y: 12 },
+        NETWORK[step.kind] ?? (index < 100 || index % 5 === 0 ? String(index) : ""),
+      ),
     ];
     for (const name of new Set([step.member, ...step.marks.map(([member]) => member)].filter(Boolean))) {
       const kinds = step.marks.flatMap(([member, kind]) => (member === name ? kind : []));
@@ -254,6 +261,7 @@ export class Diagram {
         "dot",
         [false, ""],
       ];
+      if (kind === "dot" && this.run.view.lanes.indexOf(name) >= this.run.view.members) continue;
       const symbol = svg("g", { class: `symbol is-${kind}`, transform: `translate(${x} ${this.y(name)})` });
       symbol.append(svg("circle", { r: disc ? 6.5 : d ? 0 : 2.5 }), svg("path", { d }));
       if (kinds.includes("write"))
@@ -264,7 +272,7 @@ export class Diagram {
       parts.push(
         svg(
           "text",
-          { class: `small middle halo is-${kind}`, x, y: this.y(lane) + (side < 0 ? -10 : 17) },
+          { class: `small middle halo is-${kind}`, x, y: this.y(lane) + (side < 0 ? -12 : 20) },
           text,
         ),
       );
@@ -274,7 +282,7 @@ export class Diagram {
 
   /** @param {Column} column */
   fold({ first, last, x }) {
-    const box = { x: x - FOLD_WIDTH / 2 + 6, y: 0.5, width: FOLD_WIDTH - 12, height: this.height - 1, rx: 4 };
+    const box = { x: x - FOLD_WIDTH / 2, y: 0.5, width: FOLD_WIDTH, height: this.height - 1, rx: 4 };
     return [
       svg("title", {}, `Steps ${first} to ${last} have no effect, or repeat earlier ones. Click to unfold.`),
       svg("rect", { class: "fold", ...box }),

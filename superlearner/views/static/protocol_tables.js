@@ -19,11 +19,10 @@ const MAX_LISTED = 30;
 function difference(before, after) {
   if (before === after) return [after];
   const [old, now] = [before.match(/[\w.]+|./gs) ?? [], after.match(/[\w.]+|./gs) ?? []];
-  if (old.length === now.length) {
-    return now.flatMap((token, at) =>
-      token === old[at] ? [token] : [html("del", {}, old[at] ?? ""), html("ins", {}, token)],
-    );
-  }
+  /** @type {(token: string, at: number) => (Node | string)[]} */
+  const marked = (token, at) =>
+    token === old[at] ? [token] : [html("del", {}, old[at] ?? ""), html("ins", {}, token)];
+  if (old.length === now.length) return now.flatMap(marked);
   const shorter = Math.min(old.length, now.length);
   let [head, tail] = [0, 0];
   while (head < shorter && old[head] === now[head]) head++;
@@ -56,17 +55,19 @@ export function variablesTable(run, index, names, offer) {
     return html(
       "th",
       { scope: "col", class: blamed ? "blamed" : name === steps[index]?.member ? "acting" : "" },
-      html("b", {}, name),
-      down ? html("span", { class: "violated" }, " ✕ down") : "",
+      html(
+        "div",
+        { class: "offers" },
+        html("b", {}, name),
+        down ? html("span", { class: "violated" }, "down") : "",
+        lanes.indexOf(name) < members
+          ? offer(down ? "Restart" : "Kill", name, down ? "restart" : "kill", name)
+          : "",
+      ),
       html(
         "div",
         { class: "offers" },
         offer("Time out", name, "timeout", name, timer),
-        lanes.indexOf(name) >= members
-          ? ""
-          : down
-            ? offer("Restart", name, "restart", name)
-            : offer("Kill", name, "kill", name),
         actions?.requesters.includes(name) ? offer("Request", name, "request", name, !down) : "",
       ),
     );
@@ -94,11 +95,13 @@ export function variablesTable(run, index, names, offer) {
       "td",
       {},
       ...lines,
-      groups.length > 2 ? html("div", { class: "soft" }, `and ${groups.length - 2} other values`) : "",
+      groups.length > 2 ? html("div", { class: "soft" }, `${groups.length} different values in all`) : "",
     );
   };
   const constant = (/** @type {string} */ key) => run.view.addresses.includes(key);
-  const rows = [...keys].sort((a, b) => Number(constant(a)) - Number(constant(b)));
+  const rows = [...keys]
+    .filter((key) => !(summary && constant(key)))
+    .sort((a, b) => Number(constant(a)) - Number(constant(b)));
   const all = summary
     ? html("th", { scope: "col" }, html("b", {}, `${everyone.length} of ${members} members are up`))
     : "";
@@ -156,13 +159,14 @@ export function stepDetails(run, index, { offer, link, all, showAll }) {
     const offers = ["Deliver", "Drop", "Duplicate"].map((label) =>
       offer(label, `${text} from ${source} to ${target}`, label.toLowerCase(), id),
     );
-    const route = html(
-      "span",
-      { title: `Sent in step ${sent}` },
-      `${source} → ${target} `,
+    const route = html("span", { title: `Sent in step ${sent}` }, `${source} → ${target}`);
+    return html(
+      "div",
+      { class: "flying" },
+      route,
+      html("span", { class: "offers" }, ...offers),
       html("code", {}, text),
     );
-    return html("div", { class: "flying" }, route, html("span", { class: "offers" }, ...offers));
   });
   return [
     unordered.length ? section("No order explains these operations", ...unordered) : "",
