@@ -9,7 +9,7 @@ from dataclasses import asdict
 from typing import Any
 
 from superlearner.core.checking.protocol_trace import ProtocolTrace
-from superlearner.views.protocol.steps import MAX_LANES, Step, Steps
+from superlearner.views.protocol.steps import MAX_LANES, Step, Steps, lost_in
 
 #: The most characters of a message's label in the diagram, and of a note beside a step.
 LABEL, NOTE = 14, 20
@@ -82,7 +82,7 @@ def _step(step: Step, note: str) -> dict[str, Any]:
         "message": frame.message,
         "again": step.again,
         "sent": [message.id for message in frame.sent],
-        "lost": [*frame.lost, frame.message] if frame.kind == "drop" else frame.lost,
+        "lost": lost_in(frame),
         "effects": step.effects,
         "marks": list(
             dict.fromkeys((each.member, each.kind) for each in frame.effects if each.kind != "send")

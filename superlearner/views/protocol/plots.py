@@ -6,6 +6,7 @@ from itertools import accumulate
 
 from superlearner.core.checking.protocol_trace import ProtocolTrace
 from superlearner.views.panels.plot import Plot, Series
+from superlearner.views.protocol.steps import lost_in
 
 #: Each series is thinned to about this many points.
 POINTS = 300
@@ -18,9 +19,7 @@ def plots(trace: ProtocolTrace) -> list[Plot]:
     counts = {
         "sent": [len(frame.sent) for frame in frames],
         "delivered": [frame.kind == "deliver" and frame.message not in frame.lost for frame in frames],
-        "lost": [
-            len({*frame.lost, frame.message} if frame.kind == "drop" else frame.lost) for frame in frames
-        ],
+        "lost": [len(lost_in(frame)) for frame in frames],
     }
     totals = {name: list(accumulate(map(int, values))) for name, values in counts.items()}
     states = {}

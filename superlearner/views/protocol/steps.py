@@ -192,6 +192,11 @@ class Steps:
         return described + [("lost", "lost:", self.plain(each.text) + _to([each.target])) for each in lost]
 
 
+def lost_in(frame: Frame) -> list[str]:
+    """Return the ids of the messages that a step loses, including one that it drops."""
+    return list(dict.fromkeys([*frame.lost, frame.message] if frame.kind == "drop" else frame.lost))
+
+
 def _verb(effect: Effect, frame: Frame, message: TracedMessage | None) -> str:
     verb = {"call": "calls", "reply": "replies"}.get(message.kind if message else "", _VERBS[effect.kind])
     return verb if effect.member == frame.member else f"{effect.member} {verb}"

@@ -34,7 +34,7 @@ def _steps(run: Steps, limit: int | None) -> Iterator[str]:
     expected = 1
     for index in [index for index in entries[:cut] if index == earlier] + entries[cut:]:
         if index > expected:
-            yield f"   …  steps {expected} to {index - 1} omitted"
+            yield f"   …  {f'steps {expected} to' if expected < index - 1 else 'step'} {index - 1} omitted"
         expected = folds.get(index, index) + 1
         if index in folds:
             yield f"   …  steps {index} to {folds[index]} are uneventful"

@@ -219,9 +219,11 @@ export class Diagram {
     const [x0, y0] = [this.x(sent), this.y(source)];
     const stub = style === "waiting" || x === x0;
     const rise = this.y(target) - y0;
-    const [dx, dy] = stub ? [STUB_X, Math.sign(rise) * STUB_Y] : [x - x0, rise];
-    const onBar = dy && this.run.view.lanes.indexOf(target) >= this.run.view.members;
-    const share = stub || style === "bad" ? 1 : 1 - (onBar ? 8 / Math.abs(dy) : 4 / Math.hypot(dx, dy));
+    const onBar = this.run.view.lanes.indexOf(target) >= this.run.view.members;
+    const [dx, dy] = stub
+      ? [STUB_X, Math.sign(rise) * STUB_Y]
+      : [x - x0, rise - (onBar ? 8 * Math.sign(rise) : 0)];
+    const share = stub || onBar || style === "bad" ? 1 : 1 - 4 / Math.hypot(dx, dy);
     const [x1, y1] = [x0 + dx * share, y0 + dy * share];
     const bend = dy || stub ? "L" : `Q${x0 + dx / 2} ${y0 - 24} `;
     return svg(

@@ -1,0 +1,224 @@
+"""The protocol debugger without a browser: its text, its view, its buttons and its widget."""
+
+from __future__ import annotations
+
+import json
+import random
+import subprocess
+import sys
+from dataclasses import replace
+
+import pytest
+
+from superlearner.core.checking.protocol_trace import (
+    Effect,
+    Frame,
+    ProtocolTrace,
+    TracedMessage,
+    TracedOperation,
+    TracedViolation,
+)
+from superlearner.errors import InvalidSpec
+from superlearner.otp import GenServer, cast, self_, send_after
+from superlearner.testing import Network
+from superlearner.views.protocol import display
+from superlearner.views.protocol.controls import Controls
+from superlearner.views.protocol.model import label, view
+from superlearner.views.protocol.plots import plots
+from superlearner.views.protocol.text import transcript
+
+BEAT = TracedMessage("m", "alpha", "beta", "cast", "('beat', 'alpha')")
+
+
+class Beating(GenServer):
+    """Sends heartbeats, and counts them."""
+
+    def init(self, me, peers):
+        send_after(self_(), "tick", 0.1)
+        return {"me": me, "peers": peers, "beats": 0}
+
+    def handle_info(self, _tick, state):
+        send_after(self_(), "tick", 0.1)
+        cast(state["peers"][0], ("beat", state["me"]))
+        return state
+
+    def handle_cast(self, _beat, state):
+        return state | {"beats": state["beats"] + 1}
+
+
+def trace_of(*frames: Frame, **fields) -> ProtocolTrace:
+    start = Frame("start", 0, variables={name: {"me": repr(name), "n": "0"} for name in ("alpha", "beta")})
+    return ProtocolTrace(("alpha", "beta"), frames=[start, *frames], **fields)
+
+
+def sending(*effects: Effect) -> Frame:
+    return Frame("timer", 1, "alpha", sent=[BEAT], effects=[*effects, Effect("alpha", "send", "m")])
+
+
+def receiving(n: int, message: str = "m") -> Frame:
+    return Frame("deliver", 1, "beta", message, variables={"beta": {"me": "'beta'", "n": str(n)}})
+
+
+def test_the_text_has_messages_effects_variables_and_the_violation():
+    trace = trace_of(
+        sending(Effect("alpha", "write", "7"), Effect("alpha", "print", "'alpha' beats")),
+        Frame("duplicate", 1, message="m", sent=[replace(BEAT, id="copy", related="m")]),
+        receiving(1),
+        Frame("kill", 1, "alpha", variables={"alpha": None}),
+        receiving(2, "copy"),
+        operations=[TracedOperation("ann", "read()", 1, 3, "5"), TracedOperation("bob", "write(6)", 4)],
+        violation=TracedViolation("once", "counted twice", "assert n < 2", ("beta",), 3, (0, 1)),
+    )
+    assert transcript(trace).splitlines() == [
+        "Simulated run of alpha, beta: 5 steps.",
+        "   1  A timer fires on alpha.",
+        "        saves 7; prints 'alpha' beats; sends ('beat', alpha) → beta",
+        "   2  The network duplicates ('beat', alpha) from alpha to beta.",
+        "   3  beta receives ('beat', alpha) from alpha, sent in step 1.  n=1",
+        "   4  alpha is killed.",
+        "   5  beta receives ('beat', alpha) from alpha again, sent in step 1.  n=2",
+        "Variables at the end:",
+        "  alpha: down",
+        "  beta: n=2",
+        "✕ once (beta): counted twice",
+        "  assert n < 2",
+        "  This contradicts step 3.",
+        "  cannot be ordered: ann read() from step 1 to 3 → 5",
+        "  cannot be ordered: bob write(6) from step 4 pending",
+    ]
+    assert transcript(trace, limit=1).splitlines()[1:5] == [
+        "   …  steps 1 to 2 omitted",
+        "   3  beta receives ('beat', alpha) from alpha, sent in step 1.  n=1",
+        "   …  step 4 omitted",
+        "   5  beta receives ('beat', alpha) from alpha again, sent in step 1.  n=2",
+    ]
+
+
+@pytest.mark.parametrize("frames", [[], [Frame("deliver", 0, "beta", "unrecorded")]])
+def test_an_incomplete_real_recording_is_shown_and_labelled(frames):
+    trace = ProtocolTrace(("alpha", "beta"), frames=frames, real=True)
+    assert transcript(trace).startswith("Real run")
+    assert view(trace)["real"]
+
+
+@pytest.mark.parametrize(
+    ("text", "short"),
+    [
+        ("(3, 'alpha', 'vote?', (0, 0))", "vote?"),
+        ("AppendEntries(term=3, leader='x')", "AppendEntries"),
+        ("{'from': 'alpha', 'type': 'ping'}", "ping"),
+        ("((1, 'alpha'), 18)", "((1,alpha),18)"),
+        ("'a_very_long_name_of_a_message'", "a_very_long_n…"),
+    ],
+)
+def test_an_arrow_is_labelled_with_the_users_own_word(text, short):
+    assert label(text, ["alpha"]) == short
+
+
+def test_a_restart_shows_what_was_forgotten():
+    restart = Frame("restart", 2, "beta", variables={"beta": {"me": "'beta'", "n": "0"}})
+    kill = Frame("kill", 2, "beta", variables={"beta": None})
+    steps = view(trace_of(sending(), receiving(1), kill, restart))["steps"]
+    assert [step["changes"] for step in steps[3:]] == [{"beta": None}, {"beta": {"n": "0"}}]
+
+
+def test_steady_heartbeats_fold_but_faults_and_short_runs_do_not():
+    run = Network(Beating).run()
+    run.sleep(0.5)
+    assert view(run.trace)["folds"] == []
+    run.sleep(2)
+    run.kill("gamma")
+    killed = len(run.steps)
+    run.sleep(2)
+    folded = {step for first, last in view(run.trace)["folds"] for step in range(first, last + 1)}
+    assert len(folded) > 0.85 * len(run.steps)
+    assert not folded & {1, killed, len(run.steps)}
+    assert "are uneventful" in transcript(run.trace)
+
+
+def test_25_members_are_summarised_and_charted():
+    run = Network(Beating, nodes=25).run()
+    run.sleep(0.15)
+    assert view(run.trace)["summary"]
+    assert "beats=0 on 23 of 25 (3 different values)" in transcript(run.trace)
+    messages, disagreement = plots(run.trace)
+    assert {series.label: series.y[-1] for series in messages.series} == {
+        "sent": 25,
+        "delivered": 25,
+        "lost": 0,
+    }
+    assert [(series.label, series.y[0], series.y[-1]) for series in disagreement.series] == [("beats", 1, 3)]
+
+
+def test_buttons_change_the_callers_run_and_can_be_undone():
+    run = Network(Beating).run()
+    controls, versions = Controls(run), []
+    for action, argument, step in [("timeout", "alpha", 0), ("sleep", 0.3, 1), ("kill", "beta", 1)]:
+        versions.append(transcript(run.trace))
+        remark = controls.act(action, [argument], step)
+    assert ([step.kind for step in run.steps], remark[:22]) == (["timer", "kill"], "Branched after step 1.")
+    controls.act("retry", [], 2)
+    assert controls.run is not run
+    controls.act("undo", [], 2)
+    while versions:
+        controls.act("undo", [], 0)
+        assert (controls.run, transcript(run.trace)) == (run, versions.pop())
+
+
+@pytest.mark.parametrize(("action", "argument"), [("deliver", "no such id"), ("restore", None)])
+def test_a_refused_action_at_an_earlier_step_discards_nothing(action, argument):
+    run = Network(Beating).run()
+    run.sleep(0.3)
+    before = run.steps
+    with pytest.raises(InvalidSpec, match="nothing was done"):
+        Controls(run).act(action, [argument], 1)
+    assert run.steps == before
+
+
+def test_saved_html_escapes_text_and_is_bounded():
+    page = display.saved(trace_of(sending(Effect("alpha", "print", "</script><img src=x>"))))
+    assert (page.count("</script>"), "<img" in page, len(page) < 40_000) == (1, False, True)
+    noise = random.Random(0)
+    huge = trace_of(*(sending(Effect("alpha", "print", noise.randbytes(500).hex())) for _ in range(400)))
+    assert "<script>" not in display.saved(huge)
+
+
+def test_outside_a_notebook_there_is_only_text_and_no_widget_library():
+    trace = trace_of(sending())
+    assert display.displayed(trace, "Failed.") == {"text/plain": f"Failed.\n\n{transcript(trace)}"}
+    code = "import sys, superlearner.views.protocol.display; sys.exit('ipywidgets' in sys.modules)"
+    subprocess.run([sys.executable, "-c", code], check=True)
+
+
+@pytest.fixture
+def widget_of(request):
+    pytest.importorskip("anywidget")
+    from superlearner.views.widgets.debugger import DebuggerWidget
+
+    def create(subject):
+        widget = DebuggerWidget(subject)
+        request.addfinalizer(widget.close)
+        return widget
+
+    return create
+
+
+def test_the_widget_refuses_a_button_for_a_run_that_was_changed_elsewhere(widget_of):
+    run = Network(Beating).run()
+    (screen,) = widget_of(run).children
+    replies = []
+    screen.send = replies.append
+    run.kill("alpha")
+    for step in (0, 1, 2):
+        screen._handle_custom_msg({"action": "kill", "arguments": ["beta"], "step": step}, [])
+    assert [reply["error"][:19] for reply in replies] == ["The run was changed", "", "beta is down; nothi"]
+    assert len(json.loads(screen.view)["steps"]) == 3
+
+
+def test_a_trace_is_read_only_and_closing_releases_every_part(widget_of):
+    widget = widget_of(Network(Beating, nodes=25).run().trace)
+    screen, chart = widget.children
+    assert json.loads(screen.view)["actions"] is None
+    assert widget._repr_mimebundle_()["text/plain"] == widget.text()
+    widget.close()
+    assert [part.comm for part in (widget, widget.layout, screen, screen.layout, chart)] == [None] * 5

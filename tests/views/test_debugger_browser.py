@@ -1,0 +1,120 @@
+"""The protocol debugger in JupyterLab, in a reopened notebook, and in a page without Jupyter."""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).parent))
+
+import lab
+
+pytestmark = lab.marks()
+
+PROTOCOL = """\
+from superlearner.otp import GenServer, cast, self_, send_after
+from superlearner.testing import Network
+
+class Till(GenServer):
+    def init(self, me, peers):
+        send_after(self_(), "pay", 1)
+        return {"peers": peers, "paid": []}
+
+    def handle_info(self, _, state):
+        cast(state["peers"][0], ("<b>pay</b>", 5))
+        return state
+
+    def handle_cast(self, message, state):
+        print("<i>paid</i>")
+        return state | {"paid": [*state["paid"], message[1]]}
+
+def pays_once(run):
+    for name, state in run.states.items():
+        if state["paid"]:
+            assert run.memo.setdefault(name, state["paid"]) == state["paid"], f"{name} was paid twice"
+
+run = Network(Till, nodes=5, always=[pays_once]).run()
+run"""
+CORRECTED = """\
+class Till(Till):
+    def handle_cast(self, message, state):
+        return state | {"paid": [message[1]]}
+
+print(len(run.steps), "steps:", run.violation.message)"""
+
+
+def test_the_learner_plays_the_network_and_the_run_outlives_its_kernel(tmp_path):
+    import nbformat
+    from playwright.sync_api import expect
+
+    lab.write_notebook(tmp_path / "till.ipynb", PROTOCOL, CORRECTED, "run")
+    with lab.jupyterlab(tmp_path) as url, lab.browser_page(1366, 768) as page:
+        page.set_default_timeout(60_000)
+        errors = []
+        page.on("pageerror", lambda error: errors.append(error.stack))
+        lab.open_notebook(page, url, "till.ipynb")
+        cells, debugger = page.locator(".jp-CodeCell"), page.locator(".sl-debugger").first
+
+        def run(number):
+            cells.nth(number).locator(".jp-InputPrompt").click()
+            page.keyboard.press("Control+Enter")
+
+        def shows(text):
+            expect(debugger).to_contain_text(text, timeout=60_000)
+            expect(debugger).not_to_have_attribute("aria-busy", "true", timeout=60_000)
+
+        def press(name, text):
+            debugger.get_by_role("button", name=name).first.click()
+            shows(text)
+
+        run(0)
+        shows("Step 0 of 0")
+        assert (
+            debugger.bounding_box()["height"]
+            < page.locator(".jp-WindowedPanel-outer").bounding_box()["height"]
+        )
+        press("Time out: alpha", "In flight: 1")
+        press("Drop", "The network loses ('<b>pay</b>', 5) from alpha to beta.")
+        expect(debugger.locator(".mark.bad")).to_have_count(1)
+        page.keyboard.press("u")
+        shows("Step 1 of 1")
+        press("Duplicate", "In flight: 2")
+        page.keyboard.press("d")
+        shows("prints <i>paid</i>")
+        expect(debugger.locator("td.changed ins")).to_have_text("5")
+        press("Deliver", "✕ beta was paid twice")
+        expect(debugger.locator(".mark.repeated")).to_have_count(1)
+
+        press("step 3", "Step 3 of 4")
+        press("Kill: beta", "Branched after step 3.")
+        press("Restart: beta", "beta restarts.")
+        press("Partition…", "Cut off")
+        debugger.get_by_role("button", name="gamma", exact=True).click()
+        press("Split", "Partition: gamma | alpha, beta, delta, epsilon")
+        press("Heal", "Step 7 of 7")
+        for step in (6, 5, 4):
+            press("Undo", f"Step {step} of {step}")
+        press("Undo", "✕ beta was paid twice")
+
+        run(1)
+        cells.nth(1).locator(".jp-OutputArea").get_by_text("4 steps: beta was paid twice").wait_for()
+        press("Run again with my new code", "This run no longer fails.")
+
+        run(2)
+        cells.nth(2).locator(".sl-debugger").wait_for()
+        page.evaluate("jupyterapp.shell.currentWidget.context.save()")
+        page.evaluate("jupyterapp.shell.currentWidget.sessionContext.shutdown()")
+        lab.open_notebook(page, url, "till.ipynb")
+        debugger = cells.nth(2).locator(".sl-debugger")
+        shows("simulated, read-only")
+        press("Previous", "Step 3 of 4")
+
+        (output,) = nbformat.read(tmp_path / "till.ipynb", 4).cells[2].outputs
+        page.goto("about:blank")
+        page.set_content(output.data["text/html"])
+        debugger = page.locator(".sl-debugger")
+        press("Text", "beta.paid = [5, 5]")
+        for key, step in (("Home", 0), ("ArrowRight", 1), ("End", 4), ("ArrowLeft", 3)):
+            page.keyboard.press(key)
+            shows(f"Step {step} of 4")
+        assert [stack for stack in errors if "Debugger" in stack or "Diagram" in stack] == []
