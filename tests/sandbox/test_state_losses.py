@@ -407,7 +407,7 @@ def test_timers_are_found_on_a_real_event_loop():
         with_timer(Holder())
         return list(background_work.on_loop(Holder).values())
 
-    assert asyncio.run(find()) == ["timer ring"]
+    assert asyncio.run(find()) == ["task find", "timer ring"]
 
 
 def test_a_checkpoint_that_does_not_load_names_the_ways_out(cluster):
