@@ -10,6 +10,7 @@ import signal
 import tempfile
 import threading
 import time
+from collections import Counter
 from collections.abc import Callable, Generator, Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress
 from pathlib import Path
@@ -71,6 +72,18 @@ def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
     """Run all tests on two processes, and single ones or the slow ones in this one, where they can be followed."""
     everything = config.args == list(config.getini("testpaths")) and "not slow" in config.option.markexpr
     return 2 if everything and (os.cpu_count() or 1) > 1 else 0
+
+
+@pytest.hookimpl(tryfirst=True)  # before `-m` selects
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    """Leave all but the first cases of a test marked ``full_after(count)`` to the full run."""
+    cases: Counter[str] = Counter()
+    for item in items:
+        if marker := item.get_closest_marker("full_after"):
+            test = item.nodeid.partition("[")[0]
+            cases[test] += 1
+            if cases[test] > marker.args[0]:
+                item.add_marker(pytest.mark.full)
 
 
 def pytest_report_header() -> str:

@@ -17,13 +17,13 @@ from superlearner.core.control.machine import ControlState
 from superlearner.errors import NoQuorum, StartFailed
 
 #: How many runs of each kind are played by default, with the slow tests, and in the full run.
-QUICK, SLOW, ROTATING = 100, 600, 1_500
+QUICK, SLOW, FULL = 100, 300, 1_500
 
 
 def blocks():
     for block in traces.recorded():
         marks = [pytest.mark.slow] * (block.first >= QUICK) + [pytest.mark.full] * (block.first >= SLOW)
-        if block.first < ROTATING:
+        if block.first < FULL:
             yield pytest.param(block, id=f"{block.kind} {block.first}", marks=marks)
 
 

@@ -90,6 +90,7 @@ def test_the_link_to_the_dashboard_is_set_in_start_only():
 
 @pytest.mark.slow
 @pytest.mark.timeout(300)
+@pytest.mark.full
 def test_a_lesson_that_kills_a_node_fits_into_the_memory():
     script = ROOT / "tests" / "benchmarks" / "learner.py"
     done = subprocess.run([sys.executable, str(script), "08"], capture_output=True, text=True, check=False)

@@ -96,14 +96,15 @@ def test_the_chaos_demo_verifies_every_step_and_what_clients_were_told():
 @pytest.mark.parametrize(
     ("words", "after"),
     [
-        ("demo", "the nodes are ready"),
         ("demo", "a checkpoint is taken"),
-        ("demo --chaos", "continuously"),
         ("demo --chaos", "is frozen"),
+        ("demo", "the nodes are ready"),
+        ("demo --chaos", "continuously"),
         ("demo --chaos", "killing the scheduler"),
     ],
 )
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+@pytest.mark.full_after(2)
 def test_a_demo_that_is_broken_off_leaves_nothing_behind(words: str, after: str, number: signal.Signals):
     with started(*words.split()) as demo:
         line_with(demo, after)

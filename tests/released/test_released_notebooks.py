@@ -41,7 +41,8 @@ def outdated_solutions():
                 yield pytest.param(path, cells, id=f"{file.parent.name}-{lesson}")
 
 
-@pytest.mark.parametrize("release", RELEASES, ids=lambda folder: folder.name)
+@pytest.mark.full_after(2)  # the newest release and the oldest
+@pytest.mark.parametrize("release", [RELEASES[-1], *RELEASES[:-1]], ids=lambda folder: folder.name)
 def test_released_notebooks_run(release, tmp_path):
     changed = list(filter(has_changed, release.glob("notebooks/*.ipynb")))
     if not changed:

@@ -19,17 +19,20 @@ from superlearner.teaching.lesson import find_lessons
 from superlearner.testing import VirtualCluster
 from superlearner.testing.virtual import browser
 
-LESSONS = [
-    lesson for lesson in find_lessons(Path(__file__).parents[2] / "lessons") if "00" < lesson.name < "17"
-]
+COURSE = find_lessons(Path(__file__).parents[2] / "lessons")
+LESSONS = [lesson for lesson in COURSE if "00" < lesson.name < "17"]
 each_lesson = pytest.mark.parametrize(
     "lesson",
     [pytest.param(one, id=one.name, marks=pytest.mark.full if one.part == 2 else ()) for one in LESSONS],
 )
+#: The starter of each exercise, and one wrong solution for each mistake. The worked solutions run under nbval.
 CASES = [
-    pytest.param(case, id=f"{lesson.name}-{case.exercise.id}-{case.name}")
-    for lesson in LESSONS[1:]
-    if lesson.part != 2  # test_lessons_prove_themselves has those
+    pytest.param(
+        case,
+        id=f"{lesson.name}-{case.exercise.id}-{case.name}",
+        marks=pytest.mark.full if case.name == "solution" else (),
+    )
+    for lesson in COURSE
     for case in cases(lesson)
 ]
 
@@ -80,6 +83,7 @@ def play(monkeypatch, capsys):
 
 
 @each_lesson
+@pytest.mark.full
 def test_a_solved_lesson_passes_all_its_checks(lesson, play):
     played = play(cells_of(lesson, solution=True))
     said = "\n".join(text for _, text in played if "[passed]" not in text)

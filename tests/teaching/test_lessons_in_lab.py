@@ -159,6 +159,7 @@ def use_sliders(cell) -> None:
 
 
 @pytest.mark.parametrize("number", FAILURES)
+@pytest.mark.full_after(1)
 def test_failures_are_visible_and_sliders_drive_the_chart(number, served, page, tmp_path):
     (url, folder), lesson = served, find_lesson(number, lab.ROOT)
     questions, played = lesson.questions(), []

@@ -20,11 +20,7 @@ from superlearner.teaching.schedules import try_work
 
 LESSONS = Path(__file__).parents[2] / "lessons"
 CASES = [
-    pytest.param(
-        case,
-        id=f"{lesson.name}-{case.exercise.id}-{case.name}",
-        marks=pytest.mark.full if lesson.part == 2 else (),
-    )
+    pytest.param(case, id=f"{lesson.name}-{case.exercise.id}-{case.name}")
     for lesson in find_lessons(LESSONS)
     for case in cases(lesson)
     if not case.exercise.needs_cluster
@@ -37,7 +33,7 @@ def manager():
         yield manager
 
 
-@pytest.mark.slow
+@pytest.mark.full  # `test_lessons_in_a_browser` judges the same cases on the simulated cluster
 @pytest.mark.parametrize("case", CASES)
 def test_it_gets_the_verdict_that_its_author_meant(case, manager):
     assert case.complaint(judge(case.exercise, case.observe(manager))) is None

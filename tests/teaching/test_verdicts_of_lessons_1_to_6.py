@@ -117,6 +117,7 @@ def verdict_on(name: str, replacements: dict[str, str], seed: int = 0):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", CORRECT)
+@pytest.mark.full
 def test_a_correct_solution_passes_however_it_is_built(name):
     verdict = verdict_on(name, CORRECT[name])
     assert verdict.outcome == "passed", verdict.message
@@ -124,6 +125,7 @@ def test_a_correct_solution_passes_however_it_is_built(name):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", WRONG)
+@pytest.mark.full
 def test_a_solution_that_breaks_an_invariant_fails(name):
     replacements, mistake = WRONG[name]
     verdict = verdict_on(name, replacements)

@@ -176,6 +176,7 @@ def test_state_goes_backwards_only_without_recover(recover: bool, monkeypatch):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(20))
+@pytest.mark.full_after(3)
 def test_no_promise_is_broken_whatever_breaks(seed: int):
     trial = play(FaultSchedule.generate(seed))
     assert trial.verdict is True, f"{trial}\nReproduce: superlearner nemesis --seed {seed}"

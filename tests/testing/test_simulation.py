@@ -22,6 +22,7 @@ CAUGHT_WITHIN = 200
 @pytest.mark.parametrize(
     "first", [pytest.param(n, marks=[pytest.mark.slow] * (n > 0)) for n in range(0, SEEDS, 40)]
 )
+@pytest.mark.full_after(3)
 def test_every_promise_is_kept_whatever_breaks(first: int):
     for seed in range(first, first + 40):
         report = simulate(seed)
