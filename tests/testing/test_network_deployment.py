@@ -5,9 +5,11 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
+import shutil
 import stat
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from pathlib import Path
 
 import psutil
 import pytest
@@ -180,6 +182,14 @@ def test_a_member_stays_down_if_the_network_allows_no_restarts(cluster):
         assert live.call("alpha", ("ask", "beta")) == "silence"
 
 
+def test_a_member_does_not_restart_without_its_disk(cluster):
+    with PROBES.deploy(cluster) as live:
+        [folder] = Path(live._scratch.name).glob("*/beta")
+        shutil.rmtree(folder)
+        with pytest.raises(sl.StartFailed, match="its disk is missing from node beta"):
+            live.restart("beta")
+
+
 def test_cuts_that_split_the_members_are_shown_as_a_partition(cluster):
     with PROBES.deploy(cluster) as live:
         cluster.chaos.cut("alpha", "beta")
@@ -246,10 +256,21 @@ def test_a_failed_start_leaves_nothing_behind_and_spares_other_deployments(clust
 
 def test_sandboxes_can_be_created_by_the_caller_under_any_id(cluster):
     def create(app, name, **options):
+        cluster.sleep(1)
         return cluster.create_sandbox(f"{name}-of-a-check", app, **options)
 
     with PROBES.deploy(cluster, _create=create) as live:
         assert live.call("alpha", ("ask", "beta")) == live.sandbox("beta").info().pid
+    assert live.trace.frames[-1].at < 1  # time begins when all sandboxes exist
+
+
+def test_a_deployment_leaves_a_later_one_with_the_same_ids_alone(cluster):
+    earlier = PROBES.deploy(cluster)
+    for sandbox in cluster.sandboxes():
+        cluster.destroy_sandbox(sandbox.id)
+    with PROBES.deploy(cluster) as live:
+        earlier.close()
+        assert live.call("alpha", ("ask", "beta")) != "silence"
 
 
 def test_a_long_recording_keeps_its_last_steps(cluster, monkeypatch):
@@ -275,6 +296,7 @@ def test_a_delivery_follows_its_send_although_the_senders_clock_is_ahead(cluster
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("own_folders")
 def test_raft_and_a_register_survive_real_kills_and_partitions():
     def leader_among(names):
         return next((name for name in names if live.call(name, "status")[1] == name), None)
@@ -289,6 +311,8 @@ def test_raft_and_a_register_survive_real_kills_and_partitions():
         return eventually(cluster, committed)
 
     names = ["alpha", "beta", "gamma"]
+    (abandoned := state_dir() / "deployments" / "abandoned").mkdir(parents=True)
+    os.utime(abandoned, (0, 0))
     with sl.Cluster(nodes=3) as cluster:
         with raft.network().deploy(cluster) as live:
             first = commit("a", names)
@@ -325,3 +349,6 @@ def test_raft_and_a_register_survive_real_kills_and_partitions():
         assert len(live.trace.operations) == len(live.history) == 80
         assert not [frame for frame in live.trace.frames if frame.kind == "wait"]
         assert (cluster.sandboxes(), list(state_dir().glob("deployments/*"))) == ([], [])
+        late = Network(Replica, ["alpha"]).deploy(cluster)
+    late.close()
+    assert not list(state_dir().glob("deployments/*"))

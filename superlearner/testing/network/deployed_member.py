@@ -8,9 +8,11 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import math
 import os
 import shutil
 import sys
+import time
 import traceback
 import uuid
 from collections import deque
@@ -27,7 +29,7 @@ from superlearner.core.checking.operations import Operation
 from superlearner.core.checking.protocol_trace import StepKind, TracedMessage
 from superlearner.core.history import EventLog
 from superlearner.core.supervision.restart import is_normal
-from superlearner.errors import NoProcess, StartFailed, SuperlearnerError, Unsupported
+from superlearner.errors import NoProcess, NoSandbox, StartFailed, SuperlearnerError, Unsupported
 from superlearner.otp import GenServer, NoReply, Reply, child
 from superlearner.otp._gateway import OnDown, SandboxAddress
 from superlearner.otp._kernel import Kernel
@@ -43,14 +45,18 @@ from superlearner.testing.network.variables import text_of, timer_text, variable
 _TURNS = 12
 #: The most effects that are logged of one step, and the most characters of a printed line.
 _MAX_EFFECTS, _MAX_TEXT = 200, 2000
+#: Seconds without a poll after which a deployment's files may be deleted.
+_ABANDONED_AFTER = 7 * 24 * 3600
 
 
 @dataclass(frozen=True)
 class Command:
     """A call of a method of `DeployedMember`, as opposed to a request for the member."""
 
+    #: The name of the deployment's folder; a later deployment may use the same sandbox ids.
+    deployment: str
     method: str
-    arguments: tuple[Any, ...] = ()
+    arguments: tuple[Any, ...]
 
 
 @dataclass(frozen=True)
@@ -63,12 +69,11 @@ class _Envelope:
     caller: Pid | None
 
 
-@dataclass(frozen=True, repr=False)
 class FileDisk:
     """Holds one value across restarts. A write is atomic: if the power fails, the previous value remains."""
 
-    _path: Path
-    _sync: bool
+    def __init__(self, path: Path, *, sync: bool) -> None:
+        self._path, self._sync = path, sync
 
     def save(self, value: Any) -> None:
         """Replace the stored value."""
@@ -114,6 +119,9 @@ class MemberHost(GenServer):
         """Run a command, or pass a call on to the member."""
         if not isinstance(request, Command):
             await self._member.request("call", request, sender)
+            return NoReply(None)
+        if request.deployment != self._member.folder.parent.name:
+            sender.fail(NoSandbox(sender.pid.sandbox))
             return NoReply(None)
         result = getattr(self._member, request.method)(*request.arguments)
         if asyncio.isfuture(result):
@@ -164,7 +172,8 @@ class DeployedMember:
         self._early: deque[_Envelope] | None = None if self.folder.exists() else deque(maxlen=10_000)
         self._calls: dict[str, asyncio.Future[Any]] = {}
         self._numbers = itertools.count()
-        self._offset = -self._loop.time()
+        #: The client's time minus the loop's, as of the quickest poll.
+        self._offset = -math.inf
         self._time = 0.0
         #: Iterations of the event loop until the current step ends, and how many effects it has had.
         self._turns = self._effects = 0
@@ -175,6 +184,8 @@ class DeployedMember:
     def poll(self, now: float, positions: Mapping[str, Position]) -> tuple[str, str, dict[str, Any]]:
         """Return the status, a token for `start`, and what is new in those logs that are on this machine."""
         self._offset = max(self._offset, now - self._loop.time())
+        with suppress(OSError):
+            os.utime(self.folder.parent)
         logs = {name: read_log(self.folder.parent / name, after) for name, after in positions.items()}
         return self.status, self._token, logs
 
@@ -182,11 +193,13 @@ class DeployedMember:
         """Run ``init``; return the exception that has prevented the start, if any."""
         if token != self._token or self.status != "idle":
             return None
-        disk = FileDisk(self.folder / "disk", self._real)
+        disk = FileDisk(self.folder / "disk", sync=self._real)
         if number == 0:
             self.folder.parent.mkdir(0o700, parents=True, exist_ok=True)
             self.folder.mkdir(0o700, exist_ok=True)
             disk._flush(*self.folder.parents[:3])  # noqa: SLF001
+            if self._real:
+                _remove_abandoned(self.folder.parents[1])
         elif not self.folder.exists():
             self.status = "ended"
             return StartFailed(f"its disk is missing from node {self._outer.node}", self._name)
@@ -202,7 +215,7 @@ class DeployedMember:
             gateway=self,
         )
         kernel.aliases = {name: SandboxAddress(name, name) for name in ids}
-        spec = child(*(disk if argument is ... else argument for argument in self._arguments))
+        spec: Any = child(*(disk if argument is ... else argument for argument in self._arguments))
         self._server = server = ServerProcess(kernel, spec, parent=kernel.outside, path=None)
         kernel.add(server, self._name)
         kernel.warned_classes.add(server.behaviour)  # nothing restores a state here, so `self` may hold data
@@ -231,7 +244,7 @@ class DeployedMember:
     def find(self, target: Any) -> Pid | None:
         """Answer a peer's `whereis`."""
         process = self._kernel.addresses.get(target) if self.status == "running" else None
-        return process and process.pid
+        return process.pid if process else None
 
     def await_exit(self, target: Any) -> asyncio.Future[Any]:
         """Answer a peer's `watch`."""
@@ -318,7 +331,7 @@ class DeployedMember:
     def watch(self, to: SandboxAddress, on_down: OnDown) -> Callable[[], None]:
         """See `Gateway`."""
         exited = self._ask("await_exit", to, (None, "noconnection"))
-        exited.add_done_callback(lambda _: exited.cancelled() or on_down(*exited.result()))
+        exited.add_done_callback(lambda _: None if exited.cancelled() else on_down(*exited.result()))
         return exited.cancel  # type: ignore[return-value]
 
     def whereis(self, to: SandboxAddress) -> asyncio.Future[Pid | None]:
@@ -329,7 +342,8 @@ class DeployedMember:
         async def ask() -> Any:
             with suppress(SuperlearnerError, KeyError):
                 host = f"{self._ids[to.sandbox]}/{to.sandbox}"
-                return await self._outer.call(host, Command(method, (to.target,)), None, self._outer.outside)
+                command = Command(self.folder.parent.name, method, (to.target,))
+                return await self._outer.call(host, command, None, self._outer.outside)
             return otherwise
 
         return self._loop.create_task(ask())
@@ -451,6 +465,14 @@ def operation(client: str, method: str, *arguments: Any) -> Operation:
     """Return a client's request as an operation whose outcome is still unknown."""
     argument = arguments if len(arguments) > 1 else next(iter(arguments), None)
     return Operation(client, method, argument, outcome="unknown")
+
+
+def _remove_abandoned(deployments: Path) -> None:
+    """Delete the files of deployments that were never closed."""
+    for folder in deployments.iterdir():
+        with suppress(OSError):
+            if folder.stat().st_mtime < time.time() - _ABANDONED_AFTER:
+                shutil.rmtree(folder)
 
 
 def _running_member(context: Context | None = None) -> DeployedMember | None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import secrets
+import shutil
 import tempfile
 from collections import Counter
 from collections.abc import Callable, Coroutine, Iterable
@@ -12,6 +13,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Self
 
+from superlearner._util.paths import state_dir
 from superlearner.core.checking.operations import Operation
 from superlearner.core.checking.protocol_trace import Frame, ProtocolTrace, TracedViolation
 from superlearner.core.history import Event
@@ -61,6 +63,7 @@ class _Member:
     #: How often it has started, and the token of the OS process of the last start.
     starts: int = 0
     token: str = ""
+    destroyed: bool = False
 
 
 class Deployment:
@@ -86,16 +89,16 @@ class Deployment:
         #: The links that each active fault cuts, and a frame for each change of the groups that these leave.
         self._cuts: dict[str, tuple[Link, ...]] = {}
         self._partitions: list[Frame] = []
-        self._undrawn: set[str] = set()
         names, nodes = [*network.classes, *network.clients], cluster.nodes()
         ids = {name: validate_id(f"{prefix}{name}", "sandbox id") for name in names}
         if create is None:
             _refuse_clashes(ids.values(), cluster)
         self._nodes = [node.name for node in nodes]
         self._scratch = None if cluster.real else tempfile.TemporaryDirectory(prefix="superlearner-")
-        folder = f"{self._scratch.name if self._scratch else 'deployments'}/{secrets.token_hex(8)}"
+        self._id = secrets.token_hex(8)
+        folder = f"{self._scratch.name if self._scratch else 'deployments'}/{self._id}"
         self._began = cluster.time()
-        self._unsubscribe = cluster.subscribe(self._on_event)
+        self._unsubscribe: Callable[[], None] = lambda: None
         create = create or (lambda app, name, **options: cluster.create_sandbox(ids[name], app, **options))
         try:
             for name, node in _placement(names, [node.name for node in nodes if node.status == "up"]).items():
@@ -168,8 +171,10 @@ class Deployment:
             return
         self._closed = True
         try:
-            with suppress(ClusterClosed):
-                self._cluster.run(self._close())
+            self._cluster.run(self._close())
+        except ClusterClosed:
+            if self._cluster.real:  # the nodes of a local cluster have used this directory
+                shutil.rmtree(state_dir() / "deployments" / self._id, ignore_errors=True)
         finally:
             self._unsubscribe()
             if self._scratch is not None:
@@ -197,6 +202,8 @@ class Deployment:
         if name not in (names := list(self._members if among is None else among)):
             known = ", ".join(names) or "none"
             raise InvalidSpec(f"There is no {what} {name!r}; nothing was done. The {what}s are: {known}.")
+        if self._members[name].destroyed:
+            raise NoSandbox(self._members[name].sandbox.id)
         return self._members[name]
 
     # -- On the cluster's event loop
@@ -208,8 +215,13 @@ class Deployment:
         return type(member.sandbox)(self._awaited._session, member.sandbox.id)  # noqa: SLF001
 
     async def _command(self, member: _Member, method: str, *args: Any, timeout: float = _POLL_TIMEOUT) -> Any:
-        # Not `call`, which would report each poll to the views and lessons that watch the user's calls.
-        return await self._handle(member)._request("call", member.name, Command(method, args), timeout)  # noqa: SLF001
+        command = Command(self._id, method, args)
+        try:
+            # Not `call`, which would report each poll to the views and lessons that watch the user's calls.
+            return await self._handle(member)._request("call", member.name, command, timeout)  # noqa: SLF001
+        except NoSandbox:
+            member.destroyed = True
+            raise
 
     async def _for_all(self, work: Callable[[_Member], Coroutine[Any, Any, Any]]) -> None:
         """Run something for all members concurrently, and pass over those that cannot be reached."""
@@ -218,10 +230,10 @@ class Deployment:
             with suppress(SuperlearnerError):
                 await work(member)
 
-        await asyncio.gather(*map(attempt, self._members.values()))
+        await asyncio.gather(*(attempt(member) for member in self._members.values() if not member.destroyed))
 
     async def _start(self) -> None:
-        self._began = self._cluster.time()
+        self._began, self._unsubscribe = self._cluster.time(), self._cluster.subscribe(self._on_event)
         for fault in await self._awaited.chaos.faults():
             self._on_event(
                 Event("fault_injected", detail={"fault": fault.kind, "id": fault.id, **fault.detail})
@@ -286,6 +298,8 @@ class Deployment:
 
     async def _restart(self, member: _Member) -> None:
         member.wanted, deadline = False, self._now() + _START_TIMEOUT
+        if member.starts and member.starts - 1 not in member.log.killed:
+            await self._kill(member)
         while True:
             try:
                 status, token = await self._poll(member, [member])
@@ -329,8 +343,6 @@ class Deployment:
             case "fault_injected" if detail.get("fault") in ("partition", "cut"):
                 with suppress(SuperlearnerError):  # it names a node that has joined since
                     self._cuts[detail["id"]] = link_fault(detail["fault"], detail, self._nodes)[0]
-            case "fault_injected" if "fault" in detail:
-                self._undrawn.add(detail["fault"])
             case "fault_reverted":
                 self._cuts.pop(detail["id"], None)
             case "healed":
@@ -345,8 +357,6 @@ class Deployment:
         members = self._members.values()
         reached = [tuple(b.name for b in members if {a.node, b.node} not in cut) for a in members]
         groups = tuple(dict.fromkeys(reached))
-        if sum(map(len, groups)) > len(members):
-            self._undrawn.add("a cut that does not split the members into groups")
         if sum(map(len, groups)) > len(members) or len(groups) == 1:
             groups = ()
         if groups != (self._partitions[-1].groups if self._partitions else ()):
@@ -360,10 +370,11 @@ class Deployment:
     def _trace(self) -> ProtocolTrace:
         network, logs = self._network, {name: member.log for name, member in self._members.items()}
         trace = ProtocolTrace(tuple(network.classes), tuple(network.clients), real=self._cluster.real)
-        trace.note = "Properties are not checked, because a deployment has no global state."
+        trace.note = (
+            "Properties are not checked, because a deployment has no global state. Of the network's faults, only "
+            "partitions are shown."
+        )
         merge(logs, self._partitions, trace)
-        if self._undrawn:
-            trace.note += f" Faults that are not shown: {', '.join(sorted(self._undrawn))}."
         for name, log in logs.items():
             if log.crash and trace.violation is None:
                 details, _, summary = log.crash.rpartition("\n")

@@ -112,14 +112,14 @@ class MemberLog:
                 frame.sent.append(TracedMessage(*fields))
                 frame.effects.append(Effect(self.name, "send", fields[0]))
             case "error", stack, summary, fatal:
-                lines = traceback.format_list([_locate(*entry, self._cls) for entry in stack])
+                lines = traceback.format_list([_locate(self._cls, *entry) for entry in stack])
                 frame.effects.append(Effect(self.name, "error", "".join([*lines, summary])))
                 self.crash = self.crash or (frame.effects[-1].text if fatal else "")
             case kind, text:
                 frame.effects.append(Effect(self.name, kind, text))
 
 
-def _locate(function: str, line: int, cls: type) -> traceback.FrameSummary:
+def _locate(cls: type, function: str, line: int) -> traceback.FrameSummary:
     """Find the file of a function that a class uses; code that is pickled by value does not know it."""
     found: list[Any] = [cls]
     for one in found:
@@ -130,7 +130,7 @@ def _locate(function: str, line: int, cls: type) -> traceback.FrameSummary:
             if f"{function}.".startswith(f"{code.co_qualname}.") and code.co_firstlineno <= line:
                 return traceback.FrameSummary(code.co_filename, line, function.rpartition(".")[2])
             parts = one.__globals__.values()
-        for part in parts:
+        for part in (part.__func__ if type(part) in (classmethod, staticmethod) else part for part in parts):
             if issubclass(type(part), type | FunctionType) and part not in found:
                 found.append(part)
     return traceback.FrameSummary("<unknown>", line, function)
