@@ -190,6 +190,7 @@ def test_nothing_answered_is_lost_with_its_node():
 @pytest.mark.slow
 @ALL_ROUNDS
 @pytest.mark.parametrize("names", [["left", "middle", "right"], ["only"]], ids=len)
+@pytest.mark.full_after(1)
 def test_nothing_answered_is_lost_without_a_state_directory(tmp_path, names, request):
     if len(names) > 1:
         request.getfixturevalue("no_unix_socket")

@@ -140,6 +140,7 @@ except KeyboardInterrupt:
 @pytest.mark.slow
 @pytest.mark.parametrize("start", ["Cluster(nodes=1)", "connect(nodes=1)"])
 @pytest.mark.parametrize("seconds", ["0.1", pytest.param("0.7", marks=pytest.mark.slow)])
+@pytest.mark.full_after(2)
 def test_an_interrupted_start_leaves_nothing_behind(start, seconds):
     command = [sys.executable, "-c", INTERRUPTED.format(start=start), seconds]
     assert subprocess.run(command, check=True, capture_output=True, text=True).stdout == "0 None\n"

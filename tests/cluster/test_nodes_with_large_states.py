@@ -34,6 +34,7 @@ class Large(GenServer):
 
 
 @pytest.mark.parametrize(("kind", "size"), [("bytes", 300), ("objects", 10**6)])
+@pytest.mark.full_after(1)
 def test_a_large_state_costs_no_lease_and_outlives_its_node(cluster, fresh, kind, size):
     shop = cluster.create_sandbox(fresh, child(Large, kind, size, name="shop"), start_timeout=120)
     calls, before = itertools.count(1), cluster.events()[-1].seq

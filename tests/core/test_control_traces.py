@@ -16,13 +16,13 @@ from superlearner.core.control.instructions import SetTimer, StopInstance
 from superlearner.core.control.machine import ControlState
 from superlearner.errors import NoQuorum, StartFailed
 
-#: How many runs of each kind are played by default, with the slow tests, and in the full run.
-QUICK, SLOW, FULL = 100, 300, 1_500
+#: How many runs of each kind are played with the slow tests, and in the full run.
+SLOW, FULL = 300, 1_500
 
 
 def blocks():
     for block in traces.recorded():
-        marks = [pytest.mark.slow] * (block.first >= QUICK) + [pytest.mark.full] * (block.first >= SLOW)
+        marks = pytest.mark.slow if block.first < SLOW else pytest.mark.full
         if block.first < FULL:
             yield pytest.param(block, id=f"{block.kind} {block.first}", marks=marks)
 
@@ -103,7 +103,7 @@ def test_a_value_whose_text_might_differ_from_run_to_run_is_refused():
         traces.text(object())
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_the_command_names_the_run_and_the_step_that_a_change_has_altered(tmp_path):
     for folder in ("superlearner", "tests/core"):
         unwanted = shutil.ignore_patterns("__pycache__", "traces.txt")

@@ -204,6 +204,7 @@ def notebooks(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+@pytest.mark.full_after(1)
 def test_lab_serves_behind_its_token_and_takes_its_cluster_along(
     number: signal.Signals, notebooks: Path, unused_port
 ):

@@ -99,5 +99,6 @@ def test_a_prediction_counts_after_the_simulated_clock_has_fallen_behind(play, m
 
 
 @each_lesson
+@pytest.mark.full_after(2)
 def test_an_untouched_lesson_runs_to_its_end_and_says_not_tried(lesson, play):
     assert verdicts(play(cells_of(lesson, solution=False))) == [(id, "not tried") for id in to_try(lesson)]

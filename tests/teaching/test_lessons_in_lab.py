@@ -212,6 +212,7 @@ def test_the_tour_and_the_first_quiz_question_need_no_scrolling(served, page, tm
     list(cells)
 
 
+@pytest.mark.full
 def test_a_lesson_runs_on_a_simulated_cluster_without_linux(tmp_path, monkeypatch):
     lesson, judged = find_lesson("01", lab.ROOT), []
     with lab.browser_page(1366, 850) as page:

@@ -144,6 +144,7 @@ def test_a_sound_lesson_runs_with_its_modules_and_records_no_progress(lesson):
         ("rules.py", "LIMIT = 3", "LIMIT = 3 / 0", "ZeroDivisionError"),
     ],
 )
+@pytest.mark.full_after(2)
 def test_running_names_the_line_of_a_mistake(lesson, file, old, new, said):
     place = change(lesson / file, old, new)
     [problem] = dry_run.simulated_complaints([Lesson(lesson)])

@@ -316,6 +316,7 @@ def test_an_own_lesson_has_its_files_and_its_progress_moves_to_another_browser(s
 
 
 @in_a_browser
+@pytest.mark.full
 def test_without_a_service_worker_the_site_warns_that_progress_is_not_saved(served, own):
     with browser_page() as first:
         page = first.context.browser.new_context(service_workers="block").new_page()

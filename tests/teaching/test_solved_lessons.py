@@ -30,6 +30,7 @@ def test_expected_output_passes_every_question(name):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_nbval_fails_on_a_wrong_verdict_and_on_a_changed_result(tmp_path):
     notebook = with_expected_output("06_memory_that_survives")
     for old, new in {

@@ -125,6 +125,7 @@ def test_a_guarantee_holds_under_each_kind_of_fault(scenario):
 
 @pytest.mark.slow
 @each_scenario
+@pytest.mark.full
 def test_a_guarantee_holds_under_many_faults(scenario):
     explore(scenario, runs=120, seed=1).assert_ok()
 

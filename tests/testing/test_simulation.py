@@ -31,6 +31,7 @@ def test_every_promise_is_kept_whatever_breaks(first: int):
 
 @pytest.mark.slow
 @pytest.mark.timeout(300)
+@pytest.mark.full
 def test_every_promise_is_kept_by_a_thousand_nodes():
     # With 100,000 sandboxes it takes minutes: `superlearner simulate --nodes 1000 --sandboxes 100000 --seed 1`.
     report = simulate(Schedule.generate(1, 1_000, 10_000))

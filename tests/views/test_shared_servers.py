@@ -64,6 +64,7 @@ def kernel():
         asyncio.set_event_loop(None)
 
 
+@pytest.mark.full
 def test_an_unwatched_dashboard_goes_quiet_and_catches_up_after_a_heartbeat():
     with kernel() as client:
         printed = []
@@ -88,6 +89,7 @@ def test_an_unwatched_dashboard_goes_quiet_and_catches_up_after_a_heartbeat():
 @pytest.mark.browser
 @pytest.mark.timeout(240)
 @pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
+@pytest.mark.full
 def test_notebook_7_sends_heartbeats_and_opens_the_dashboard_in_a_new_tab(tmp_path):
     if lab.chromium() is None:
         pytest.skip("needs Chromium")
