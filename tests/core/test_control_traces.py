@@ -38,7 +38,7 @@ def test_every_kind_of_run_is_recorded():
     for block in traces.recorded():
         assert block.first == runs[block.kind]
         runs[block.kind] += len(block.digests)
-    assert runs["simulated"] >= QUICK
+    assert runs["simulated"] >= SLOW
     assert runs["scenes"] == len(traces.SCENES)
 
 
