@@ -194,6 +194,8 @@ class TestAsynchronous:
                 send_after("it", "tick", 60)
                 return 0
 
+        if not isinstance(asyncio.get_running_loop(), asyncio.BaseEventLoop):
+            pytest.skip("uvloop does not list its timers")
         async with Runtime(child(Ticking, name="it"), asynchronous=True):
             pass
         scheduled = [h for h in asyncio.get_running_loop()._scheduled if not h.cancelled()]

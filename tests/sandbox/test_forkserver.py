@@ -44,7 +44,7 @@ def breed():
 
 @on_a_node
 async def test_nothing_is_left_after_a_stop(node):
-    await node.fork_server.start()
+    await (await node.start()).instance.stop()  # with its first pipe, uvloop opens a descriptor that it keeps
     before = descriptors()
     box = await node.start()
     host = (await box.instance.info())["pid"]

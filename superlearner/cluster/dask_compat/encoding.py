@@ -28,6 +28,7 @@ import msgpack
 from tornado.iostream import IOStream
 
 from superlearner.cluster.dask_compat.features import FAST_FRAMES
+from superlearner.cluster.dask_compat.streams import ReusedBuffer
 from superlearner.sandbox.protocol.frames import packed, pieces
 
 if FAST_FRAMES.available:
@@ -121,8 +122,8 @@ class MessageReader:
         )
 
     async def _take(self, size: int) -> memoryview:
-        """Return the next `size` bytes in newly allocated memory."""
-        taken = host_array(size)
+        """Return the next `size` bytes in memory of their own."""
+        taken = ReusedBuffer.take(size) or host_array(size)
         ahead = min(size, self._end - self._start)
         taken[:ahead] = self._view[self._start : self._start + ahead]
         self._start += ahead

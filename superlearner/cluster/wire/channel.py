@@ -52,6 +52,7 @@ NODE_PLUGIN = "superlearner-node"
 #: Pushed by a server that is about to end; the client's last message, in the form of a request to a sandbox.
 _LEAVING = "leaving"
 _GOODBYE = ("goodbye", 0, None, 0, None, b"", None)
+_CONFIRMED = {"confirmed": 1}
 #: Maximum seconds that a server waits for clients to confirm: they may be frozen.
 _LEAVE_TIMEOUT = 1.0
 
@@ -137,7 +138,10 @@ class Writer:
         """Handle a chunk from the other side, or its confirmation of one."""
         if "chunk" in message:
             receiver.add(message)
-            self._ready.append({"confirmed": 1})
+            if self._write is not None:
+                self._write(_CONFIRMED)  # it may overtake what waits
+                return
+            self._ready.append(_CONFIRMED)
         else:
             self._chunks.confirmed()
         self._start_writing()

@@ -19,12 +19,12 @@ from typing import Any
 
 import msgpack
 
-from superlearner.cluster.dask_compat.streams import out_of_band
+from superlearner.cluster.dask_compat.streams import ReusedBuffer, out_of_band
 from superlearner.sandbox.pickling.parcel import Parcel
 from superlearner.sandbox.protocol.blob import Blob
 
 #: Bytes in a chunk, and the maximum number of unconfirmed chunks.
-CHUNK, WINDOW = 2**20, 4
+CHUNK, WINDOW = ReusedBuffer.SIZE, 3
 
 
 def find_parcel(message: Any) -> Parcel | None:
@@ -135,6 +135,7 @@ class ChunkReceiver:
         transfer = chunk["transfer"]
         blob = self._blobs.pop(transfer, None) or Blob.create(chunk["size"])
         blob.append(chunk["chunk"])
+        ReusedBuffer.give_back(chunk.pop("chunk"))
         if "message" not in chunk:
             self._blobs[transfer] = blob
             return

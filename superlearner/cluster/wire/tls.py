@@ -15,6 +15,8 @@ from typing import Any
 
 from superlearner.cluster.dask_compat import servers
 
+#: Maximum bytes in a TLS record.
+_RECORD = 2**14
 #: No connection uses it.
 _spare = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 
@@ -45,6 +47,22 @@ class _Socket(ssl.SSLSocket):
     read = _forgetting(ssl.SSLSocket.read)
     send = _forgetting(ssl.SSLSocket.send)
     do_handshake = _forgetting(ssl.SSLSocket.do_handshake)
+
+    def recv_into(self, buffer: Any, nbytes: int | None = None, flags: int = 0) -> int:
+        """Receive all full records that have arrived: Tornado takes longer for each call than OpenSSL for a record."""
+        size = super().recv_into(buffer, nbytes, flags)
+        if size == _RECORD and not self.getblocking():
+            read, count = ssl.SSLSocket.read, size
+            with memoryview(buffer)[: nbytes or None] as view:
+                try:
+                    while count == _RECORD and size < len(view):
+                        count = read(self, len(view) - size, view[size:])
+                        size += count
+                except ssl.SSLWantReadError:
+                    pass
+                except OSError:  # the next call finds the connection broken
+                    _forget_errors()
+        return size
 
 
 def keep_errors_apart(arguments: Mapping[str, Any]) -> None:
