@@ -350,9 +350,11 @@ def _takes(signature: inspect.Signature, keyword: str) -> bool:
     return any(p.name == keyword or p.kind is p.VAR_KEYWORD for p in signature.parameters.values())
 
 
-def _serialized(arguments: Any, way: ActorCalls) -> Payload:
+def _serialized(
+    arguments: Any, way: ActorCalls, dumps: Callable[..., Payload] = payload.dumps_large
+) -> Payload:
     try:
-        return payload.dumps_large(arguments, "the arguments", way.message_limit)
+        return dumps(arguments, "the arguments", way.message_limit)
     except MessageTooLarge as error:
         raise MessageTooLarge("the request", error.size, error.limit) from None
 
@@ -374,7 +376,10 @@ async def _without_futures(request: Invoke | Read, futures: Sequence[Any], way: 
     results = await results_of(futures)
 
     def substitute() -> Payload:
-        return _serialized(with_results(payload.loads(request.arguments), results), way)
+        # The caller may be importing the module of a class in them.
+        has_code = type(request.arguments) is not bytes or payload.has_local_code(request.arguments)
+        dumps = payload.dumps_with_code if has_code else payload.dumps_large
+        return _serialized(with_results(payload.loads(request.arguments), results), way, dumps)
 
     return replace(request, arguments=await asyncio.to_thread(substitute))
 

@@ -39,6 +39,7 @@ def serialized_message(value: Any, what: str = "the request") -> Payload:
 
 def serialized_application(value: Any) -> bytes:
     """Serialise an application for the control plane; raise as `serialized_message` does."""
+    payload.pickle_importers_by_value()
     data = payload.dumps(value, "the application")
     # A message limit that one frame can carry also applies to applications.
     limit = configured if (configured := message_limit()) <= MAX_FRAME else APPLICATION_LIMIT

@@ -13,6 +13,7 @@ import pickle
 import sys
 import threading
 from collections.abc import Callable, Iterator
+from concurrent.futures import CancelledError
 from contextlib import contextmanager, suppress
 from contextvars import Context
 from importlib.machinery import ModuleSpec
@@ -21,6 +22,7 @@ from typing import Any
 
 #: Occurs in every pickle that contains a Dask future; a search for it is faster than one for the futures.
 PICKLED_FUTURE = b"distributed.client"
+_REGISTER_TIMEOUT = 1.0
 
 
 class DaskClients:
@@ -69,7 +71,9 @@ class DaskClients:
             wanted = client.get({}, [future.key for future in unbound], sync=False)
             for future in unbound:
                 future.bind_client(client)
-            del wanted  # only now: each key needs a reference
+            # The caller may release the data once the method returns, so let the scheduler register this client first.
+            with suppress(TimeoutError, CancelledError):  # it is still being computed, or already lost
+                wanted[0].exception(_REGISTER_TIMEOUT)
 
     def _connecting(self, original: Callable[..., Any]) -> Callable[..., Any]:
         def get_client(address: str | None = None, *args: Any, **kwargs: Any) -> Any:

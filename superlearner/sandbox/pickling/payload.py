@@ -112,6 +112,11 @@ def dumps_large(value: Any, what: str, limit: Callable[[], int] | None = None) -
     return (pickled if plain else _Pickled.of(_by_value(value, what, buffers=True))).payload(what, limit)
 
 
+def dumps_with_code(value: Any, what: str, limit: Callable[[], int] | None) -> Payload:
+    """Serialise as `dumps_large` does, without trying plain pickle, which waits for imports in other threads."""
+    return _Pickled.of(_by_value(value, what, buffers=True)).payload(what, limit)
+
+
 class _Pickled:
     """The file of a pickler, which keeps references to large byte strings and arrays instead of copying them."""
 
@@ -302,6 +307,22 @@ _module_count = 0
 _local_modules: dict[str, ModuleType] = {}
 _pattern = re.compile(b"")
 _by_value_enabled = True
+#: The modules, each with a trailing dot, whose import has sent an application.
+_senders: set[str] = set()
+
+
+def pickle_importers_by_value() -> None:
+    """From now on, pickle by value the modules that this thread is importing, even if they are installed.
+
+    They are sending an application, and would send it again if its sandbox imported them.
+    """
+    global _module_count  # noqa: PLW0603 - renews the cache
+    for frame, _ in traceback.walk_stack(sys._getframe()):  # noqa: SLF001 - documented
+        name = frame.f_globals.get("__name__", "")
+        is_module = getattr(sys.modules.get(name), "__dict__", None) is frame.f_globals
+        if frame.f_code.co_name == "<module>" and is_module and f"{name}." not in _senders:
+            _senders.add(f"{name}.")
+            _module_count = 0
 
 
 def pickle_modules_by_reference() -> None:
@@ -381,10 +402,11 @@ def _find_local_modules(modules: Mapping[str, ModuleType]) -> dict[str, ModuleTy
     roots = (root for root in _PREFIXES if not any(_is_below(here, (root,)) for here in folders))
     # Compare strings: with thousands of modules, creating path objects would take most of the time.
     local, installed = _prefixes(folders), _prefixes((*_INSTALLED, *roots))
-    found = {}
+    found, senders = {}, tuple(_senders)
     for name, module in modules.items():
         file = getattr(module, "__file__", None)
         here = isinstance(file, str) and file.startswith(local) and not file.startswith(installed)
+        here = here or (isinstance(file, str) and f"{name}.".startswith(senders))
         if here and name.split(".", maxsplit=1)[0] not in ("superlearner", "__main__", "__mp_main__"):
             found[name] = module
     return found
