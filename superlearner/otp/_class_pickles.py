@@ -21,7 +21,7 @@ from typing import Any
 
 import cloudpickle
 
-from superlearner.otp._code_pickler import is_dispatcher
+from superlearner.otp._code_pickler import WithUpdates, is_dispatcher
 
 #: Maximum bytes of a class that is reused; comparing a larger one would save little.
 _MAX_SIZE = 2**16
@@ -30,7 +30,7 @@ _MAX_MISSES = 4
 #: Objects whose pickle cannot change, unless that of an object in them does.
 _IMMUTABLE = {
     str, bytes, tuple, frozenset, range, property, classmethod, staticmethod, re.Pattern, logging.Logger,
-    types.CodeType, types.BuiltinFunctionType, types.GenericAlias, types.UnionType,
+    types.CodeType, types.BuiltinFunctionType, types.GenericAlias, types.UnionType, WithUpdates,
 }  # fmt: skip
 _FUNCTION_ATTRIBUTES = operator.attrgetter(
     "__code__", "__defaults__", "__kwdefaults__", "__annotations__", "__dict__",
@@ -82,7 +82,7 @@ def _mutable_parts(obj: Any, pickler: Any) -> list[Any]:
     if kind in (list, dict, set, types.CellType):
         return [obj]
     if isinstance(obj, type | types.FunctionType):
-        if pickler.reducer_override(obj) is NotImplemented or _is_builtin(obj):
+        if cloudpickle.Pickler.reducer_override(pickler, obj) is NotImplemented or _is_builtin(obj):
             return []  # pickled by name
         if isinstance(obj, types.FunctionType) and not is_dispatcher(obj):
             return [obj, obj.__globals__, obj.__dict__]

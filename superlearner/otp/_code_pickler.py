@@ -7,14 +7,20 @@ from __future__ import annotations
 
 import functools
 import importlib
+import marshal
 import sys
 from collections import ChainMap
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from types import CellType, FunctionType, ModuleType
-from typing import Any, ClassVar
+from types import CellType, CodeType, FunctionType, ModuleType
+from typing import Any, ClassVar, NamedTuple
 
 import cloudpickle
+
+from superlearner.otp import _class_data, _dask_classes
+from superlearner.otp._fingerprints import CACHED, is_single_dispatch
+
+_dask_classes.install()
 
 Function = Callable[..., Any]
 
@@ -29,8 +35,7 @@ def _is_by_value(function: Any) -> bool:
 
 def is_dispatcher(function: FunctionType) -> bool:
     """Return whether this is a ``singledispatch`` function that is pickled by value."""
-    attributes = vars(function)
-    return {"dispatch", "registry"} <= attributes.keys() and _is_by_value(attributes.get("__wrapped__"))
+    return is_single_dispatch(function) and _is_by_value(vars(function).get("__wrapped__"))
 
 
 def _reduce_cache(cached: Any) -> Any:
@@ -44,16 +49,65 @@ def _reduce_cached_property(cached: functools.cached_property[Any]) -> Any:
     return type(cached), (cached.func,), {"attrname": cached.attrname}  # without the lock of Python 3.11
 
 
+def _reduce_code(code: CodeType) -> Any:
+    """Keep the file name, for tracebacks; cloudpickle leaves it out."""
+    for version in (2, marshal.version):  # later versions depend on reference counts, but have slices
+        with suppress(ValueError):
+            return marshal.loads, (marshal.dumps(code, version),)
+    return cloudpickle.Pickler.dispatch_table[CodeType](code)
+
+
+#: Functions that nearly every pickle refers to; this saves looking them up.
+_LOADERS = {
+    function
+    for module in (cloudpickle.cloudpickle, _class_data)
+    for function in vars(module).values()
+    if type(function) is FunctionType
+}
+
+
+class WithUpdates(NamedTuple):
+    """Pickles as `value`. `updates` is filled while that is pickled."""
+
+    value: Any
+    updates: list[_class_data.Update]
+
+
 class CodePickler(cloudpickle.Pickler):  # type: ignore[misc]
-    """Also pickles the decorators of `functools` by value, and keeps the variables that closures share.
+    """Keeps the identity of classes, and the variables that closures share; pickles the decorators of `functools`."""
 
-    It overrides cloudpickle's methods for functions, because `reducer_override` would add a call for every object.
-    """
-
-    dispatch_table: ClassVar[Mapping[type, Function]] = ChainMap(
-        {type(functools.cache(len)): _reduce_cache, functools.cached_property: _reduce_cached_property},
-        cloudpickle.Pickler.dispatch_table,
+    dispatch_table: ClassVar[ChainMap[type, Function]] = ChainMap(
+        {CACHED: _reduce_cache, functools.cached_property: _reduce_cached_property, CodeType: _reduce_code},
+        *cloudpickle.Pickler.dispatch_table.maps,
     )
+
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        super().__init__(*args, **kwargs)
+        self._updates: list[_class_data.Update] = []
+        #: The reductions of `superlearner.otp._class_data.constants`, by the object's id.
+        self._constants: dict[int, Any] = {}
+
+    def dump(self, obj: Any) -> None:
+        """Pickle an object, followed by the variables of its classes."""
+        super().dump(WithUpdates(obj, self._updates))
+
+    def reducer_override(self, obj: Any) -> Any:
+        """Reduce classes and functions; this runs for every object that is not of a built-in type."""
+        kind = type(obj)
+        if kind is FunctionType:
+            return NotImplemented if obj in _LOADERS else self._function_reduce(obj)
+        if kind is WithUpdates:
+            return _class_data.apply_updates, tuple(obj)
+        if not issubclass(kind, type):
+            return self._constants.get(id(obj), NotImplemented)
+        reduced = super().reducer_override(obj)
+        if reduced is not NotImplemented and len(reduced) > 2:  # by value
+            reduced = _class_data.reduce_class(obj, reduced, self._updates, self._is_by_name)
+            self._constants.update(_class_data.constants(self._updates[-1]))
+        return reduced
+
+    def _is_by_name(self, obj: FunctionType | ModuleType) -> bool:
+        return bool(cloudpickle.cloudpickle._should_pickle_by_reference(obj))  # noqa: SLF001
 
     def _function_reduce(self, obj: Any) -> Any:
         if is_dispatcher(obj):
@@ -73,9 +127,14 @@ class ModulesByName(CodePickler):
     def reducer_override(self, obj: Any) -> Any:
         """Import a module, as cloudpickle pickles by name what is imported."""
         if isinstance(obj, ModuleType):
+            self._is_by_name(obj)
+        return super().reducer_override(obj)
+
+    def _is_by_name(self, obj: FunctionType | ModuleType) -> bool:
+        if isinstance(obj, ModuleType):
             with suppress(Exception):  # else it stays by value
                 importlib.import_module(obj.__name__)
-        return super().reducer_override(obj)
+        return super()._is_by_name(obj)
 
 
 def _new_cache(parameters: Mapping[str, Any]) -> Any:

@@ -20,7 +20,9 @@ from superlearner.core.supervision.strategy import initial_children
 from superlearner.errors import BadReturn, CallTimeout, InvalidSpec, NoProcess, ProcessDied, ReloadFailed
 from superlearner.otp import _snapshot
 from superlearner.otp._attribute_check import AttributeCheck
+from superlearner.otp._class_data import current_reload
 from superlearner.otp._class_host import ClassHost
+from superlearner.otp._conversion import ConversionError, converted
 from superlearner.otp._kernel import label
 from superlearner.otp._process import Process, discard, is_async
 from superlearner.otp._server import ServerProcess, is_invalid_state, shortened
@@ -54,8 +56,8 @@ async def reload(
     await _plan_changes(plan, root, app)
     if not crossed:
         _check_options(plan, app)
-    converted = await _find_converted(root, crossed)
-    _check_returns(plan, converted)
+    upgraded = await _find_converted(root, crossed)
+    _check_returns(plan, upgraded)
     ended = ", ".join(label(process) for process in plan.ending if isinstance(process, ServerProcess))
     reason = (
         f"stopped {ended}, which it does not contain; a rollback restarts them with their states"
@@ -64,9 +66,11 @@ async def reload(
     )
     changed: list[str] = [str(process.id) for process, _ in plan.servers]
     async with _suspended([process for process, _ in plan.servers], timeout):
+        if not any(isinstance(process.server, ClassHost) for process, _ in plan.servers):
+            current_reload().apply()  # an actor does this once its concurrent calls have finished
         adopted = [
             # A state that no version in between has converted still fits the earlier class.
-            (process, *await _convert_state(process, spec, convert=process in converted or not crossed))
+            (process, *await _convert_state(process, spec, convert=process in upgraded or not crossed))
             for process, spec in plan.servers
         ]
         undo = [_replace_code(*change) for change in adopted]
@@ -152,11 +156,11 @@ async def _find_converted(root: SupervisorProcess, crossed: Sequence[Any]) -> di
     return found
 
 
-def _check_returns(plan: _ReloadPlan, converted: dict[ServerProcess, type]) -> None:
+def _check_returns(plan: _ReloadPlan, upgraded: dict[ServerProcess, type]) -> None:
     """Refuse classes that would take a converted state as it is."""
     for process, spec in plan.servers:
-        if process in converted and not _converts(spec.start):
-            new, old = converted[process].__name__, spec.start.__name__
+        if process in upgraded and not _converts(spec.start):
+            new, old = upgraded[process].__name__, spec.start.__name__
             refused = ReloadFailed(
                 process.id,
                 f"{new}.code_change has converted its state, and {old} has no code_change to convert it back",
@@ -206,11 +210,14 @@ async def _supervisor_spec(spec: AnySpec) -> SupervisorSpec | None:
         return spec
     if isinstance(spec.start, type) and issubclass(spec.start, Supervisor):
         try:
+            current_reload().apply()  # `init` may name changed classes, although its own code is the same
             found = spec.start().init(*spec.args)
             if is_async(found):
                 found = await _await_safely(found)
         except APPLICATION_ERRORS as error:
             raise ReloadFailed(spec.id, exit_reason(error)) from error
+        finally:
+            current_reload().undo()
         if isinstance(found, Ignore):
             return None
         if isinstance(found, SupervisorSpec):
@@ -257,15 +264,19 @@ async def _convert_state(process: ServerProcess, spec: Any, *, convert: bool) ->
         # `init` is not called again, so keep the attributes that it has set on the old instance.
         vars(server).update({**vars(process.server), **vars(server)})
         if not convert or type(server) is type(process.server):
-            return spec, server, process.state
+            return spec, server, converted(process.state)
         old_version = getattr(type(process.server), "version", None)
         state = process.state
         if _converts(type(server)):
             # If code_change fails after changing the state in place, the old state is still needed.
             state = copy.deepcopy(state)
+            with suppress(ConversionError):  # code_change may deal with it
+                state = converted(state)
         result = process.context.run(server.code_change, old_version, state)
         if is_async(result):
             result = await _await_safely(result, process.context)
+        if not isinstance(result, Stop):
+            result = converted(result)
     except APPLICATION_ERRORS as error:
         raise ReloadFailed(process.id, exit_reason(error)) from error
     if isinstance(result, NoReply):

@@ -15,9 +15,11 @@ from functools import partial
 from typing import Any, TypeAlias
 
 from superlearner.errors import CheckpointFailed, StartFailed
+from superlearner.otp._class_data import unpickling
 from superlearner.otp._class_host import ClassHost
 from superlearner.otp._class_pickles import ClassPickle, cache_of
 from superlearner.otp._code_pickler import CodePickler, ModulesByName
+from superlearner.otp._conversion import unified
 from superlearner.otp._kernel import Kernel
 from superlearner.otp._loadable import CheckedReducers, Unloadable
 from superlearner.otp._process import Process
@@ -199,7 +201,7 @@ def prepare(kernel: Kernel, snapshot: dict[str, Any] | None) -> None:
         raise StartFailed(
             f"the snapshot has version {snapshot.get('version')!r}, but only {_VERSION} can be read"
         )
-    kernel.saved_states = {path: _reader(state) for path, state in snapshot["states"].items()}
+    kernel.saved_states = {path: partial(_load, kernel, state) for path, state in snapshot["states"].items()}
     kernel.saved_children = dict(snapshot["children"])
     kernel.saved_options = dict(snapshot.get("options", {}))  # missing in snapshots of older versions
     kernel.ended |= snapshot.get("ended", {})
@@ -223,7 +225,7 @@ def ended_restored(kernel: Kernel) -> Iterator[None]:
     """Give processes that reloads have ended their states back if they start within the block."""
     before = kernel.saved_states, kernel.saved_children, kernel.saved_options
     states, children, options = kernel.ended["states"], kernel.ended["children"], kernel.ended["options"]
-    kernel.saved_states = {path: _reader(state) for path, state in states.items()}
+    kernel.saved_states = {path: partial(_load, kernel, state) for path, state in states.items()}
     kernel.saved_children, kernel.saved_options = dict(children), dict(options)
     try:
         yield
@@ -241,7 +243,17 @@ def parts(state: PickledState) -> list[Any]:
     return [state] if isinstance(state, bytes) else state
 
 
-def _reader(state: PickledState) -> Callable[[], Any]:
-    """Return what unpickles a state."""
+def _load(kernel: Kernel, state: PickledState) -> Any:
+    """Unpickle a state, with the class attributes and globals that it was saved with."""
+
+    def report(reason: str) -> None:
+        advice = "The copies compare as different. Merge the duplicate keys in a method, and then reload."
+        detail = {"risk": "classes", "advice": advice}
+        kernel.loop.call_soon_threadsafe(
+            partial(kernel.record, "state_at_risk", reason=reason, detail=detail)
+        )
+
     pickled, *arrays = parts(state)
-    return partial(pickle.loads, pickled, buffers=arrays)
+    with unpickling("restore"):
+        loaded = pickle.loads(pickled, buffers=arrays)
+    return unified(loaded, report)

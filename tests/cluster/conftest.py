@@ -32,6 +32,7 @@ SHARING = {
     "test_prometheus.py",
     "test_sandboxes.py",
     "test_shared_contract.py",
+    "test_two_programs.py",
 }
 _ids = itertools.count(1)
 #: The shared cluster, while it runs, and what ends it.

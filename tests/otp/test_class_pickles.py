@@ -8,13 +8,12 @@ import threading
 import types
 from unittest import mock
 
-import cloudpickle
 import numpy as np
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from superlearner.otp import _class_pickles, _snapshot
+from superlearner.otp import _class_identity, _class_pickles, _snapshot
 
 NOTEBOOK = """
 import json
@@ -91,7 +90,9 @@ def notebook(source=NOTEBOOK):
 
 def load_elsewhere(pickled):
     """Unpickle as another process would: cloudpickle would otherwise update the original classes."""
-    with mock.patch.object(cloudpickle.cloudpickle, "_lookup_class_or_track", lambda _id, cls: cls):
+    with mock.patch.object(
+        _class_identity, "_registry", _class_identity.Registry(sandbox=True, simulated=True)
+    ):
         return pickle.loads(pickled)
 
 

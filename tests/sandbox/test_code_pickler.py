@@ -6,10 +6,9 @@ import fnmatch
 import pickle
 from unittest import mock
 
-import cloudpickle
 import pytest
 
-from superlearner.otp import _snapshot
+from superlearner.otp import _class_identity, _snapshot
 from superlearner.sandbox.pickling import by_value, payload
 
 NOTEBOOK = """
@@ -50,11 +49,12 @@ shop = Shop()
 """
 
 
-@pytest.fixture(autouse=True)
-def another_process():
-    """Make unpickling create new classes, instead of updating the originals."""
-    with mock.patch.object(cloudpickle.cloudpickle, "_lookup_class_or_track", lambda _id, cls: cls):
-        yield
+def load_elsewhere(pickled):
+    """Unpickle as another process would, into new classes."""
+    with mock.patch.object(
+        _class_identity, "_registry", _class_identity.Registry(sandbox=True, simulated=True)
+    ):
+        return pickle.loads(pickled)
 
 
 def shop_of(source, module="__main__"):
@@ -65,16 +65,16 @@ def shop_of(source, module="__main__"):
 
 @pytest.mark.parametrize("module", ["__main__", "a_module_that_came_by_value"])
 def test_shared_variables_and_decorators_survive_a_message_and_checkpoints(module):
-    shop = payload.loads(payload.dumps(shop_of(NOTEBOOK, module)), "the shop")
+    shop = load_elsewhere(payload.dumps(shop_of(NOTEBOOK, module)))
     for step in range(1, 4):
         assert shop.step() == (step, step, step, 12586269025, "shop", 3)
-        shop = pickle.loads(_snapshot.dumps(shop))
+        shop = load_elsewhere(_snapshot.dumps(shop))
 
 
 def test_variables_stay_shared_between_the_state_and_a_reused_class():
     shop = shop_of(NOTEBOOK.replace("@functools.", "# "))
     for _ in range(3):
-        restored = pickle.loads(_snapshot.dumps(shop))
+        restored = load_elsewhere(_snapshot.dumps(shop))
         type(restored).step.__globals__["add"]()
         assert restored.read_global() == 1
 

@@ -188,7 +188,7 @@ def test_a_sandbox_finds_a_module_with_a_lock_by_its_folder_and_no_other_process
 _IN_A_SANDBOX = """
 import sys
 from pathlib import Path
-from superlearner.otp import _snapshot
+from superlearner.otp import _class_identity, _snapshot
 from superlearner.sandbox import by_value, payload
 
 payload.pickle_modules_by_reference()
@@ -232,6 +232,8 @@ def test_a_module_that_holds_a_lock_by_now_is_pickled_by_name(in_a_sandbox, pick
     program = f"""
 import threading
 type(shop).price.__globals__["prices_beside"].LOCK = threading.Lock()
-print(payload.loads({pickler}(shop)).price())
+pickled = {pickler}(shop)
+_class_identity.registry().classes.clear()  # as in another process
+print(payload.loads(pickled).price())
 """
     assert in_a_sandbox(program) == ["2"]

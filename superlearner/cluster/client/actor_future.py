@@ -18,8 +18,10 @@ from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 from superlearner._util.durations import in_seconds
 from superlearner.cluster.client.send_order import queued_tasks
 from superlearner.errors import ClusterClosed, NotSerializable, SuperlearnerError
+from superlearner.otp._class_identity import Conflict
 from superlearner.sandbox.host.actor import PROCESS, MethodResult
 from superlearner.sandbox.pickling import payload
+from superlearner.sandbox.pickling.changed_classes import warn_once
 from superlearner.sandbox.pickling.parcel import LARGE, Payload
 
 if TYPE_CHECKING:
@@ -73,7 +75,10 @@ class ActorFuture(Future[T]):
                 del error, self  # a cycle through the traceback would keep an unnamed actor alive
         with self._condition:
             if self._pickled is not None:
-                self._result, self._pickled = payload.loads(self._pickled, "the result"), None
+                self._result, conflicts = payload.loads_comparing(self._pickled, "the result")
+                self._pickled = None
+                if conflicts:
+                    warn_once(self._proxy._sandbox, conflicts)  # noqa: SLF001
             return self._result  # type: ignore[return-value]
 
     def exception(self, timeout: str | timedelta | float | None = None) -> BaseException | None:
@@ -178,7 +183,9 @@ class ActorFuture(Future[T]):
             self._finish(task.result())
 
     def _finish(self, outcome: MethodResult) -> None:
-        kind, body = outcome
+        kind, body = outcome[0], outcome[1]
+        if len(outcome) > 2:
+            self._warn(outcome[2])
         if self._request_id is not None and len(body) >= LARGE:
             self._acknowledge(self._request_id)
         if kind == "value":
@@ -188,9 +195,17 @@ class ActorFuture(Future[T]):
             self._withdraw()
         else:
             try:
-                self._fail(payload.loads(body, "the result"))
-            except NotSerializable as error:
-                self._fail(error)
+                error, conflicts = payload.loads_comparing(body, "the result")
+            except NotSerializable as unreadable:
+                error, conflicts = unreadable, []
+            self._warn(conflicts)
+            self._fail(error)
+
+    def _warn(self, conflicts: list[Conflict]) -> None:
+        try:
+            warn_once(self._proxy._sandbox, conflicts)  # noqa: SLF001
+        except Warning as warning:  # the program has turned warnings into errors
+            self._fail(warning)
 
     def _acknowledge(self, request_id: str) -> None:
         """Let the actor drop a stored reply now, rather than with the proxy's next call."""

@@ -616,7 +616,7 @@ class Manager(HasMode[Mode]):
 
     async def _running_actor(self, name: str) -> Actor:
         """Return the proxy of an actor once it answers, or raise what its ``__init__`` has raised."""
-        kind, body = await self._session.call_actor(name, Describe(), None)
+        kind, body, *_ = await self._session.call_actor(name, Describe(), None)
         described = payload.loads(body, "the actor")
         if kind == "error":
             raise described

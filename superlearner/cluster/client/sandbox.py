@@ -28,7 +28,8 @@ from superlearner.core.info import (
     SandboxInfo,
 )
 from superlearner.core.timeouts import seconds
-from superlearner.errors import InvalidSpec, NotDurable
+from superlearner.errors import InvalidSpec, NotDurable, SuperlearnerError
+from superlearner.otp._class_identity import changed_here
 from superlearner.otp.application import to_send
 from superlearner.otp.supervisor import is_behaviour
 from superlearner.sandbox.host.actor import with_class
@@ -309,7 +310,7 @@ class Sandbox(HasMode[Mode]):
         Processes missing from the new version are stopped, with an alert if they had a state; `roll_back` restarts them
         with their states.
         """
-        return self._session.run_prepared(self._new_version(new_app), self._reload)
+        return self._session.run_prepared(self._prepare_reload(new_app), lambda found: self._reload(*found))
 
     @awaitable_if_async
     def start_child(self, supervisor: Any, spec: Any) -> Pid | None:
@@ -505,13 +506,22 @@ class Sandbox(HasMode[Mode]):
     def _command(self, verb: str, *args: Any, timeout: float = INSPECT_TIMEOUT, **kwargs: Any) -> Any:
         return self._session.run(self._request("command", verb, (args, kwargs), timeout))
 
-    def _reload(self, app: Any, timeout: float = 60.0) -> Coroutine[Any, Any, Any]:
-        body, application = map(validation.serialized_application, (((app,), {}), app))
+    def _reload(self, app: Any, *classes: type, timeout: float = 60.0) -> Coroutine[Any, Any, Any]:
+        body, application = map(validation.serialized_application, (((app, *classes), {}), app))
         return self._send_reload(body=body, application=application, timeout=timeout)
 
     async def _send_reload(self, **fields: Any) -> Any:
         status, answer = await self._session.transport.ask("reload", sandbox=self.id, **fields)
         return self._reload_result(status, answer)
+
+    async def _prepare_reload(self, new_app: Any) -> list[Any]:
+        """Return the application, and the new classes for the stored objects: it may not refer to them all."""
+        found = [await self._new_version(new_app)]
+        with contextlib.suppress(
+            SuperlearnerError
+        ):  # the reload itself reports why the sandbox does not respond
+            found += changed_here(await self._request("command", "class_ids", ((), {}), INSPECT_TIMEOUT))
+        return found
 
     def _reload_result(self, status: int, answer: Any) -> Any:
         try:

@@ -8,8 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import contextvars
-import copy
-import copyreg
 import dis
 import functools
 import inspect
@@ -29,6 +27,8 @@ from superlearner.errors import NotSerializable, StartFailed
 from superlearner.otp import ExitSignal, NoReply, Reply, Stop, child, supervisor
 from superlearner.otp._async_runtime import timed_out
 from superlearner.otp._class_host import ClassHost
+from superlearner.otp._class_identity import Conflict
+from superlearner.otp._conversion import converted_object
 from superlearner.otp._loadable import check_hooks
 from superlearner.otp._process import CALL, TRACED, Sender, current, this_process
 from superlearner.otp._server import ServerProcess
@@ -40,7 +40,7 @@ from superlearner.sandbox.host.held_actors import held_actors
 from superlearner.sandbox.host.lifecycle_hooks import START_HOOK, STOP_HOOK, LifecycleHooks
 from superlearner.sandbox.host.quick_calls import NOT_RUN, QuickCalls
 from superlearner.sandbox.pickling.parcel import Payload
-from superlearner.sandbox.pickling.payload import dumps, dumps_error, dumps_large, loads
+from superlearner.sandbox.pickling.payload import dumps, dumps_error, dumps_large, loads_comparing
 
 #: The registered name of every actor's process; the sandbox has the actor's name.
 PROCESS = "actor"
@@ -178,8 +178,9 @@ class Describe:
 
 
 #: The reply to a request: a serialised ``value`` or ``error``, ``method`` if the attribute is a method, or
-#: ``cancelled``.
-MethodResult = tuple[Literal["value", "error", "method", "cancelled"], Payload]
+#: ``cancelled``. A third item lists the classes in the arguments that the actor has in another version.
+_Kind = Literal["value", "error", "method", "cancelled"]
+MethodResult = tuple[_Kind, Payload] | tuple[_Kind, Payload, list[Conflict]]
 
 
 @immutable
@@ -333,9 +334,7 @@ class ActorServer(ClassHost):
         check_hooks(cls)
         self._adopt(cls)
         self._quick.forget()
-        converted = await self._rebuild(copy.copy, _AsOther(state, cls))
-        if type(converted) is not cls:  # its own __reduce__ has named a class
-            converted.__class__ = cls
+        converted = await self._rebuild(converted_object, state, cls)
         self._hooks.schedule(converted)  # the process is suspended until the reload has succeeded or failed
         return converted
 
@@ -581,19 +580,6 @@ def _is_async(state: Any, method: str) -> bool:
     return inspect.iscoroutinefunction(getattr(type(state), method, None))
 
 
-class _AsOther:
-    """Copies as `state`, but as an object of another class, whose ``__setstate__`` takes the attributes."""
-
-    def __init__(self, state: Any, cls: type) -> None:
-        self._state, self._cls = state, cls
-
-    def __reduce_ex__(self, protocol: Any) -> Any:
-        make, args, *rest = self._state.__reduce_ex__(protocol)
-        if make in (copyreg.__newobj__, copyreg.__newobj_ex__):  # type: ignore[attr-defined]
-            args = (self._cls, *args[1:])
-        return make, args, *rest
-
-
 class _Raised(Exception):
     """Carries what the code of the actor's class has raised.
 
@@ -648,11 +634,28 @@ def _read(state: Any, name: str) -> MethodResult:
 
 def _invoke(state: Any, name: str, arguments: Payload, begins: Callable[[], object] | None = None) -> Any:
     """Run a method and return its `MethodResult`; for an async method, a coroutine that returns it."""
-    args, kwargs = loads(arguments, "the arguments")
+    (args, kwargs), conflicts = loads_comparing(arguments, "the arguments")
     if "distributed" in sys.modules and PICKLED_FUTURE in arguments:
         dask_clients.adopt_futures((args, kwargs))
     if begins is not None:
         begins()
+    if not conflicts:
+        return _call(state, name, args, kwargs)
+    try:
+        outcome = _call(state, name, args, kwargs)
+    except BaseException as error:
+        outcome = _failure(error, state)
+    return (*outcome, conflicts) if type(outcome) is tuple else _with_conflicts(outcome, state, conflicts)
+
+
+async def _with_conflicts(outcome: Awaitable[Any], state: Any, conflicts: list[Conflict]) -> Any:
+    try:
+        return *await outcome, conflicts
+    except _Raised as error:
+        return *_failure(error, state), conflicts
+
+
+def _call(state: Any, name: str, args: Any, kwargs: Any) -> Any:
     value = _public(state, name)(*args, **kwargs)
     if type(value) in _GENERATORS and not inspect.isawaitable(value):
         error = NotSerializable("the result", f"{name}() is a generator, and actors do not stream results")

@@ -8,7 +8,8 @@ from typing import Any
 
 from superlearner.core.durability.request_ids import RequestMemory
 from superlearner.errors import Unsupported
-from superlearner.otp import Runtime
+from superlearner.otp import Runtime, _class_identity, as_application
+from superlearner.otp._class_data import reloading, unpickling
 from superlearner.otp._class_host import ClassHost
 from superlearner.sandbox.host.background_work import passive
 from superlearner.sandbox.host.held_actors import held_actors
@@ -42,7 +43,7 @@ UNSAVED_COMMANDS = frozenset(
         *("kill", "terminate", "crash"),
         *("tree", "processes", "process", "events", "trace", "whereis", "which_children", "count_children"),
         *("start_trace", "read_trace", "stop_trace", "held_actors", "blocking_calls"),
-        *("cancel_call", "acknowledge"),
+        *("cancel_call", "acknowledge", "class_ids"),
     }
 )
 
@@ -66,18 +67,28 @@ class CommandRunner:
         """Run a command and send its response."""
         write = self._write if verb in UNSAVED_COMMANDS else self._write_durable
         try:
-            method = self._method(verb)
-            # Before the request is unpickled: that may already reset the attributes of a class.
-            before = passive(background_work(self._rt.kernel)) if verb == "reload" else ()
-            arguments, keywords = loads(payload, "the request")
-            value = method(*arguments, **keywords)
+            if verb == "reload":
+                value: Any = self._reload(payload)
+            else:
+                method = self._method(verb)
+                arguments, keywords = loads(payload, "the request")
+                value = method(*arguments, **keywords)
             if inspect.isawaitable(value):
                 value = await value
-            check_background(self._rt.kernel, before, "reloaded")
         except BaseException as error:
             self._encoder.fail(write, number, error)
         else:
             self._encoder.reply(write, number, value, "the state" if verb == "get_state" else "the reply")
+
+    async def _reload(self, payload: bytes) -> None:
+        # Before the request is unpickled: that may already reset the attributes of a class.
+        before = passive(background_work(self._rt.kernel))
+        with reloading() as reload:
+            with unpickling(reload):
+                (application, *_changed_classes), keywords = loads(payload, "the request")
+                application = as_application(application)
+            await self._rt.reload(application, **keywords)
+        check_background(self._rt.kernel, before, "reloaded")
 
     def _blocking_calls(self, target: str) -> str:
         server = getattr(self._rt.kernel.find(target), "server", None)
@@ -95,6 +106,8 @@ class CommandRunner:
             return self._blocking_calls
         if verb == "cancel_call":
             return self._cancel_call
+        if verb == "class_ids":
+            return lambda: list(_class_identity.registry().classes)
         if verb == "acknowledge":
             return self._requests.evict
         if verb not in COMMANDS:

@@ -94,14 +94,17 @@ def _rebuild(version: tuple[int, int], folders: Collection[str], data: bytes, *b
     return pickle.loads(data, buffers=buffers)
 
 
+def _reduce_file(file: io.TextIOWrapper) -> Any:
+    if file not in (sys.stdout, sys.stderr) and file.writable():
+        # cloudpickle would send a StringIO, and writes to it would never reach the file.
+        raise pickle.PicklingError("a file that is open for writing cannot be sent; pass its path")
+    return CodePickler.dispatch_table[io.TextIOWrapper](file)
+
+
 class _Pickler(CodePickler):
     """Also refuses files that are open for writing."""
 
-    def reducer_override(self, obj: Any) -> Any:
-        if type(obj) is io.TextIOWrapper and obj not in (sys.stdout, sys.stderr) and obj.writable():
-            # cloudpickle would send a StringIO, and writes to it would never reach the file.
-            raise pickle.PicklingError("a file that is open for writing cannot be sent; pass its path")
-        return super().reducer_override(obj)
+    dispatch_table = CodePickler.dispatch_table.new_child({io.TextIOWrapper: _reduce_file})
 
 
 class _PicklerByName(_Pickler, ModulesByName):

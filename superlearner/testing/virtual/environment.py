@@ -21,8 +21,11 @@ from contextlib import contextmanager
 from functools import cached_property
 from types import BuiltinFunctionType, MethodType
 from typing import TYPE_CHECKING, Any, Protocol, TextIO
+from weakref import WeakValueDictionary
 
 from cloudpickle import cloudpickle
+
+from superlearner.otp import _class_identity
 
 if TYPE_CHECKING:
     from superlearner.testing.virtual.threads import SimulatedThreads
@@ -68,8 +71,9 @@ class SimulatedEnvironment(Environment):
         self._seed = seed
         #: The threads of a host; None for other processes.
         self.threads: SimulatedThreads | None = None
-        #: Its own copies of the classes that were pickled by value, by cloudpickle's id.
-        self.classes: dict[str, type] = {}
+        #: Its own copies of the classes that were pickled by value; and of those that cloudpickle itself has sent.
+        self.registry = _class_identity.Registry(sandbox=True, simulated=True)
+        self.classes: WeakValueDictionary[str, type] = WeakValueDictionary()
 
     @cached_property
     def numbers(self) -> random.Random:
@@ -226,6 +230,9 @@ def _reduce_builtin(function: Any) -> Any:
 _random_seed = random.Random.seed
 _find_class = _Function(cloudpickle, "_lookup_class_or_track", _own_class)
 _name_class = _Function(cloudpickle, "_get_or_create_tracker_id", _class_id)
+_registry: _Function = _Function(
+    _class_identity, "registry", lambda own: _registry.original() if own.pid is None else own.registry
+)
 _getpid: _Function = _Function(os, "getpid", lambda own: own.pid or _getpid.original())
 _DRAWS = [_draw(name) for name in ("random", "getrandbits", "gauss", "seed", "getstate", "setstate")]
 _start: _Function = _Method(threading.Thread, "start", _start_thread)
@@ -239,6 +246,7 @@ _FUNCTIONS = [
     _getpid,
     _find_class,
     _name_class,
+    _registry,
     _Function(time, "sleep", _sleep),
     _Function(time, "time", lambda own: own.began + own.clock.read()),
     _Function(time, "time_ns", lambda own: int((own.began + own.clock.read()) * 1e9)),

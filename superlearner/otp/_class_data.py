@@ -1,0 +1,401 @@
+"""Pickles a class by value, and merges its variables into the class that the receiver already has.
+
+The variables of a class are its attributes, and the globals and closure variables that its code uses. Each travels with
+a `Version`, from which the receiver decides whether to take it. A restore and a reload take all of them.
+"""
+
+from __future__ import annotations
+
+import sys
+import threading
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from enum import Enum
+from types import CellType, FunctionType, ModuleType
+from typing import Any, Literal, NamedTuple, cast
+
+from cloudpickle.cloudpickle import _class_setstate, _extract_code_globals, _should_pickle_by_reference
+
+from superlearner.otp import _class_identity as identity
+from superlearner.otp._class_identity import ClassId, ClassRecord, identify
+from superlearner.otp._fingerprints import (
+    CACHED,
+    SCALARS,
+    attributes,
+    cells,
+    fingerprint,
+    functions_in,
+    is_installed,
+    is_single_dispatch,
+    module_of,
+)
+
+#: Where a value comes from: a program's first use of the class, a reload, a program's later change, a sandbox's change.
+INITIAL, RELOADED, CHANGED, COMPUTED = range(4)
+#: The fingerprint of a variable's initial value (None: unknown), where its value comes from, and since when.
+Version = tuple[bytes | None, int, int]
+#: The version and the value of each variable, by path.
+Values = dict[str, tuple[Version, Any]]
+#: A class, its state as cloudpickle has it, and its variables.
+Update = tuple[type, Any, Values]
+#: The global that holds the versions of a module's variables, which its classes share.
+_VERSIONS = "__superlearner_versions__"
+
+
+def accepts(new: Version, own: Version, *, edited: bool, in_program: bool) -> bool:
+    """Return whether a receiver takes the value of a variable.
+
+    `edited`: it has changed its value since `own`. `in_program`: the variable is a client's, not a copy.
+    """
+    (origin, source, since), (own_origin, own_source, own_since) = new, own
+    untouched = own_source == INITIAL and not edited
+    if in_program:
+        return source == COMPUTED and (since > own_since or (untouched and origin == own_origin))
+    if source <= RELOADED and own_origin in (origin, None):
+        return False  # the sender has not changed it
+    return since > own_since or untouched
+
+
+class _Versions(dict[str, Any]):
+    """By variable: its version, and the fingerprint that its value then had."""
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return dict, ()  # in a module that is pickled by value
+
+
+class _Variable(NamedTuple):
+    #: A class, a cell or a dict.
+    owner: Any
+    name: str
+    value: Any
+    versions: dict[str, Any]
+    key: str
+
+    @property
+    def version(self) -> Version:
+        return cast("Version", self.versions[self.key][0])
+
+    def is_edited(self) -> bool:
+        """Return whether the value has changed since it got its version."""
+        return bool(self.fingerprint() != self.versions[self.key][1])
+
+    def fingerprint(self) -> Any:
+        """Return what changes with the value; it keeps no class alive."""
+        kind, value = type(self.value), self.value
+        if kind in SCALARS:
+            return kind, value if value == value else None  # noqa: PLR0124 - NaN
+        if kind is FunctionType and not (value.__defaults__ or value.__kwdefaults__ or vars(value)):
+            return value.__code__
+        if self.name.startswith("__") and not _is_code(value):
+            return None  # generated from the definition, such as the fields of a dataclass
+        return _refer(value) if issubclass(kind, type) else fingerprint(value, _refer)
+
+    def assign(self, value: Any) -> None:
+        if type(self.owner) is dict:
+            self.owner[self.name] = value
+        else:
+            setattr(self.owner, "cell_contents" if type(self.owner) is CellType else self.name, value)
+
+    def record(self, version: Version) -> Version:
+        self.versions[self.key] = version, self.fingerprint()
+        identity.registry().merged.clear()
+        return version
+
+
+def _is_code(value: Any) -> bool:
+    return isinstance(value, type | ModuleType) or bool(functions_in(value))
+
+
+def _refer(obj: Any) -> Any:
+    if is_installed(obj):
+        return f"{module_of(obj)}.{obj.__qualname__}"
+    if isinstance(obj, type):
+        return str(identify(obj).id)
+    return obj.__code__, obj.__defaults__, obj.__kwdefaults__, _implementations(obj)
+
+
+def _implementations(obj: Any) -> list[Any]:
+    """Return what is registered with a ``singledispatch`` function, which is pickled without its closure."""
+    return (
+        list(vars(obj)["registry"].items())
+        if isinstance(obj, FunctionType) and is_single_dispatch(obj)
+        else []
+    )
+
+
+def _variables(cls: type, by_name: Callable[[Any], bool] = is_installed) -> dict[str, _Variable]:
+    """Return the variables of a class by a path that is the same in every process; other classes have their own."""
+    record = identity.records[cls]
+    own = record.versions = {} if record.versions is None else record.versions
+    found: dict[str, _Variable] = {}
+    seen: set[int] = set()
+
+    def add(path: str, owner: Any, name: str, value: Any, versions: dict[str, Any] = own) -> None:
+        if path in found or value is cls:
+            return
+        found[path] = _Variable(owner, name, value, versions, path if versions is own else name)
+        if type(value) in SCALARS:
+            return
+        if type(value) is CACHED and by_name(sys.modules.get(value.__module__, value.__wrapped__)):
+            return
+        for number, part in enumerate((value,) if type(value) is ModuleType else functions_in(value)):
+            if id(part) not in seen and not by_name(part) and not _implementations(part):
+                seen.add(id(part))
+                enter(f"{path}/{number}", part)
+
+    def enter(path: str, part: Any) -> None:
+        if isinstance(part, ModuleType):
+            scope, kind = vars(part), "."
+            names = [name for name in scope if not name.startswith("__")]
+        else:
+            scope, kind = part.__globals__, ":"
+            names = [name for name in _extract_code_globals(part.__code__) if name in scope]
+            for name, cell in cells(part):
+                add(f"{path}/{name}", cell, name, cell.cell_contents)
+            for name, value in vars(part).copy().items():
+                if not name.startswith("__"):
+                    add(f"{path}.{name}", vars(part), name, value)
+        module = scope.get("__name__", "").replace("__mp_main__", "__main__")
+        for name in names:
+            if _VERSIONS not in scope:
+                scope[_VERSIONS] = _Versions()
+            add(f"{module}{kind}{name}", scope, name, scope[name], scope[_VERSIONS])
+
+    for name, value in attributes(cls).items():
+        add(name, cls, name, value)
+    return found
+
+
+def _in_program(record: ClassRecord) -> bool:
+    return record.defined_here and not identity.registry().sandbox
+
+
+def _versions(cls: type, by_name: Callable[[Any], bool] = is_installed) -> dict[str, _Variable]:
+    """Return the variables of a class, after giving a version to those that have none."""
+    record = identity.records[cls]
+    used, program = record.versions is not None, _in_program(record)
+    variables = _variables(cls, by_name)
+    for variable in variables.values():
+        if variable.key in variable.versions:
+            continue
+        if used and (variable.owner is cls or not program):
+            variable.record((b"", CHANGED if program else COMPUTED, time.time_ns()))
+        elif cls in identity.foreign and identity.registry().sandbox:  # from a checkpoint without versions
+            variable.record((None, RELOADED, 0))
+        else:
+            variable.record((fingerprint(variable.value, _refer, portable=True), INITIAL, time.time_ns()))
+    return variables
+
+
+def initial_values(cls: type) -> str:
+    """Return a hash of the values that the variables of a class had at its first use."""
+    variables = _versions(cls, _should_pickle_by_reference)
+    origins = [(path, v.version[0]) for path, v in variables.items()]
+    return fingerprint(origins, _refer, portable=True).hex()
+
+
+def reduce_class(
+    cls: type, reduced: tuple[Any, ...], updates: list[Update], by_name: Callable[[Any], bool]
+) -> tuple[Any, ...]:
+    """Add the id to cloudpickle's reduction of a class; append what `apply_updates` needs to `updates`."""
+    make, (*arguments, _, extra), state, *_ = reduced
+    record = identify(cls)
+    values = {}
+    for path, variable in _versions(cls, by_name).items():
+        if variable.owner is cls and path not in state[0]:
+            continue  # inherited
+        version = variable.version
+        if variable.is_edited():
+            source = CHANGED if _in_program(record) else COMPUTED
+            version = variable.record((version[0], source, max(time.time_ns(), version[2] + 1)))
+        values[path] = version, variable.value
+    updates.append((cls, state, values))
+    return _load_class, (tuple(record.id), make, *arguments, None, extra), state, None, None, _fill_class
+
+
+def constants(update: Update) -> Iterator[tuple[int, tuple[Any, ...]]]:
+    """Yield the id and the reduction of each unchanged variable that is compared by identity."""
+    cls, _, values = update
+    for path, ((origin, source, _), value) in values.items():
+        kind: Any = type(value)
+        if (
+            source <= RELOADED
+            and kind is not FunctionType
+            and kind.__eq__ is object.__eq__
+            and _is_plain(kind)
+        ):
+            arguments = tuple(identity.records[cls].id), path, origin, kind
+            yield (
+                id(value),
+                (_load_constant, arguments, getattr(value, "__dict__", {}), None, None, _fill_constant),
+            )
+
+
+def _is_plain(kind: type) -> bool:
+    """Return whether an object of this class is no more than its ``__dict__``."""
+    special = {"__new__", "__slots__", "__reduce__", "__reduce_ex__", "__getstate__", "__setstate__"}
+    return (
+        type(kind) is type
+        and kind is not type
+        and not any(is_installed(base) or special & vars(base).keys() for base in kind.__mro__[:-1])
+    )
+
+
+class Reload:
+    """The classes that a reload brings. Those that the sandbox already has stay unchanged until `apply`."""
+
+    def __init__(self) -> None:
+        self.updates: list[Update] = []
+        self._before: dict[type, tuple[dict[str, Any], dict[Any, Any] | None]] = {}
+
+    @property
+    def classes(self) -> list[type]:
+        """The classes, the application's own first."""
+        return [cls for cls, *_ in self.updates]
+
+    def apply(self) -> None:
+        """Replace the attributes, and with them the globals, of all the classes."""
+        for cls, state, values in self.updates:
+            if cls not in self._before:
+                self._before[cls] = attributes(cls), identity.records[cls].versions
+                _replace(cls, state)
+                _record(
+                    cls, {path: ((v[0], RELOADED, time.time_ns()), None) for path, (v, _) in values.items()}
+                )
+
+    def undo(self) -> None:
+        """Reverse `apply`."""
+        while self._before:
+            cls, (before, versions) = self._before.popitem()
+            for name in attributes(cls).keys() - before.keys():
+                delattr(cls, name)
+            _replace(cls, (before, {}))
+            identity.records[cls].versions = versions
+
+
+def current_reload() -> Reload:
+    """Return the reload that this sandbox is executing, or else one without classes."""
+    return identity.registry().reload or Reload()
+
+
+@contextmanager
+def reloading() -> Iterator[Reload]:
+    """Make the classes of the yielded reload the sandbox's own, unless the block fails."""
+    own = identity.registry()
+    own.reload = reload = Reload()
+    try:
+        yield reload
+        reload.apply()
+        own.current.update({identify(cls).id[:2]: cls for cls in reversed(reload.classes)})
+    except BaseException:
+        reload.undo()
+        raise
+    finally:
+        own.reload = None
+
+
+class _Thread(threading.local):
+    purpose: Reload | Literal["message", "restore"] = "message"
+
+
+_thread = _Thread()
+
+
+@contextmanager
+def unpickling(purpose: Reload | Literal["restore"]) -> Iterator[None]:
+    """Unpickle a checkpoint or a new application within the block, instead of a message."""
+    before, _thread.purpose = _thread.purpose, purpose
+    try:
+        yield
+    finally:
+        _thread.purpose = before
+
+
+# -- Unpickling. Checkpoints refer to these functions by name.
+
+
+def _load_class(id: tuple[Any, ...], make: Callable[..., type], *arguments: Any) -> type:
+    return identity.resolve(ClassId(*id), lambda: make(*arguments))
+
+
+def _is_replaced(record: ClassRecord) -> bool:
+    return not record.complete or (_thread.purpose == "restore" and not _in_program(record))
+
+
+def _fill_class(cls: type, state: Any) -> None:
+    if _is_replaced(identity.records[cls]):
+        _replace(cls, state)
+
+
+def _load_constant(id: tuple[Any, ...], path: str, origin: bytes, kind: type) -> Any:
+    """Return the receiver's own object for a constant such as ``MISSING = object()``, or else a new, empty one."""
+    cls = identity.find(ClassId(*id))
+    own = _versions(cls).get(path) if cls is not None and identity.records[cls].complete else None
+    if own is not None and type(own.value) is kind and own.version[0] == origin:
+        return own.value
+    return object.__new__(kind)
+
+
+def _fill_constant(obj: Any, state: dict[str, Any]) -> None:
+    if state and not vars(obj):
+        vars(obj).update(state)
+
+
+def apply_updates(value: Any, updates: list[Update]) -> Any:
+    """Merge the variables of the classes in `value`, now that all its objects are complete; return it."""
+    for cls, state, values in updates:
+        if _is_replaced(record := identity.records[cls]):
+            _record(cls, values)
+            record.complete = True
+        elif not isinstance(_thread.purpose, Reload):
+            merged, versions = identity.registry().merged, [version for version, _ in values.values()]
+            if merged.get(id(cls)) != versions:
+                _merge(cls, state, values)
+                merged[id(cls)] = versions
+    if isinstance(_thread.purpose, Reload):
+        _thread.purpose.updates += updates
+    return value
+
+
+def _replace(cls: type, state: Any) -> None:
+    members = cls.__members__ if issubclass(cls, Enum) else ()  # aliases, which cannot be assigned again
+    _class_setstate(cls, ({name: value for name, value in state[0].items() if name not in members}, state[1]))
+    identity.records[cls].versions = None
+    identity.registry().merged.clear()
+
+
+def _record(cls: type, values: Values) -> None:
+    for path, variable in _variables(cls).items():
+        if path in values:
+            variable.record(values[path][0])
+
+
+def _merge(cls: type, state: Any, values: Values) -> None:
+    record, own = identity.records[cls], _versions(cls)
+    program, taken = _in_program(record), {}
+    for path, (version, value) in values.items():
+        if (variable := own.get(path)) is None:
+            wanted = path in state[0] and (not program or version[1] == COMPUTED)
+            variable = _Variable(cls, path, None, cast("Any", record.versions), path)
+            wanted = wanted and version[2] > variable.versions.get(path, [(0, 0, -1)])[0][2]  # unless deleted
+        else:
+            known = variable.version
+            wanted = accepts(version, known, edited=False, in_program=program) and version != known
+            wanted = wanted and accepts(version, known, edited=variable.is_edited(), in_program=program)
+        if wanted and not (record.defined_here and _is_code(value)):
+            taken[path] = variable
+    if any(_is_code(values[path][1]) for path in taken):
+        # New code comes with its own globals, so that it does not affect the other classes of its module.
+        kept = {p: v for p, v in own.items() if p not in taken and (v.version[1] != INITIAL or v.is_edited())}
+        _replace(cls, state)
+        _record(cls, values)
+        for path, variable in _variables(cls).items():
+            if path in kept:
+                variable.assign(kept[path].value)
+                variable.versions[variable.key] = kept[path].versions[kept[path].key]
+        return
+    for path, variable in taken.items():
+        version, value = values[path]
+        variable.assign(value)
+        variable._replace(value=value).record(version)

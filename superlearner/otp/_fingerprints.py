@@ -1,0 +1,217 @@
+"""Hashes of definitions and values that do not depend on the process, the file or the line numbers."""
+
+from __future__ import annotations
+
+import dis
+import enum
+import functools
+import hashlib
+import inspect
+import pickle
+import sys
+import sysconfig
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from types import CodeType, FunctionType, MemberDescriptorType, ModuleType, SimpleNamespace
+from typing import Any
+
+import cloudpickle
+
+#: Class attributes that Python maintains, or that `definition` covers in another way.
+_MAINTAINED = frozenset({
+    "__module__", "__dict__", "__weakref__", "__slots__", "__slotnames__", "_abc_impl", "__firstlineno__",
+    "__static_attributes__", "__annotations__", "__annotate_func__", "__annotations_cache__",
+})  # fmt: skip
+#: Instructions and flags that depend on the layout of the source, or on the imports above it.
+_LAYOUT = frozenset({"NOP", "PUSH_NULL", "EXTENDED_ARG", "NOT_TAKEN"})
+_FLAGS = inspect.CO_VARARGS | inspect.CO_VARKEYWORDS | inspect.CO_GENERATOR | inspect.CO_COROUTINE
+CACHED = type(functools.cache(len))
+_STDLIB = sysconfig.get_path("stdlib")
+SCALARS = frozenset({bool, bytes, complex, float, int, str, type(None)})
+
+
+def module_of(obj: Any) -> str:
+    """Return the name of a definition's module; `multiprocessing` has a second name for the script."""
+    return "__main__" if obj.__module__ == "__mp_main__" else str(obj.__module__)
+
+
+def lookup(module: str, qualname: str) -> Any:
+    """Return what a name refers to in this process, without importing anything; None if it is not defined."""
+    found = sys.modules.get(module)
+    for name in qualname.split("."):
+        found = getattr(found, "__dict__", {}).get(name)
+    return found
+
+
+def is_installed(obj: Any) -> bool:
+    """Return whether a module, class or function belongs to Python, to an installed package or to this one."""
+    if isinstance(obj, FunctionType) and lookup(obj.__module__, obj.__qualname__) is not obj:
+        return False  # a closure, such as a decorator's wrapper
+    name = obj.__name__ if isinstance(obj, ModuleType) else module_of(obj)
+    if name == "__main__" or (module := sys.modules.get(name)) is None:
+        return False
+    if (file := getattr(module, "__file__", None)) is None:
+        return name.partition(".")[0] in sys.stdlib_module_names
+    return name.startswith("superlearner.") or file.startswith(_STDLIB) or "-packages" in file
+
+
+def attributes(cls: type) -> dict[str, Any]:
+    """Return the attributes that a class's own body, a decorator or later code has set."""
+    found = {name: value for name, value in vars(cls).copy().items() if name not in _MAINTAINED}
+    for name in (*_members(cls), *filter(_is_sunder, found)) if issubclass(cls, enum.Enum) else ():
+        found.pop(name, None)
+    return {name: found[name] for name in sorted(found) if type(found[name]) is not MemberDescriptorType}
+
+
+def _is_sunder(name: str) -> bool:
+    return name[0] == name[-1] == "_" and name[1:2] != "_" and name != "_missing_"
+
+
+def _members(cls: type) -> dict[str, Any]:
+    """Return the values of an enum by name; in a copy made by cloudpickle, an alias is an ordinary attribute."""
+    if not issubclass(cls, enum.Enum):
+        return {}
+    members = {name: getattr(cls, name, None) for name in (*cls.__members__, *vars(cls))}
+    return {name: member.value for name, member in sorted(members.items()) if isinstance(member, cls)}
+
+
+def functions_in(value: Any) -> tuple[FunctionType, ...]:
+    """Return a function, or the functions in a property or another standard decorator."""
+    kind = type(value)
+    if kind is FunctionType:
+        return (value,)
+    if kind in (classmethod, staticmethod, CACHED):
+        return functions_in(value.__wrapped__)
+    if kind is property:
+        return (*functions_in(value.fget), *functions_in(value.fset), *functions_in(value.fdel))
+    return functions_in(value.func) if kind in (functools.cached_property, functools.partialmethod) else ()
+
+
+def is_single_dispatch(function: FunctionType) -> bool:
+    """Return whether a function was made by `functools.singledispatch`."""
+    return {"dispatch", "registry"} <= vars(function).keys()
+
+
+def cells(function: FunctionType) -> Iterator[tuple[str, Any]]:
+    """Yield the name and the cell of each closure variable that has a value."""
+    for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
+        with suppress(ValueError):
+            _ = cell.cell_contents
+            yield name, cell
+
+
+@functools.lru_cache(maxsize=4096)
+def code_hash(code: CodeType) -> bytes:
+    """Return a hash that is the same whether the code was compiled in a script, a module or a notebook."""
+    steps = list(dis.get_instructions(code))
+    kept = [step for step in steps if step.opname not in _LAYOUT]
+
+    def position(offset: int) -> int:
+        return sum(step.offset < offset for step in kept)
+
+    handlers = dis.Bytecode(code).exception_entries  # type: ignore[attr-defined]
+    arguments = code.co_argcount, code.co_posonlyargcount, code.co_kwonlyargcount, code.co_flags & _FLAGS
+    body = [
+        (s.opname.replace("METHOD", "ATTR"), position(s.argval) if s.opcode in dis.hasjrel else s.argval)
+        for s in kept
+    ]
+    protected = [(position(entry.start), position(entry.end), position(entry.target)) for entry in handlers]
+    return fingerprint((arguments, code.co_varnames, body, protected), _name, portable=True)
+
+
+def definition(cls: type, bases: list[str], *, with_data: bool) -> str:
+    """Return a hash of a class's code, closure values, defaults and enum members; `bases` identify its bases.
+
+    `with_data` adds the values that a program may change later: class attributes, and mutable closure values.
+    """
+    seen: dict[int, int] = {id(cls): 0}
+
+    def refer(obj: Any) -> Any:
+        if id(obj) in seen:
+            return seen[id(obj)]
+        if is_installed(obj):
+            return _name(obj)
+        seen[id(obj)] = len(seen)
+        if isinstance(obj, type):
+            return _name(obj), list(obj.__bases__), body(obj)
+        if is_single_dispatch(obj):
+            return vars(obj)["__wrapped__"]
+        assigned = {s.argval for s in dis.get_instructions(obj) if s.opname == "STORE_DEREF"}
+        closure = [(name, cell.cell_contents) for name, cell in cells(obj)]
+        constant = [(n, v) for n, v in closure if with_data or (n not in assigned and _is_constant(v))]
+        return obj.__code__, obj.__defaults__, obj.__kwdefaults__, constant
+
+    def body(cls: type) -> Any:
+        methods = {
+            name: [f for f in functions_in(value) if not is_installed(f)]
+            for name, value in attributes(cls).items()
+        }
+        code = [(name, type(vars(cls)[name]), found) for name, found in methods.items() if found]
+        version = vars(cls).get("version") if hasattr(cls, "code_change") else None  # of a GenServer
+        return type(cls), code, _members(cls), list(vars(cls).get("__slots__", ())), _fields(cls), version
+
+    data = [item for item in attributes(cls).items() if with_data and not item[0].startswith("__")]
+    return fingerprint((bases, body(cls), data), refer, portable=True).hex()
+
+
+def _fields(cls: type) -> list[str]:
+    try:
+        return list(inspect.get_annotations(cls))
+    except Exception:  # Python 3.14 evaluates them now
+        return []
+
+
+def _is_constant(value: Any) -> bool:
+    if type(value) in (tuple, frozenset):
+        return all(map(_is_constant, value))
+    return type(value) in SCALARS or isinstance(value, type | enum.Enum) or bool(functions_in(value))
+
+
+def _name(obj: Any) -> str:
+    return f"{module_of(obj).partition('.')[0]}.{obj.__name__}"
+
+
+def fingerprint(value: Any, refer: Callable[[Any], Any], *, portable: bool = False) -> bytes:
+    """Return a hash of a value; ``refer(obj)`` returns what stands for a class or function in it.
+
+    A `portable` hash is slower, but equal values have the same one in every process.
+    """
+    digest = hashlib.sha256()
+    if type(value) in SCALARS and type(value) is not int:
+        digest.update(repr(value).encode())
+    else:
+        hasher = (_PortableHasher if portable else _Hasher)(SimpleNamespace(write=digest.update), 5)
+        hasher.refer = refer
+        try:
+            hasher.dump(value)
+        except Exception:  # it cannot be sent either, or only by name
+            return type(value).__name__.encode()
+    return digest.digest()[:12]
+
+
+class _Hasher(pickle.Pickler):
+    dispatch_table = cloudpickle.Pickler.dispatch_table
+    refer: Callable[[Any], Any]
+
+    def reducer_override(self, obj: Any) -> Any:
+        kind = type(obj)  # the pickle is never loaded, so any built-in function can stand for a constructor
+        if kind is FunctionType or issubclass(kind, type):
+            return id, (self.refer(obj),)
+        if issubclass(kind, ModuleType) or kind.__name__ == "TypeVar":
+            return id, (obj.__name__,)
+        if kind is CodeType:
+            return id, (code_hash(obj),)
+        return (id, functions_in(obj)) if functions_in(obj) else NotImplemented
+
+
+class _PortableHasher(_Hasher):
+    def persistent_id(self, obj: Any) -> Any:
+        """Hide the order of sets, and which equal strings and tuples are the same object."""
+        kind = type(obj)
+        if kind is str:
+            return int.from_bytes(b"s" + obj.encode(errors="surrogatepass"))
+        if kind is tuple:
+            return [0, *obj]
+        if kind in (set, frozenset):
+            return [1, *sorted(fingerprint(item, self.refer, portable=True) for item in obj)]
+        return None

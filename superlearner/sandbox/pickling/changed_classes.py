@@ -1,0 +1,24 @@
+"""Warns a caller whose version of a class differs from the one in an actor."""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Iterable
+
+from superlearner.otp._class_identity import Conflict
+
+_warned: set[tuple[str, frozenset[object]]] = set()
+
+
+def warn_once(actor: str, conflicts: Iterable[Conflict]) -> None:
+    """Warn about each pair of definitions that has not met in a call to this actor before."""
+    for conflict in conflicts:
+        if (key := (actor, frozenset(conflict))) not in _warned:
+            _warned.add(key)
+            message = (
+                f"The actor {actor!r} has another version of the class {conflict[0].qualname} than this program. The "
+                "call was executed, but ==, isinstance and except treat the versions as different classes. To convert "
+                f"the actor's objects to this program's version, call cluster.sandbox({actor!r}).reload(its class)."
+            )
+            # This may run on the connection's thread, which has no line of the caller to show.
+            warnings.warn_explicit(message, UserWarning, "<superlearner>", 0)
