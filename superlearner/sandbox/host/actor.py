@@ -487,7 +487,8 @@ class ActorServer(ClassHost):
             self._process.kernel.reply(sender, task.result() if error is None else _failure(error, state))
 
         interruptible = on_loop and getattr(type(state), CHECKPOINT_AT_AWAIT, False)
-        calls.start(name, request.ticket >> _TICKET_BITS, call, reply, atomic=not interruptible)
+        ordered = calls.in_order(request.ticket >> _TICKET_BITS, call, on_loop=on_loop)
+        calls.start(name, ordered, reply, atomic=not interruptible)
 
     async def _answer(self, request: Any, state: Any, begun: Any) -> MethodResult:
         outcome: MethodResult

@@ -18,7 +18,7 @@ class ConcurrentCalls:
         self.running: dict[asyncio.Task[Any], str] = {}
         #: Held by the call that uses the actor's thread.
         self.thread = asyncio.Lock()
-        #: By caller: set when its latest call has started.
+        #: By caller: set when its latest call has started; absent after that.
         self._latest: dict[int, asyncio.Event] = {}
         #: Set while the next call waits for a free slot.
         self.waiting: asyncio.Future[None] | None = None
@@ -46,42 +46,54 @@ class ConcurrentCalls:
             self.waiting.set_result(None)
         return True
 
+    def in_order(
+        self, caller: int, call: Callable[[Callable[[], None]], Coroutine[Any, Any, Any]], *, on_loop: bool
+    ) -> Coroutine[Any, Any, Any]:
+        """Return a coroutine that runs `call` after the previous call of `caller` has started.
+
+        `call` gets a function that lets the next one start.
+        """
+        previous = self._latest.get(caller)
+        if previous is None and on_loop:  # tasks start in order
+            return call(lambda: None)
+        started = self._latest[caller] = asyncio.Event()
+
+        async def wait_and_call() -> Any:
+            try:
+                if previous is not None:
+                    await previous.wait()
+                return await call(release)
+            finally:
+                release()
+
+        def release() -> None:
+            started.set()
+            if self._latest.get(caller) is started:
+                del self._latest[caller]
+
+        return wait_and_call()
+
     def start(
         self,
         name: str,
-        caller: int,
-        call: Callable[[Callable[[], None]], Coroutine[Any, Any, Any]],
+        call: Coroutine[Any, Any, Any],
         reply: Callable[[asyncio.Task[Any]], None],
         *,
         atomic: bool,
     ) -> None:
-        """Run a call and pass its finished task to `reply`; if it is `atomic`, no checkpoint is taken meanwhile.
-
-        `call` gets a function to call when it has started. The next call of the same `caller` waits for that.
-        """
-        previous = self._latest.get(caller)
-        started = self._latest[caller] = asyncio.Event()
-
-        async def in_order() -> Any:
-            if previous is not None:
-                await previous.wait()
-            return await call(started.set)
-
+        """Run a call and pass its finished task to `reply`; if it is `atomic`, no checkpoint is taken meanwhile."""
         # Before the task's first step: a checkpoint in between would count this call as saved.
         changes = self._process.kernel.in_place
         changes.begin(atomic=atomic)
 
         def finish(task: asyncio.Task[Any]) -> None:
             del self.running[task]
-            started.set()
-            if self._latest.get(caller) is started:
-                del self._latest[caller]
             reply(task)
             changes.end(atomic=atomic)
             if self.waiting is not None and not self.waiting.done():
                 self.waiting.set_result(None)
 
-        task = self._process.loop.create_task(in_order())
+        task = self._process.loop.create_task(call)
         self.running[task] = name
         task.add_done_callback(finish)
 
