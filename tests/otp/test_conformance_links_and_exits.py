@@ -516,7 +516,7 @@ class TestTimers:
     async def test_cancelling_tells_what_was_left_and_then_none(self):
         timer = send_after(self_(), "never", 60.0)
         left = cancel_timer(timer)
-        assert 59.0 < left <= 60.0
+        assert 59.0 < round(left, 6) <= 60.0  # on uvloop, no time may have passed
         assert cancel_timer(timer) is None
         assert cancel_timer("no timer") is None
 
