@@ -46,6 +46,7 @@ class Debugger {
       "aria-label": "Variables",
     });
     this.details = html("div", { class: "details", tabindex: 0, role: "group", "aria-label": "Messages" });
+    this.below = html("div", { class: "below" }, this.variables, this.details);
     this.transcript = html("ol", {
       class: "transcript",
       hidden: "",
@@ -81,11 +82,15 @@ class Debugger {
         this.remark,
         view.summary ? "" : html("span", { class: "legend soft", "aria-hidden": "true" }, LEGEND),
       ),
-      html("div", { class: "below" }, this.variables, this.details),
+      this.below,
       this.transcript,
     );
     this.root.addEventListener("keydown", (event) => event.target !== this.chosen && this.onKey(event));
-    this.observer = new ResizeObserver(() => requestAnimationFrame(() => this.layOut()));
+    let width = 0;
+    this.observer = new ResizeObserver(() => {
+      if (width !== this.root.clientWidth) requestAnimationFrame(() => this.layOut());
+      width = this.root.clientWidth;
+    });
     this.observer.observe(this.root);
     this.say(view.remark || view.note);
   }
@@ -302,6 +307,8 @@ class Debugger {
       this.draw();
     };
     this.details.replaceChildren(...stepDetails(run, index, { offer, link, all: this.listAll, showAll }));
+    // It never shrinks, so that the page does not jump from step to step.
+    this.below.style.minHeight = `${Math.max(this.variables.offsetHeight, this.details.offsetHeight)}px`;
     if (focused && !focused.isConnected) {
       const name = (/** @type {Element} */ element) => element.ariaLabel ?? element.textContent;
       const twin = [...this.root.querySelectorAll("button")].find((each) => name(each) === name(focused));
