@@ -113,7 +113,7 @@ def test_the_learner_plays_the_network_and_the_run_outlives_its_kernel(tmp_path)
         page.goto("about:blank")
         page.set_content(output.data["text/html"])
         debugger = page.locator(".sl-debugger")
-        press("Text", "beta.paid = [5, 5]")
+        press("Text", "paid=[5, 5]")
         for key, step in (("Home", 0), ("ArrowRight", 1), ("End", 4), ("ArrowLeft", 3)):
             page.keyboard.press(key)
             shows(f"Step {step} of 4")

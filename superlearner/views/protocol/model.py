@@ -15,6 +15,7 @@ from superlearner.views.protocol.steps import MAX_LANES, Step, Steps, lost_in
 LABEL, NOTE = 14, 20
 #: If more variables than this change, the busiest one, such as a timer's counter, gets no notes.
 FEW = 4
+_FAILURES = {"power_failure": "power fails", "error": "raises", "kill": "killed", "restart": "restarts"}
 #: The heading of a frame in a traceback.
 _FRAME = re.compile(r'^ *File "(?:.*[/\\])?(.*)", (line \d+)', re.MULTILINE)
 #: A class name at the start of a ``repr``, or a string, with the colon that makes it a key.
@@ -95,10 +96,14 @@ def _step(step: Step, note: str) -> dict[str, Any]:
 
 
 def _note(step: Step, frequency: Counter[str], start: Mapping[str, str]) -> str:
-    """Return what to write beside a step: its first print, or the change that says the most.
+    """Return what to write beside a step: a failure, its first print, or the change that says the most.
 
     That is one that fits, is not a reset to the value at the `start`, and is rare in this run.
     """
+    kinds = {step.frame.kind, *(kind for kind, _, _ in step.effects)}
+    for kind, note in _FAILURES.items():
+        if kind in kinds:
+            return note
     for kind, _, text in step.effects:
         if kind == "print":
             return f"“{_shortened(text.strip(), NOTE)}”"

@@ -36,8 +36,8 @@ _VERBS = {
     "write": "saves",
     "power_failure": "loses power while saving",
     "error": "raises",
-    "request": "begins",
-    "return": "finishes",
+    "request": "begins request",
+    "return": "returns",
 }
 #: Effects that are never folded.
 _NOTABLE = {"power_failure", "error", "request", "return"}

@@ -61,6 +61,14 @@ class Debugger {
     );
     this.chosen.addEventListener("change", () => this.draw());
     this.diagram = new Diagram(({ first }) => this.go(first));
+    this.toolbar = html(
+      "div",
+      { class: "toolbar" },
+      view.summary ? this.chosen : "",
+      this.network,
+      this.remark,
+      view.summary ? "" : html("span", { class: "legend soft", "aria-hidden": "true" }, LEGEND),
+    );
     const controls = [this.previous, this.next, this.play, this.position, html("span", { class: "caption" })];
     this.root = html(
       "section",
@@ -74,14 +82,7 @@ class Debugger {
       html("div", { class: "controls" }, ...controls, this.origin, this.tools, this.textButton),
       html("div", { class: "status", role: "status" }, this.violation, this.sentence),
       view.summary ? "" : this.diagram.element,
-      html(
-        "div",
-        { class: "toolbar" },
-        view.summary ? this.chosen : "",
-        this.network,
-        this.remark,
-        view.summary ? "" : html("span", { class: "legend soft", "aria-hidden": "true" }, LEGEND),
-      ),
+      this.toolbar,
       this.below,
       this.transcript,
     );
@@ -147,21 +148,28 @@ class Debugger {
   }
 
   toggleText() {
-    this.textButton.setAttribute("aria-expanded", String(!this.transcript.toggleAttribute("hidden")));
+    const shown = !this.transcript.toggleAttribute("hidden");
+    this.textButton.setAttribute("aria-expanded", String(shown));
+    for (const part of [this.diagram.element, this.toolbar, this.below]) part.hidden = shown;
     this.writeText();
+    if (!shown) this.layOut();
+    if (!this.root.querySelector(".controls:focus-within")) this.textButton.focus({ preventScroll: true });
   }
 
   writeText() {
     const steps = this.transcript.hidden ? [] : this.run.view.steps;
-    this.transcript.replaceChildren(
-      ...steps.map(({ text, effects, changes }) => {
-        const assignments = Object.entries(changes).flatMap(([name, values]) =>
-          Object.entries(values ?? {}).map(([key, value]) => `${name}.${key} = ${value}`),
-        );
-        const results = [...effects.map(([, verb, what]) => `${verb} ${what}`), ...assignments];
-        return html("li", {}, text, html("div", { class: "soft" }, results.join("; ")));
-      }),
-    );
+    const items = steps.map(({ text, member, effects, changes }, index) => {
+      const assignments = Object.entries(index ? changes : {}).flatMap(([name, values]) =>
+        Object.entries(values ?? {}).map(
+          ([key, value]) => `${name === member ? "" : `${name}.`}${key}=${value}`,
+        ),
+      );
+      const results = effects.flatMap(([kind, verb, what]) => (kind === "timer" ? [] : `${verb} ${what}`));
+      const parts = [text, results.join("; "), assignments.join("  ")].map((part) => html("span", {}, part));
+      return html("li", {}, html("div", {}, ...parts));
+    });
+    this.transcript.replaceChildren(...items);
+    this.transcript.scrollTop = (items[this.index]?.offsetTop ?? 0) - this.transcript.clientHeight / 2;
   }
 
   /** @param {KeyboardEvent} event */

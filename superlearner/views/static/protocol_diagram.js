@@ -189,7 +189,7 @@ export class Diagram {
       }
       if (arrow.firstChild) arrows.append(arrow);
     }
-    this.canvas.replaceChildren(back, arrows, ...this.bars(left, right), front);
+    this.canvas.replaceChildren(back, ...this.bars(left, right), arrows, front);
   }
 
   /**

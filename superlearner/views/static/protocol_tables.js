@@ -22,7 +22,8 @@ function difference(before, after) {
   /** @type {(token: string, at: number) => (Node | string)[]} */
   const marked = (token, at) =>
     token === old[at] ? [token] : [html("del", {}, old[at] ?? ""), html("ins", {}, token)];
-  if (old.length === now.length) return now.flatMap(marked);
+  const shape = (/** @type {string} */ text) => text.replace(/[\w.]+/g, "0");
+  if (shape(before) === shape(after)) return now.flatMap(marked);
   const shorter = Math.min(old.length, now.length);
   let [head, tail] = [0, 0];
   while (head < shorter && old[head] === now[head]) head++;
