@@ -16,7 +16,7 @@ def plots(trace: ProtocolTrace) -> list[Plot]:
     """Return the running totals of messages, and how many different values each changing variable has."""
     frames = trace.frames
     steps = sorted({*range(0, len(frames), len(frames) // POINTS + 1), len(frames) - 1})
-    counts = {
+    counts: dict[str, list[int]] = {
         "sent": [len(frame.sent) for frame in frames],
         "delivered": [frame.kind == "deliver" and frame.message not in frame.lost for frame in frames],
         "lost": [len(lost_in(frame)) for frame in frames],
