@@ -36,7 +36,7 @@ KINDS = frozenset(
             "stale_checkpoint",
             "state_on_self",
         ),
-        *("state_at_risk", "state_safe", "state_lost", "sandbox_reset"),
+        *("state_at_risk", "state_safe", "state_lost", "sandbox_reset", "checkpoint_downloading"),
         # Processes
         *("process_started", "process_exited", "process_restarted", "process_orphaned"),
         *("name_registered", "name_freed", "application_reloaded", "decision_postponed"),

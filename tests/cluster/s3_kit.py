@@ -5,8 +5,10 @@ import http.client
 import http.server
 import json
 import os
+import random
 import shutil
 import socket
+import struct
 import subprocess
 import threading
 import time
@@ -94,11 +96,27 @@ def _wait_until_writable(endpoint, filer, folder):
             return
 
 
+#: Responses instead of the store's: throttling, and the pages of a reverse proxy.
+_PAGES = {
+    "throttle": (429, [], b"<Error><Code>TooManyRequests</Code></Error>"),
+    "slow down": (503, [], b"<Error><Code>SlowDown</Code></Error>"),
+    "no route": (404, [("Content-Type", "text/plain")], b"404 page not found"),
+    "bad gateway": (502, [("Content-Type", "text/html")], b"<html><body>Bad Gateway</body></html>"),
+    "access denied": (403, [("Content-Type", "text/html")], b"<html><body>Forbidden</body></html>"),
+}
+#: Faults that a retry overcomes. With the last five, the request has taken effect.
+FAULTS = (
+    *_PAGES,
+    *("reset the request", "drop the request"),
+    *("lose the response", "reset", "silence", "slow body", "cut the body"),
+)
+
+
 class Proxy(http.server.ThreadingHTTPServer):
     """Forwards requests to an S3 server.
 
     `fault` is called with the method and the path of each request. It returns None, an HTTP status to answer with
-    instead, ``"lose the response"`` or ``"ignore conditions"``.
+    instead, ``"ignore conditions"``, or one of `FAULTS`.
     """
 
     daemon_threads = True
@@ -109,6 +127,10 @@ class Proxy(http.server.ThreadingHTTPServer):
         self.upstream = upstream.removeprefix("http://")
         self.endpoint = f"http://127.0.0.1:{self.server_port}"
         self.requests = []
+        #: The Range header of each request that has one.
+        self.ranges = []
+        #: Seconds that a slow body takes.
+        self.slowness = 0.1
         self.fault = lambda _method, _path: None
         self._thread = threading.Thread(target=self.serve_forever, args=(0.02,))
         self._thread.start()
@@ -118,6 +140,23 @@ class Proxy(http.server.ThreadingHTTPServer):
         left = list(faults)
         self.fault = lambda method, path: left.pop(0) if left and when in f"{method} {path}" else None
         return left
+
+    def mix(self, seed, share=0.25):
+        """Inject random `FAULTS` into a share of all requests, at most two in a row per object; return their list."""
+        injected, streaks, lock, dice = [], {}, threading.Lock(), random.Random(seed)
+
+        def fault(_method, path):
+            with lock:
+                key = path.partition("?")[0]
+                if streaks.get(key, 0) == 2 or dice.random() > share:
+                    streaks[key] = 0
+                    return None
+                streaks[key] = streaks.get(key, 0) + 1
+                injected.append(dice.choice(FAULTS))
+                return injected[-1]
+
+        self.fault = fault
+        return injected
 
     def __exit__(self, *_):
         self.shutdown()
@@ -136,24 +175,47 @@ class _Forwarder(http.server.BaseHTTPRequestHandler):
         if isinstance(fault, int):  # like S3's, the response quotes the request
             text = f"<Error><Code>Injected</Code><Request>{self.headers['Authorization']}</Request></Error>"
             return self.respond(fault, [], text.encode())
-        headers = dict(self.headers)
+        if fault in _PAGES:
+            return self.respond(*_PAGES[fault])
+        if fault == "maintenance page":
+            return self.respond(200, [("Content-Type", "text/html"), ("ETag", '"page"')], b"<html></html>")
+        if fault in {"reset the request", "drop the request"}:
+            return self.reset() if fault == "reset the request" else self.stay_silent()
+        if "Range" in self.headers:
+            self.server.ranges.append(self.headers["Range"])
         with contextlib.closing(http.client.HTTPConnection(self.server.upstream, timeout=60)) as connection:
-            connection.request(self.command, self.path, body, headers)
+            connection.request(self.command, self.path, body, dict(self.headers))
             response = connection.getresponse()
             content = response.read()
+        if fault in {"reset", "silence"}:
+            return self.reset() if fault == "reset" else self.stay_silent()
         if fault == "lose the response":
             return self.respond(500, [], b"")
         if fault == "ignore conditions" and response.status == 412:
             return self.respond(200, [("ETag", '"accepted"')], b"")
-        return self.respond(response.status, response.getheaders(), content)
+        return self.respond(response.status, response.getheaders(), content, fault)
 
-    def respond(self, status, headers, content):
+    def reset(self):
+        self.connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        os.close(self.connection.detach())
+
+    def stay_silent(self):
+        self.rfile.read(1)  # until the client gives up
+
+    def respond(self, status, headers, content, fault=None):
         self.send_response_only(status)
         for name, value in headers:
             if name.lower() not in {"content-length", "transfer-encoding", "connection"}:
                 self.send_header(name, value)
         self.send_header("Content-Length", str(len(content)))
+        self.send_header("Connection", "close")
         self.end_headers()
-        self.wfile.write(content)
+        if fault == "slow body":
+            step = len(content) // 20 + 1
+            for start in range(0, len(content), step):
+                time.sleep(self.server.slowness / 20)
+                self.wfile.write(content[start : start + step])
+        else:
+            self.wfile.write(content[: len(content) // 2] if fault == "cut the body" else content)
 
     do_GET = do_PUT = do_POST = do_DELETE = forward  # noqa: N815

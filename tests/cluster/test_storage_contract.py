@@ -1,6 +1,7 @@
 """A state directory and a bucket keep sandboxes and checkpoints in the same way; and what only a bucket must do."""
 
 import os
+import pickle
 import threading
 import time
 import uuid
@@ -8,10 +9,11 @@ from contextlib import ExitStack
 from dataclasses import replace
 from datetime import timedelta
 
+import dask
 import pytest
 from pace import scaled
 from power_cut import wait_until
-from s3_kit import BUCKET, KEY, SECRET, Proxy, options
+from s3_kit import BUCKET, FAULTS, KEY, SECRET, Proxy, options
 
 from superlearner.cluster.storage.bucket import Bucket, state_location
 from superlearner.cluster.storage.bucket_checkpoints import BucketCheckpoints
@@ -21,6 +23,7 @@ from superlearner.cluster.storage.state_dir import StateDirectory
 from superlearner.core.control.saved_registry import KeptGroup, KeptSandbox
 from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.spec import GroupSpec, SandboxSpec
+from superlearner.core.supervision.restart import Backoff
 from superlearner.errors import InvalidSpec, StaleEpoch
 from superlearner.sandbox.state_files import StateFolder
 
@@ -31,13 +34,17 @@ slow = pytest.mark.slow
 class Place:
     """Opens the registry and the checkpoints of one directory or bucket, as a scheduler and a node do."""
 
+    term = 2.0
+
     def __init__(self, location, folder, stack):
         self.location, self.stack, self.states = location, stack, StateFolder(str(folder))
         stack.callback(self.states.close)
 
-    def registry(self, term=2.0):
+    def registry(self, term=None):
         remote = isinstance(self.location, Bucket)
-        registry = BucketRegistry(self.location, term) if remote else StateDirectory(self.location)
+        registry = (
+            BucketRegistry(self.location, term or self.term) if remote else StateDirectory(self.location)
+        )
         registry.lock()
         self.stack.callback(registry.close)
         return registry
@@ -78,14 +85,28 @@ def store(proxy, tmp_path):
         proxy.fail()
 
 
-@pytest.fixture(params=["directory", pytest.param("bucket", marks=slow)])
+@pytest.fixture
+def short_timeouts(monkeypatch):
+    """Silence and backoff cost little time."""
+    for name, seconds in {"_SMALL": (0.2, 0.4), "_LARGE": (0.2, 0.8), "_MULTIPART": (0.8, 0.8)}.items():
+        monkeypatch.setattr(f"superlearner.cluster.storage.bucket.{name}", tuple(map(scaled, seconds)))
+    monkeypatch.setattr("superlearner.cluster.storage.bucket._BACKOFF", Backoff(first=0.005, longest=0.05))
+    with dask.config.set({"superlearner.store-lease": scaled(60)}):
+        yield
+
+
+@pytest.fixture(params=["directory", *(pytest.param(one, marks=slow) for one in ("bucket", "faulty bucket"))])
 def place(request, tmp_path):
-    with ExitStack() as stack:
-        yield (
-            request.getfixturevalue("store")
-            if request.param == "bucket"
-            else Place(tmp_path / "s", tmp_path, stack)
-        )
+    if request.param == "directory":
+        with ExitStack() as stack:
+            yield Place(tmp_path / "s", tmp_path, stack)
+        return
+    store = request.getfixturevalue("store")
+    if request.param == "faulty bucket":
+        request.getfixturevalue("short_timeouts")
+        request.getfixturevalue("proxy").mix(request.node.name + os.environ.get("SUPERLEARNER_TEST_SEED", ""))
+        store.term = scaled(4)
+    yield store
 
 
 def contents(versions):
@@ -176,6 +197,60 @@ def test_a_malformed_location_is_refused_without_being_quoted(location, given, m
     assert SECRET not in str(caught.value)
 
 
+@pytest.mark.parametrize(
+    ("given", "mapped"),
+    [
+        ({"use_ssl": True, "default_block_size": 5, "config_kwargs": {"signature_version": "s3v4"}}, {}),
+        ({"requester_pays": True}, {"request_payer": "true"}),
+        ({"client_kwargs": {"verify": False}}, {"allow_invalid_certificates": "true"}),
+        ({"config_kwargs": {"connect_timeout": 7}}, {"connect_timeout": "7s"}),
+        (
+            {"config_kwargs": {"proxies": {"https": "http://127.0.0.1:2"}}},
+            {"proxy_url": "http://127.0.0.1:2"},
+        ),
+        (
+            {"endpoint_url": "https://localhost", "config_kwargs": {"s3": {"addressing_style": "virtual"}}},
+            {"endpoint": "https://state.localhost", "virtual_hosted_style_request": "true"},
+        ),
+        (
+            {
+                "s3_additional_kwargs": {
+                    "ServerSideEncryption": "aws:kms",
+                    "SSEKMSKeyId": "id",
+                    "BucketKeyEnabled": True,
+                }
+            },
+            {"server_side_encryption": "aws:kms", "sse_kms_key_id": "id", "sse_bucket_key_enabled": "true"},
+        ),
+        (
+            {"s3_additional_kwargs": {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": bytes(32)}},
+            {"server_side_encryption": "sse-c", "sse_customer_key_base64": "A" * 43 + "="},
+        ),
+    ],
+)
+def test_the_storage_options_of_dask_are_mapped(given, mapped):
+    bucket = pickle.loads(pickle.dumps(Bucket("s3://state", options("https://127.0.0.1:1") | given)))
+    store = bucket._open(1)
+    assert mapped.items() <= {**store.config, **store.client_options}.items()
+
+
+@pytest.mark.parametrize(
+    ("given", "name"),
+    [
+        ({"use_ssl": True}, "use_ssl"),
+        ({"profile": SECRET}, "profile"),
+        ({"client_kwargs": {"verify": SECRET}}, "verify"),
+        ({"config_kwargs": {"signature_version": "s3"}}, "signature_version"),
+        ({"config_kwargs": {"client_cert": (SECRET, SECRET)}}, "client_cert"),
+        ({"config_kwargs": {"s3": {"use_accelerate_endpoint": True}}}, "use_accelerate_endpoint"),
+        ({"s3_additional_kwargs": {"ACL": SECRET}}, "ACL"),
+    ],
+)
+def test_an_option_that_cannot_be_honoured_is_refused_by_name(given, name):
+    why = Bucket("s3://state", options("http://127.0.0.1:1") | given).why_unusable()
+    assert (repr(name) in why, SECRET in why) == (True, False)
+
+
 @slow
 @pytest.mark.parametrize("allow_http", [True, False])
 def test_http_options_apply_without_a_panic_in_obstore(s3_endpoint, allow_http):
@@ -243,13 +318,76 @@ def test_the_fence_stops_the_former_owner_before_its_successor_has_written(store
 
 
 @slow
-@pytest.mark.parametrize("faults", [[409, 409], [503, 429, 500], ["lose the response"], [412]], ids=str)
-def test_a_commit_survives_conflicts_throttling_and_a_lost_response(store, proxy, faults):
+def test_a_commit_survives_each_fault_and_takes_effect_once(store, proxy, short_timeouts):
     files = store.start(store.registry(), 1)
-    files.put(store.version(1, 1), 3)
-    left = proxy.fail(*faults, when="/head")
-    files.put(store.version(1, 2), 3)
-    assert (left, [version.seq for version in files.others("shop", ())]) == ([], [2, 1])
+    runs = [
+        [409, 409],
+        [503, 429, 500],
+        [412],
+        ["throttle", "slow down", "reset"] * 7,
+        *([one] for one in FAULTS),
+    ]
+    for seq, faults in enumerate(runs, 1):
+        left = proxy.fail(*faults, when="/head")
+        files.put(store.version(1, seq), 30)
+        assert (left, [version.seq for version in files.others("shop", ())]) == ([], [*range(seq, 0, -1)])
+
+
+@slow
+def test_throttling_is_retried_for_half_of_the_lease(store, proxy):
+    proxy.fault = lambda *_: "throttle"
+    with (
+        dask.config.set({"superlearner.store-lease": 0.5}),
+        pytest.raises(OSError, match="429 TooManyRequests"),
+    ):
+        store.location.read("root")
+    assert 1 < len(proxy.requests) < 7
+
+
+@slow
+@pytest.mark.parametrize("page", ["no route", "maintenance page"])
+def test_a_page_of_a_proxy_is_neither_a_missing_object_nor_a_takeover(store, proxy, short_timeouts, page):
+    registry = store.registry()
+    files = store.start(registry, 1)
+    files.put(version := store.version(1, 1, 200_000), 3)
+    for part in ("/head", ".checkpoint"):
+        proxy.fail(*[page] * 99, when=part)
+        with pytest.raises(OSError, match=r"returned 404|not that of an S3 server"):
+            files.others("shop", ())
+    proxy.fault = lambda method, _: page if method == "GET" else "no route"
+    for _ in range(2):  # the second attempt reads the root object
+        registry.forget_group("none")
+        with pytest.raises(OSError, match=r"returned 404|not that of an S3 server"):
+            registry.saved().result()
+    proxy.fail()
+    wait_until(lambda: registry.failure is None)
+    assert contents(files.others("shop", ())) == contents([version])
+
+
+@slow
+def test_a_download_resumes_by_range_and_outlasts_an_outage(store, proxy, short_timeouts):
+    files, version, progress = store.start(store.registry(), 1), store.version(1, 1, 4 * 2**20), []
+    files.put(version, 1)
+    left = proxy.fail("cut the body", *["bad gateway"] * 10, "cut the body", "silence", when=".checkpoint")
+    found = files.others("shop", (), lambda *both: progress.append(both))
+    assert (left, contents(found)) == ([], contents([version]))
+    assert (progress == sorted(set(progress)), progress[-1]) == (True, (version.size, version.size))
+    assert len(set(proxy.ranges)) == 2
+
+
+@slow
+def test_a_store_that_takes_one_write_per_key_at_a_time_passes_the_probe(store, proxy):
+    written, lock = {}, threading.Lock()
+
+    def fault(method, path):
+        with lock:
+            if method == "PUT" and time.monotonic() < written.get(path, 0) + 0.1:
+                return "throttle"
+            written[path] = time.monotonic()
+        return None
+
+    proxy.fault = fault
+    assert store.location.why_unusable(race=True) is None
 
 
 @slow

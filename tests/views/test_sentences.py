@@ -137,6 +137,10 @@ CASES = {
         Event("restart_scheduled", sandbox="shop", reason="killed (SIGKILL)", detail={"delay": 0.1, "left": 1}),
         "shop will restart in 100 ms (killed (SIGKILL)); 1 restart left.",
     ),
+    "checkpoint_downloading": (
+        Event("checkpoint_downloading", sandbox="shop", node="alpha", detail={"bytes": 12, "total": 812}),
+        "shop is downloading its checkpoints: 12 B of 812 B.",
+    ),
     "sandbox_copying": (
         Event("sandbox_copying", sandbox="shop", node="alpha", detail={"target": "beta", "bytes": 812}),
         "shop is paused while 812 B of state is copied to beta.",

@@ -72,6 +72,8 @@ class SnapshotPublisher:
         self._until_full = 0
         #: When the scheduler's ownership of its object store expired, and with it all leases; None while it has not.
         self._expired_at: float | None = None
+        #: The progress of the sandboxes whose last event is that of a download.
+        self._downloads: dict[str, str] = {}
 
     def set_store_expired(self, *, expired: bool) -> None:
         """Show all leases as expired and all running sandboxes as suspended, or stop doing so."""
@@ -98,6 +100,8 @@ class SnapshotPublisher:
         """Return the rows of everything that has changed since the last event, for the last of `events`."""
         seq = events[-1].seq
         self._sandboxes |= {str(event.sandbox) for event in events if self.unsaved.note(event)}
+        for event in events:
+            self._note_download(event)
         if self._until_full and all(event.kind in _FREQUENT for event in events):
             self.snapshot = replace(self.snapshot, seq=seq)
             return Rows(self._plane.now())
@@ -112,6 +116,17 @@ class SnapshotPublisher:
             rows = self.snapshot.rows()
         self._until_full -= 1
         return rows
+
+    def _note_download(self, event: Event) -> None:
+        id = event.sandbox or ""
+        if event.kind == "checkpoint_downloading" and id in self._plane.state.sandboxes:
+            received, total = event.detail["bytes"], event.detail["total"]
+            self._downloads[id] = (
+                f"it is downloading its checkpoints ({received / total:.0%} of {total / 1e6:,.1f} MB)"
+            )
+        elif self._downloads.pop(id, None) is None:
+            return
+        self._sandboxes.add(id)
 
     def end(self) -> None:
         """Show the cluster as ended from the next event on."""
@@ -228,6 +243,8 @@ class SnapshotPublisher:
             move=state.move_of(record.id),
             unsaved=self.unsaved.of(record.id),
         )
+        if record.id in self._downloads and record.status in {"starting", "restarting"}:
+            info = replace(info, reason=self._downloads[record.id])
         if self.is_suspended(record):
             info = replace(info, status="suspended", reason="the scheduler cannot write to its object store")
         return info if info.checkpoint is not None else replace(info, checkpoint=self._plane.left(record.id))

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Container, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
 from typing import Protocol
 
 from superlearner._util.clocks import unix_time
+from superlearner.cluster.storage.bucket_checkpoints import BucketCheckpoints
 from superlearner.cluster.storage.interfaces import Checkpoints
 from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.durability.replies import Copies
@@ -23,6 +24,8 @@ from superlearner.sandbox.instance.lifecycle import Instance, NodeServices
 INLINE_WRITE_LIMIT = 256 * 1024
 #: Seconds after which a sync that has not finished raises an alert.
 SYNC_OVERDUE = 10.0
+#: Seconds between reports on a download from an object store.
+PROGRESS_INTERVAL = 5.0
 #: Concurrent syncs, which a file system commits together; and concurrent requests to an object store.
 _THREADS, _REMOTE_THREADS = 8, 64
 _IN_DIRECTORY = {"in": "state directory"}
@@ -94,6 +97,26 @@ class CheckpointWriter:
             why = f"the sandbox's specification could not be written to {self.files.path} yet"
             return Copies(in_directory=False, trouble=why)
         return Copies(in_directory=True)
+
+    async def read(self, sandbox: str, known: Container[Version]) -> list[CheckpointVersion]:
+        """Return the stored versions that are not in `known`; report the progress of a long download."""
+        if not isinstance(self.files, BucketCheckpoints):
+            return await asyncio.to_thread(self.files.others, sandbox, known)
+        progress: dict[str, int] = {}
+
+        def note(received: int, total: int) -> None:
+            if reading.cancelled():
+                raise InterruptedError  # frees the thread, for which the process would wait when it exits
+            progress.update(bytes=received, total=total)
+
+        reading = asyncio.create_task(asyncio.to_thread(self.files.others, sandbox, known, note))
+        try:
+            while (await asyncio.wait((reading,), timeout=PROGRESS_INTERVAL))[1]:
+                if progress and (newest := self.files.newest(sandbox)):
+                    self._report("checkpoint_downloading", sandbox, newest, dict(progress))
+            return reading.result()
+        finally:
+            reading.cancel()
 
     async def close(self) -> None:
         """Sync everything that was written."""

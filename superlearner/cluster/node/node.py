@@ -180,7 +180,7 @@ class Node(NodeServices):
         if self.writer is not None:
             good = {key for key, version in found.items() if version.good}
             try:
-                stored = await asyncio.to_thread(self.writer.files.others, sandbox, good)
+                stored = await self.writer.read(sandbox, good)
             except OSError as error:  # an older checkpoint must not pass for the newest
                 reason = f"its checkpoints could not be read from {self.writer.files.path}: {error}"
                 raise Interrupted(reason, sandbox) from None

@@ -1,57 +1,58 @@
 """A prefix of an S3 bucket, through obstore. All methods block, and may be called from any thread.
 
-obstore retries throttled requests (429, 503), other server errors and broken connections with backoff, follows paged
-listings, and uploads large objects in parts. Every other failure becomes an `OSError` that holds no credentials.
+Every request may be sent again after an unknown outcome: it is idempotent, or conditional. A conditional write that had
+taken effect is then rejected, and its caller reads the object. Failures are `OSError`s that hold no credentials.
 """
 
 from __future__ import annotations
 
+import itertools
+import math
 import os
+import random
 import re
 import time
 import uuid
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 from datetime import timedelta
-from functools import cached_property, partial
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from superlearner import setting
 from superlearner._util.clocks import monotonic
 from superlearner._util.install_command import install_command
 from superlearner._util.paths import local_path
+from superlearner.cluster.storage import s3_options
+from superlearner.cluster.storage.s3_errors import (
+    Conflict,
+    NoResponse,
+    Overloaded,
+    Unavailable,
+    is_panic,
+    os_errors,
+)
 from superlearner.core.durability.conditional_writes import Read, Requests, Swap, Tagged
 from superlearner.core.instance.decisions import Now, Pause
+from superlearner.core.supervision.restart import Backoff
 from superlearner.errors import InvalidSpec, Unsupported
 
 if TYPE_CHECKING:
+    from obstore import GetResult
     from obstore.store import S3Store
 
 T = TypeVar("T")
 _URL = re.compile(r"s3://([A-Za-z0-9][\w.-]*)((?:/(?!\.\.?(?:/|$))[\w!*'()=.-]+)*)/?", re.ASCII)
 _PROBE_KEY = re.compile(r"probes/[0-9a-f]{32}/(access|\d+)")
-#: Other names of obstore's options: its own, and those of s3fs, which Dask's ``storage_options`` use.
-_ALIASES = {
-    alias: name
-    for name, aliases in {
-        "access_key_id": ("key", "aws_access_key_id"),
-        "secret_access_key": ("secret", "aws_secret_access_key"),
-        "session_token": ("token", "aws_token", "aws_session_token"),
-        "skip_signature": ("anon",),
-        "endpoint": ("endpoint_url", "aws_endpoint", "aws_endpoint_url"),
-        "region": ("region_name", "aws_region"),
-    }.items()
-    for alias in aliases
-}
-#: Options that are dictionaries. The first two hold further options of the top level.
-_NESTED = ("client_kwargs", "config", "client_options", "retry_config")
-#: Timeouts in seconds: for a request with little data, and for each part of a state or an application.
-_QUICK, _BULK = 3.0, 120.0
-#: Seconds during which a request is retried. It is short, so that a caller gets `NotDurable` rather than a timeout.
-_RETRY = 1.5
-#: Seconds before each retry of an upload that got 409, which obstore does not retry.
-_CONFLICT_BACKOFF = (0.05, 0.2, 0.5)
+#: Seconds of silence after which a request times out: on its first attempt, and once it has timed out. Sending the body
+#: counts as silence, so they depend on its size: under 1 MiB, up to one part of an upload, and several parts.
+_SMALL, _LARGE, _MULTIPART = (3.0, 3.0), (10.0, 120.0), (120.0, 120.0)
+_PART = 8 * 2**20
+_BACKOFF = Backoff(first=0.05, longest=1.0)
+#: Retries while the store seems to be down. They take about 2 s, so that a caller gets `NotDurable`, not a timeout.
+_RETRIES = 6
 #: The probe runs this many races at once, each between this many writers.
 _RACES, _RACERS = 8, 3
 #: A probe's objects were abandoned, as in an outage or a crash, once they are this much older than another probe's.
@@ -80,37 +81,15 @@ class Bucket:
                 "state_dir is a URL, but not of the form s3://bucket/prefix with letters, digits and -_.=; nothing "
                 "was created. Pass credentials in storage_options or in the environment."
             )
-        if not isinstance(options, Mapping):
-            raise InvalidSpec("storage_options must be a dictionary; nothing was changed.")
-        for name in _NESTED:
-            if not isinstance(options.get(name), Mapping | None):
-                raise InvalidSpec(f"storage_options[{name!r}] must be a dictionary; nothing was changed.")
         self.url = url.rstrip("/")
-        self._options = {
-            _ALIASES.get(str(name).lower(), name): value
-            for level in (options, options.get("client_kwargs") or {}, options.get("config") or {})
-            for name, value in level.items()
-            if name not in _NESTED[:2] and value is not None
-        }
-        if not re.fullmatch(r"https?://[^\s@]+", str(self._options.get("endpoint", "https://default"))):
-            raise InvalidSpec(
-                'The endpoint in storage_options must be a URL such as "https://host:9000", without credentials; '
-                "nothing was changed."
-            )
+        self._options = s3_options.flatten(options)
+        self._stores: dict[float, S3Store] = {}
 
     def __repr__(self) -> str:
         return self.url
 
     def __reduce__(self) -> tuple[type[Bucket], tuple[str, dict[str, Any]]]:
         return Bucket, (self.url, self._options)
-
-    @cached_property
-    def _quick(self) -> S3Store:
-        return self._open(_QUICK)
-
-    @cached_property
-    def _bulk(self) -> S3Store:
-        return self._open(_BULK)
 
     def _open(self, timeout: float) -> S3Store:
         try:
@@ -119,32 +98,38 @@ class Bucket:
             raise Unsupported(
                 f"Object storage needs the package obstore, which is missing. Install it: {install_command('s3')}"
             ) from None
-        options = _override_environment(self._options)
-        # An http:// endpoint is an explicit choice; without one, requests use TLS.
-        client = {
-            "allow_http": True,
-            "timeout": timedelta(seconds=timeout),
-            **options.pop("client_options", {}),
-        }
-        retry = {
-            "max_retries": 6,
-            "retry_timeout": timedelta(seconds=_RETRY),
-            "backoff": {
-                "init_backoff": timedelta(seconds=0.05),
-                "max_backoff": timedelta(seconds=0.5),
-                "base": 2,
-            },
-            **options.pop("retry_config", {}),
-        }
         name, _, prefix = self.url.removeprefix("s3://").partition("/")
         try:  # `from_url` panics on HTTP options such as allow_http, and rejects aws_endpoint_url_s3
-            return S3Store(name, prefix=prefix or None, client_options=client, retry_config=retry, **options)  # type: ignore[arg-type]
+            options = s3_options.for_obstore(self._options, name)
+            given, longest = options["client_options"], timedelta(seconds=_MULTIPART[0])
+            options["client_options"] = {
+                "allow_http": True,  # an http:// endpoint is an explicit choice; without one, requests use TLS
+                "timeout": longest,
+                "read_timeout": given.get("timeout", timedelta(seconds=timeout)),
+                **given,
+            }
+            options["retry_config"] = {
+                "max_retries": _RETRIES
+                if timeout == _MULTIPART[0]
+                else 0,  # only obstore can retry a single part
+                "retry_timeout": 1.5 * longest,
+                "backoff": {
+                    "init_backoff": timedelta(seconds=0.05),
+                    "max_backoff": timedelta(seconds=1),
+                    "base": 2,
+                },
+                **options.get("retry_config", {}),
+            }
+            return S3Store(name, prefix=prefix or None, **options)
+        except InvalidSpec:
+            raise
         except BaseException as error:  # its message may quote a value
-            if not isinstance(error, Exception) and not _is_panic(error):
+            if not isinstance(error, Exception) and not is_panic(error):
                 raise
-            unknown = re.search(r"key: '(\w+)' is not valid", str(error))
+            names = (*self._options, *self._options.get("client_options", ()))
+            unknown = [one for one in names if f"key: '{one}' is not valid".lower() in str(error).lower()]
             problem = (
-                f"has the unknown option {unknown[1]!r}"
+                f"has the unsupported option {unknown[0]!r}"
                 if unknown
                 else "is incomplete or has an invalid value"
             )
@@ -153,39 +138,80 @@ class Bucket:
                 "region_name, or the options of obstore's S3Store."
             ) from None
 
-    def read(self, key: str) -> Tagged[bytes]:
+    def _send(
+        self,
+        request: Callable[[S3Store], T],
+        timeouts: tuple[float, float] = _SMALL,
+        *,
+        retries: float = _RETRIES,
+    ) -> T:
+        """Send a request, and retry it with backoff for at most half of ``store-lease``.
+
+        Throttling, timeouts and broken connections do not count towards `retries`. With 0, there is only one attempt.
+        """
+        deadline, timeout = monotonic() + setting.get("store-lease") / 2, timeouts[0]
+        for attempt in itertools.count(1):
+            if timeout not in self._stores:
+                self._stores[timeout] = self._open(timeout)
+            try:
+                with os_errors():
+                    return request(self._stores[timeout])
+            except Unavailable as error:
+                if not retries or (attempt > 1 and monotonic() > deadline):
+                    raise
+                retries -= not isinstance(error, Overloaded)
+                timeout = timeouts[1] if isinstance(error, NoResponse) else timeout
+            time.sleep(_BACKOFF.wait(attempt + 1) * random.uniform(0.5, 1))
+        raise AssertionError
+
+    def read(self, key: str, *, retries: int = _RETRIES) -> Tagged[bytes]:
         """Return a small object."""
-        with suppress(FileNotFoundError), _os_errors():
-            found = self._quick.get(key)
+
+        def request(store: S3Store) -> Tagged[bytes]:
+            found = _get(store, key)
             tag = found.meta["e_tag"]
             return Tagged(bytes(found.bytes()), tag)
+
+        with suppress(FileNotFoundError):
+            return self._send(request, retries=retries)
         return Tagged(None, None)
 
-    def swap(self, key: str, body: bytes, tag: str | None, *, patient: bool = False) -> str | None:
+    def swap(
+        self, key: str, body: bytes, tag: str | None, *, patient: bool = False, retries: int = _RETRIES
+    ) -> str | None:
         """Write a small object if it still has `tag` (None: if it is missing); return the new tag, or None.
 
-        None stands for 412, for 409 (a concurrent request) and for the 404 of a deleted object.
+        None stands for 412, for 409 (a concurrent request) and for the 404 of a deleted object. The object may then
+        hold `body`, from an earlier attempt.
         """
-        store = self._bulk if patient or len(body) > 2**20 else self._quick
-        from obstore.exceptions import AlreadyExistsError, PreconditionError
 
-        with _os_errors(), suppress(AlreadyExistsError, PreconditionError):
-            return store.put(key, body, mode="create" if tag is None else {"e_tag": tag})["e_tag"]
-        return None
+        def request(store: S3Store) -> str | None:
+            with suppress(Conflict, FileNotFoundError), os_errors():
+                return store.put(key, body, mode="create" if tag is None else {"e_tag": tag})["e_tag"]
+            return None
+
+        return self._send(request, _LARGE if patient else _timeouts(len(body)), retries=retries)
 
     def run(
-        self, requests: Requests[T], key: str, pack: Callable[[Any], bytes], unpack: Callable[[bytes], Any]
+        self,
+        requests: Requests[T],
+        key: str,
+        pack: Callable[[Any], bytes],
+        unpack: Callable[[bytes], Any],
+        *,
+        retry: bool = True,
     ) -> T:
         """Execute a rule of `superlearner.core.durability.conditional_writes` on one object."""
         result: Any = None
+        retries = _RETRIES if retry else 0
         try:
             while True:
                 match requests.send(result):
                     case Read():
-                        found = self.read(key)
+                        found = self.read(key, retries=retries)
                         result = Tagged(None if found.value is None else unpack(found.value), found.tag)
                     case Swap(value, tag):
-                        result = self.swap(key, pack(value), tag)
+                        result = self.swap(key, pack(value), tag, retries=retries)
                     case Now():
                         result = monotonic()
                     case Pause(seconds):
@@ -196,33 +222,44 @@ class Bucket:
 
     def upload(self, key: str, content: bytes | Path) -> None:
         """Write an object of any size, unconditionally."""
-        store = self._quick if isinstance(content, bytes) and len(content) < 2**20 else self._bulk
-        from obstore.exceptions import AlreadyExistsError
-
-        put = partial(store.put, key, content, chunk_size=8 * 2**20, max_concurrency=4)
-        with _os_errors():
-            for backoff in _CONFLICT_BACKOFF:  # after a 409, S3 wants a multipart upload started again
-                with suppress(AlreadyExistsError):
-                    put()
-                    return
-                time.sleep(backoff)
-            put()
+        size = len(content) if isinstance(content, bytes) else content.stat().st_size
+        self._send(
+            lambda store: store.put(key, content, chunk_size=_PART, max_concurrency=4), _timeouts(size)
+        )
 
     def download(self, key: str) -> Iterator[bytes]:
-        """Yield an object of any size in blocks; raise `FileNotFoundError` if it is missing."""
-        with _os_errors():
-            yield from map(bytes, self._bulk.get(key).stream(min_chunk_size=2**20))
+        """Yield an object of any size in blocks; raise `FileNotFoundError` if it is missing.
+
+        After a failure it resumes by range. Once it has begun, it also waits out a short outage.
+        """
+        received, size = 0, math.inf
+
+        def request(store: S3Store) -> tuple[int, Iterator[Any]]:
+            found = _get(store, key, received)
+            total, blocks = found.meta["size"], found.stream(min_chunk_size=2**16)
+            return total, itertools.chain(
+                [next(blocks, b"")], blocks
+            )  # an attempt without progress has failed
+
+        while received < size:
+            size, blocks = self._send(request, retries=math.inf if received else _RETRIES)
+            with suppress(Unavailable), os_errors():
+                for block in map(bytes, blocks):
+                    received += len(block)
+                    yield block
 
     def keys(self, folder: str) -> list[str]:
         """Return the keys of all objects below a folder."""
-        with _os_errors():
-            return [found["path"] for page in self._quick.list(folder) for found in page]
+        return [found["path"] for found in self._list(folder)]
+
+    def _list(self, folder: str) -> list[Any]:
+        return self._send(lambda store: list(store.list(folder).collect()))
 
     def delete(self, keys: Iterable[str]) -> None:
         """Delete objects, if they exist."""
         if chosen := list(keys):
-            with suppress(FileNotFoundError), _os_errors():
-                self._bulk.delete(chosen)
+            with suppress(FileNotFoundError):
+                self._send(lambda store: store.delete(chosen), _LARGE)
 
     def why_unusable(self, *, race: bool = False) -> str | None:
         """Return why this process cannot keep state here, as in "The store ..."; None if it can.
@@ -243,6 +280,8 @@ class Bucket:
             finally:
                 self._delete_probes(folder)
         except OSError as error:
+            if "NotImplemented" in str(error):
+                return f"does not support conditional writes, or one of the storage_options: {error}"
             return f"cannot be used: {error}. Check the bucket's name, the endpoint and the credentials"
         except (Unsupported, InvalidSpec) as error:
             return f"cannot be used: {error.what().rstrip('.')}"
@@ -250,8 +289,7 @@ class Bucket:
 
     def _delete_probes(self, folder: str) -> None:
         """Delete the objects of this probe and of abandoned ones. Ages are by the store's clock."""
-        with _os_errors():
-            listed = [one for page in self._quick.list("probes") for one in page]
+        listed = self._list("probes")
         written = {one["path"]: one["last_modified"] for one in listed if _PROBE_KEY.fullmatch(one["path"])}
         self.delete(
             key
@@ -277,54 +315,13 @@ class Bucket:
         return True
 
 
-def _override_environment(given: Mapping[str, Any]) -> dict[str, Any]:
-    """Return options for obstore in which no ``AWS_*`` variable alters the given endpoint or keys."""
-    options = dict(given)
-    if "endpoint" in options and "AWS_ENDPOINT_URL_S3" in os.environ:  # obstore prefers it to `endpoint`
-        options.setdefault("aws_endpoint_url_s3", options["endpoint"])
-    keys = {name: options.get(name) for name in ("access_key_id", "secret_access_key")}
-    if all(keys.values()) and "session_token" not in options and "AWS_SESSION_TOKEN" in os.environ:
-        # That token belongs to other keys, and no option unsets it.
-        options.setdefault("credential_provider", lambda: {**keys, "token": None, "expires_at": None})
-    return options
+def _timeouts(size: int) -> tuple[float, float]:
+    return _SMALL if size < 2**20 else _LARGE if size <= _PART else _MULTIPART
 
 
-def _is_panic(error: BaseException) -> bool:
-    """Return whether Rust code has panicked. That is not an `Exception`, so uncaught it stops a Dask process."""
-    return type(error).__name__ == "PanicException"
-
-
-@contextmanager
-def _os_errors() -> Iterator[None]:
-    """Reduce obstore's errors to their cause: S3's error responses quote the access key and the session token."""
-    try:
-        yield
-    except (Unsupported, InvalidSpec):
-        raise
-    except BaseException as error:
-        if _is_panic(error):
-            raise OSError("the endpoint or the credentials are malformed") from None
-        if not isinstance(error, Exception):
-            raise
-        text = str(error)
-        code = re.search(r"<Code>(\w+)</Code>", text)
-        missing = isinstance(error, FileNotFoundError) and not (code and code[1] == "NoSuchBucket")
-        raise (FileNotFoundError if missing else OSError)(_cause(text, code and code[1])) from None
-
-
-def _cause(text: str, code: str | None) -> str:
-    if re.search(r"/latest/(api/token|meta-data)", text):
-        return "no credentials were found"
-    if status := re.search(r"status code: (\d{3})", text):
-        return f"the store returned {status[1]} {code or ''}".rstrip()
-    if "redirect without LOCATION" in text:
-        return "the bucket is in another region (set region_name or AWS_REGION)"
-    if refused := re.search(r"DeleteObjects request failed.*?\(code: (\w+)\)", text):
-        return f"the store refused to delete an object ({refused[1]})"
-    if re.search(r"Header missing|invalid \w+ response", text):
-        return "the response is not that of an S3 server"
-    if re.search(r"timed ?out", text, re.IGNORECASE):
-        return "the store did not respond in time"
-    if "certificate" in text.lower():
-        return "the store's TLS certificate was not accepted"
-    return "the store could not be reached"
+def _get(store: S3Store, key: str, offset: int = 0) -> GetResult:
+    """Request an object. A proxy's maintenance page may have the status 200, and must not pass for a damaged object."""
+    found = store.get(key, options={"range": {"offset": offset}} if offset else None)
+    if found.meta["e_tag"] is None or found.attributes.get("Content-Type", "").startswith("text/html"):
+        raise Unavailable("the response is not that of an S3 server")
+    return found

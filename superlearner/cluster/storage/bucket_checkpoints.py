@@ -7,7 +7,7 @@ large for the head. Such an object is just the pickled state; the head has its s
 from __future__ import annotations
 
 import threading
-from collections.abc import Container
+from collections.abc import Callable, Container, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -132,18 +132,34 @@ class BucketCheckpoints:
         known = self._known.get(sandbox)
         return None if known is None else known.newest
 
-    def others(self, sandbox: str, known: Container[Version]) -> list[CheckpointVersion]:
-        """Return the versions that are not in `known`; raise `OSError` if the store does not answer."""
+    def others(
+        self,
+        sandbox: str,
+        known: Container[Version],
+        progress: Callable[[int, int], object] = lambda *_: None,
+    ) -> list[CheckpointVersion]:
+        """Return the versions that are not in `known`; raise `OSError` if the store does not answer.
+
+        `progress` is called with the bytes received and the total.
+        """
         if sandbox not in self._known:
             return []
         folder = self._known[sandbox].folder
-        listed = (read_head(self._bucket, folder) or Head(0)).versions
-        return [self._load(folder, version) for version in listed if version.version not in known]
+        wanted = [
+            one for one in (read_head(self._bucket, folder) or Head(0)).versions if one.version not in known
+        ]
+        received, total = 0, sum(one.size for one in wanted if _apart(one))
 
-    def _load(self, folder: str, listed: CheckpointVersion) -> CheckpointVersion:
-        if not _apart(listed):
-            return listed
-        blocks = self._bucket.download(f"{folder}/{checkpoint_name(listed.version)}")
+        def blocks(listed: CheckpointVersion) -> Iterator[bytes]:
+            nonlocal received
+            for block in self._bucket.download(f"{folder}/{checkpoint_name(listed.version)}"):
+                received += len(block)
+                progress(received, total)
+                yield block
+
+        return [self._load(one, blocks(one)) if _apart(one) else one for one in wanted]
+
+    def _load(self, listed: CheckpointVersion, blocks: Iterator[bytes]) -> CheckpointVersion:
         with suppress(FileNotFoundError):
             if self._states is None or listed.size < FILED:
                 return replace(listed, payload=b"".join(blocks))

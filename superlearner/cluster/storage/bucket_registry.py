@@ -305,7 +305,7 @@ class BucketRegistry:
         closing = False
         while not closing:
             with self._changed:
-                self._changed.wait_for(lambda: self._dirty, RETRY if self.failure else self._term / RENEWALS)
+                self._changed.wait_for(lambda: self._dirty, RETRY if self.failure else self._until_renewal())
                 saved = self._saved if self._dirty else None
                 closing, self._dirty = self._closing, False
                 registry, uploads, garbage = self._snapshot(), dict(self._uploads), list(self._garbage)
@@ -342,11 +342,14 @@ class BucketRegistry:
         pending = set(uploads)
         while pending:
             pending = wait(pending, RETRY).not_done
-            if monotonic() > self.owned_until - self._term + self._term / RENEWALS:
+            if self._until_renewal() < 0:
                 with suppress(OSError):  # the commit reports it
                     self._renew(self._term)
         for upload in uploads:
             upload.result()
+
+    def _until_renewal(self) -> float:
+        return self.owned_until - self._term + self._term / RENEWALS - monotonic()
 
     def _renew(self, term: float) -> None:
         known, self._root = self._root, None  # unknown if the write fails
@@ -363,7 +366,12 @@ class BucketRegistry:
                 self._garbage += garbage
 
     def _on_root(self, requests: Requests[T]) -> T:
-        return self._bucket.run(requests, ROOT, lambda root: sealed(msgpack.packb(root)), _unpack)
+        retry = (
+            self.failure is None or self._closing
+        )  # else the committer retries, and sees the ownership expire
+        return self._bucket.run(
+            requests, ROOT, lambda root: sealed(msgpack.packb(root)), _unpack, retry=retry
+        )
 
 
 def unreleased_term(bucket: Bucket) -> float:

@@ -356,6 +356,9 @@ def _odd(event: Event, on: str, epoch: str) -> Said | None:
             return Said("▲", "warn", f"A checkpoint of {id} {verb} {how}{why(event)}.")
         case "checkpoint_complete":
             return Said("●", "good", f"Checkpoints of {id} are complete again.")
+        case "checkpoint_downloading":
+            much = f"{fmt.size(detail.get('bytes'))} of {fmt.size(detail.get('total'))}"
+            return Said("⇄", "busy", f"{id} is downloading its checkpoints: {much}.")
         case "checkpoint_written":
             return Said("●", "good", f"Checkpoints of {id} can be written to the state directory again.")
         case "host_exited":
