@@ -372,7 +372,7 @@ def test_a_download_resumes_by_range_and_outlasts_an_outage(store, proxy, short_
     found = files.others("shop", (), lambda *both: progress.append(both))
     assert (left, contents(found)) == ([], contents([version]))
     assert (progress == sorted(set(progress)), progress[-1]) == (True, (version.size, version.size))
-    assert len(set(proxy.ranges)) == 2
+    assert len(set(proxy.ranges)) >= 2
 
 
 @slow

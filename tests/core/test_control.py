@@ -44,6 +44,7 @@ from superlearner.core.control.records import ControlPolicy
 from superlearner.core.control.saved_registry import KeptSandbox
 from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.info import CheckpointInfo, Migration, MoveInfo
+from superlearner.core.scheduling.placement import Domain
 from superlearner.core.spec import Checkpoint, Resources, SandboxSpec
 from superlearner.core.supervision.restart import Backoff
 from superlearner.errors import (
@@ -401,6 +402,29 @@ def test_the_loss_of_a_peer_concerns_only_those_that_had_it():
     sim.rest()
     out = sim.state.handle(NodeLost(peer, sim.nodes[peer], **WHY))
     assert effects(out) == [SetPeers.match(sandbox="shop", peers=((other, sim.nodes[other]),))]
+
+
+@pytest.mark.parametrize("elsewhere", [Domain("host 1", "job 2"), Domain("host 2", "job 2")])
+def test_a_replica_moves_to_the_first_node_of_another_job_or_host(elsewhere):
+    sim = Sim()
+
+    def join(name, domain):
+        sim.nodes[name] = name
+        sim.tell(NodeJoined(name, name, domain=domain, cause=sim.cause(), at=sim.at()))
+
+    for name in "abcd":
+        join(name, Domain("host 1", "job 1"))
+    sim.create("shop", node="a")
+    sim.rest()
+    first, _ = sim.state.heirs("shop")
+    for name in "xyz":
+        join(name, elsewhere)
+    assert sim.state.heirs("shop") == (first, ("x", "x"))
+    sim.lose("x")
+    assert sim.state.heirs("shop") in {(first, ("y", "y")), (first, ("z", "z"))}
+    sim.create("till", node="y")
+    sim.rest()
+    assert {name for name, _ in sim.state.heirs("till")} <= set("abcd")
 
 
 def test_a_starting_instance_learns_of_new_peers_when_it_runs():

@@ -72,6 +72,7 @@ from superlearner.core.health.thresholds import Thresholds
 from superlearner.core.history import Event, EventLog
 from superlearner.core.message_reports import split_reports
 from superlearner.core.plain_data import from_plain
+from superlearner.core.scheduling.placement import Domain
 from superlearner.core.snapshot.rows import MEASURED, EventWithRows, Rows
 from superlearner.core.snapshot.trees import TreeRows
 from superlearner.core.supervision.restart import LEFT
@@ -177,6 +178,10 @@ class ControlDriver(Effects):
         """Watch a node's process through the kernel; return False if that is not possible."""
         return False
 
+    def failure_domain(self, address: str) -> Domain:
+        """Return what the node at an address shares with others."""
+        return Domain()
+
     def send_to_node(self, to: str, op: str, **fields: Any) -> None:
         """Send a message without a response to a node."""
 
@@ -215,7 +220,8 @@ class ControlDriver(Effects):
                 self._announce_rejoined(fields["address"])
                 self.nodes.prepare(fields["address"])
                 self.snapshots.note_node(node)
-                self.handle(control_event(kind, fields, cause, now))
+                domain = self.failure_domain(fields["address"])
+                self.handle(control_event(kind, {**fields, "domain": domain}, cause, now))
             case "node_leaving":
                 if self._is_up(fields["node"]) and self.known[fields["node"]]["address"] == fields["address"]:
                     self.alert_monitor.planned.expect(fields["node"])

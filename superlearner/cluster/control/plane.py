@@ -12,6 +12,7 @@ from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Any
+from urllib.parse import urlsplit
 
 from distributed import Client, Scheduler
 from distributed.comm import Comm
@@ -20,10 +21,10 @@ from distributed.diagnostics.plugin import SchedulerPlugin
 from superlearner import setting
 from superlearner._util.protocol_version import PROTOCOL_VERSION
 from superlearner.cluster.control import prometheus
-from superlearner.cluster.control.downscaling import Downscaling
 from superlearner.cluster.control.driver import ControlDriver
 from superlearner.cluster.control.faults import FaultControl
 from superlearner.cluster.control.protocols import NodeLauncher
+from superlearner.cluster.control.scaling import Scaling
 from superlearner.cluster.control.scheduler_log import SchedulerLog
 from superlearner.cluster.dask_compat import features, servers
 from superlearner.cluster.dask_compat.plugin_loader import UNUSABLE_OP, Guarded
@@ -46,6 +47,7 @@ from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.history import Event
 from superlearner.core.link_faults import SCHEDULER
 from superlearner.core.scheduling.lease import surely_over
+from superlearner.core.scheduling.placement import Domain
 from superlearner.core.supervision.restart import RETIRED
 from superlearner.errors import InvalidSpec, Unsupported
 from superlearner.sandbox.host.actor import UNNAMED_ACTOR
@@ -135,8 +137,10 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
             uuid.uuid4().hex if self._directory is None else self._directory.cluster_id()
         )
         self._scheduler_log = SchedulerLog()
-        self._downscaling = Downscaling(
-            scheduler, lambda: (one.address for one in self.state.sandboxes.values())
+        self._scaling = Scaling(
+            scheduler,
+            hosts=lambda: (one.address for one in self.state.sandboxes.values()),
+            waiting=lambda: self._wanted is not None,
         )
         connection_args = servers.connection_args(scheduler)
         servers.add_handlers(
@@ -280,7 +284,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         self.snapshots.end()
         self.record(Event("cluster_stopped", at=self.now(), detail={"address": self.scheduler.address}))
         self._unpublish()
-        self._downscaling.close()
+        self._scaling.close()
         self._process_watcher.close()
         if self._actor_timer is not None:
             self._actor_timer.cancel()
@@ -318,12 +322,17 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
 
     # -- Dask's hooks ----------------------------------------------------------------------------
 
+    def add_worker(self, scheduler: Scheduler, worker: str) -> None:
+        """Note the job of a worker, also of one that never becomes a node."""
+        self._scaling.add_worker(worker)
+
     def remove_worker(self, scheduler: Scheduler, worker: str, *, stimulus_id: str = "", **_: Any) -> None:
         """Handle a closed worker connection, which does not prove that the worker has ended.
 
         On this machine the kernel reports the exit of its process. Elsewhere the expiry of its lease decides, if it
         has one.
         """
+        self._scaling.remove_worker(worker)
         if self.failed and self.launcher is None:
             self.failed = {name: self.failed[name] for name in self.failed.keys() & self._worker_names()}
         node = self._node_at(worker)
@@ -398,7 +407,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
 
     def valid_workers_downscaling(self, scheduler: Scheduler, workers: Iterable[Any]) -> list[Any]:
         """Exclude workers with sandboxes from downscaling, unless there are too few others."""
-        return self._downscaling.candidates(workers)
+        return self._scaling.candidates(workers)
 
     def _on_unusable(self, reason: str, worker: str) -> None:
         if (state := self.scheduler.workers.get(worker)) is not None:
@@ -476,6 +485,10 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
             f"{sandbox} (epoch {epoch})" for sandbox, epoch in (*self._futures, *self._without_actor)
         )
         return {**super().inventory(), "actors": actors}
+
+    def failure_domain(self, address: str) -> Domain:
+        """Return the host and the job of a worker."""
+        return Domain(urlsplit(address).hostname or "", self._scaling.add_worker(address))
 
     def watch(self, facts: dict[str, Any]) -> bool:
         """Watch a worker's process, if it runs on this machine."""

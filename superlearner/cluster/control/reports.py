@@ -15,6 +15,7 @@ from superlearner.core.control.events import (
     NodeHeard,
     NodeJoined,
 )
+from superlearner.core.scheduling.placement import Domain
 from superlearner.errors import InvalidTransition
 
 
@@ -34,7 +35,7 @@ def control_event(kind: str, fields: Mapping[str, Any], cause: str, at: float) -
     match kind:
         case "node_ready":
             who = of("node", "address", "memory", "cpus", "labels", "incarnation", "began")
-            return NodeJoined(*who, cause=cause, at=at)
+            return NodeJoined(*who, domain=fields.get("domain", Domain()), cause=cause, at=at)
         case "node_heard" | "renewer_heard":
             who = [*of("node", "address", "incarnation", "number"), kind == "renewer_heard"]
             return NodeHeard(*who, cause=cause, at=at)

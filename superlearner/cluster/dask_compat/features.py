@@ -150,6 +150,11 @@ RETIREMENT = Feature(
         "distributed.scheduler:WorkerState#actors",
     ),
 )
+JOBS = Feature(
+    "finding the batch jobs of workers",
+    ("distributed:SpecCluster._instances", *_of("distributed:SpecCluster#", "worker_spec new_spec group")),
+    "adaptive scaling may cancel a job that hosts sandboxes",
+)
 WORKER_TTL = Feature(
     "reporting workers that Dask has timed out",
     ("distributed:Scheduler#worker-ttl-timed-out",),
@@ -203,7 +208,7 @@ SHARED_IMPORTS = Feature(
 
 FEATURES: dict[Role, tuple[Feature, ...]] = {
     "client": (HELPERS, TRANSPORT, FAST_FRAMES, QUIET_CLOSE, DASHBOARD_LINK),
-    "scheduler": (SCHEDULER, RETIREMENT, WORKER_TTL, STREAM_FLUSH),
+    "scheduler": (SCHEDULER, RETIREMENT, JOBS, WORKER_TTL, STREAM_FLUSH),
     "worker": (WORKER, WORKER_MEMORY, WORKER_RESOURCES, STREAM_FLUSH),
     "daemon": (DAEMON, QUIET_SCHEDULER, FAST_NANNY, SHARED_IMPORTS),
 }

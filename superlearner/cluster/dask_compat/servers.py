@@ -128,6 +128,13 @@ def replace_workers_to_close(scheduler: Scheduler, method: Callable[..., Any]) -
     return previous
 
 
+def replace_handler(scheduler: Scheduler, op: str, handler: Callable[..., Any]) -> Callable[..., Any]:
+    """Replace the handler of an RPC request; return the previous one."""
+    previous: Callable[..., Any] = scheduler.handlers[op]
+    scheduler.handlers[op] = handler
+    return previous
+
+
 def is_retirement(stimulus_id: str) -> bool:
     """Return whether ``retire_workers`` caused the removal of a worker."""
     return stimulus_id.startswith("retire-workers")

@@ -13,6 +13,7 @@ from typing import Any
 from superlearner._util.immutable import immutable
 from superlearner.core.control.saved_registry import KeptGroup, KeptSandbox
 from superlearner.core.durability.checkpoints import CheckpointVersion
+from superlearner.core.scheduling.placement import Domain
 from superlearner.core.spec import GroupSpec, SandboxSpec
 
 
@@ -41,6 +42,7 @@ class NodeJoined(ControlEvent):
     incarnation: int = 1
     #: When its worker process began, by the monotonic clock of its machine. None: not known.
     began: float | None = None
+    domain: Domain = Domain()
 
 
 @immutable

@@ -64,14 +64,16 @@ class NodeEvents:
             incarnation=event.incarnation,
             heard_at=event.at,
             began=event.began,
+            domain=event.domain,
         )
+        spread = self._nodes.spread
         self._nodes.members[event.node] = None
         self._nodes.put(node)
         self._leases.watch(node)
         self._outbox.record("node_joined", event, node=event.node, detail={"address": event.address})
         self._life.start_lost(event)
         self._life.search_replicas(event)
-        self._copies.node_joined()
+        self._copies.node_joined(wider=self._nodes.spread > spread)
 
     def lost(self, event: NodeLost) -> None:
         """Start the sandboxes of a lost node elsewhere; an event about a former address is late."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from functools import partial
@@ -10,7 +11,7 @@ from superlearner.core.control.instructions import Addresses
 from superlearner.core.control.labels import Labels
 from superlearner.core.control.records import ControlPolicy, NodeRecord
 from superlearner.core.scheduling.node_loads import Ranking
-from superlearner.core.scheduling.placement import Placement, place
+from superlearner.core.scheduling.placement import Domain, Placement, place
 from superlearner.core.scheduling.quorum import can_decide
 from superlearner.core.spec import SandboxSpec
 from superlearner.errors import NoQuorum, UnknownNode, no_such_node
@@ -30,6 +31,8 @@ class Nodes:
         self.members: dict[str, None] = {}
         #: The loads of the living nodes, the least loaded first.
         self.ranking = Ranking()
+        #: The number of living nodes in each failure domain that has any.
+        self._domains: Counter[Domain] = Counter()
         #: The living nodes that have been silent for half of their lease.
         self.suspected: set[str] = set()
         #: Nodes that have changed, come or gone since `ControlState.take_changes`.
@@ -45,6 +48,7 @@ class Nodes:
 
     def put(self, node: NodeRecord) -> None:
         """Add a node, or replace its record."""
+        self._domains[node.domain] += node.name not in self.records
         self.records[node.name] = node
         self.changed.add(node.name)
         self.ranking.put(node.load)
@@ -52,7 +56,7 @@ class Nodes:
 
     def remove(self, name: str) -> None:
         """Remove a node that is lost; it stays a member of the cluster."""
-        del self.records[name]
+        self._domains -= Counter([self.records.pop(name).domain])
         self.changed.add(name)
         self.ranking.remove(name)
         self.suspected.discard(name)
@@ -66,6 +70,16 @@ class Nodes:
     def addresses(self, names: Iterable[str]) -> Addresses:
         """Return those of the named nodes that are alive, with their addresses."""
         return tuple((name, self.records[name].address) for name in names if name in self.records)
+
+    def distance(self, one: str, other: str) -> int:
+        """Return the distance between the failure domains of two living nodes."""
+        return self.records[one].domain.distance(self.records[other].domain)
+
+    @property
+    def spread(self) -> int:
+        """The greatest distance between living nodes. As domains nest, every node has another that far away."""
+        first = next(iter(self._domains), Domain())
+        return max(map(first.distance, self._domains), default=0)
 
     def unknown(self, name: str) -> UnknownNode:
         """Return the error for a node that is not alive: it is down, or there never was one of that name."""

@@ -12,6 +12,7 @@ from superlearner.core.control.instructions import Addresses
 from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.info import CheckpointInfo, Migration, Partition, SandboxInfo, SandboxStatus
 from superlearner.core.scheduling.node_loads import NodeLoad
+from superlearner.core.scheduling.placement import Domain
 from superlearner.core.spec import SandboxSpec
 from superlearner.core.supervision.restart import Backoff, Intensity
 
@@ -89,6 +90,7 @@ class NodeRecord:
     began: float | None = None
     #: Set once Dask has removed its worker.
     removed: WorkerRemoved | None = None
+    domain: Domain = Domain()
 
     @property
     def suspected(self) -> bool:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 
 from superlearner.core.control.events import CheckpointStored
 from superlearner.core.control.index import Index
@@ -83,13 +84,21 @@ class Copies:
     # -- Peers --
 
     def choose_peers(self, work: Work, node: str | None, keep: tuple[str, ...] = ()) -> tuple[str, ...]:
-        """Return the peers for a sandbox on `node`: the living ones of `keep`, then others."""
+        """Return the peers for a sandbox on `node`: the living ones of `keep`, then others.
+
+        One of `keep` is replaced if all are in the failure domain of `node`, and another node is not.
+        """
         copies = self._registry.policy.copies(work.record.spec)
         kept = tuple(peer for peer in keep if peer in self._nodes.records and peer != node)[:copies]
+        spread, distance = self._nodes.spread, None
+        if spread and node in self._nodes.records:
+            distance = partial(self._nodes.distance, node)
+            if all(distance(peer) < spread for peer in kept):
+                kept = kept[: copies - 1]
         if len(kept) == copies:
             return kept
         others = (name for name in self._nodes.records if name not in kept)
-        return kept + peers_for(work.id, node, others, copies - len(kept))
+        return kept + peers_for(work.id, node, others, copies - len(kept), distance)
 
     def set_peers(self, work: Work, peers: tuple[str, ...]) -> None:
         """Change the peers of a sandbox; `send_peers` tells its owner."""
@@ -110,9 +119,10 @@ class Copies:
 
     # -- Nodes and sandboxes that come and go --
 
-    def node_joined(self) -> None:
-        """Give the new node to sandboxes that have too few peers."""
-        for sandbox in list(self._registry.short):
+    def node_joined(self, *, wider: bool) -> None:
+        """Give the new node to sandboxes that have too few peers; to all, if it makes the cluster's spread `wider`."""
+        owned = [id for id, work in self._registry.work.items() if work.phase in OWNED] if wider else ()
+        for sandbox in list(owned or self._registry.short):
             work = self._registry.work[sandbox]
             self.set_peers(work, self.choose_peers(work, work.record.node, work.peers))
             self.send_peers(work)

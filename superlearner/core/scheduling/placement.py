@@ -97,16 +97,37 @@ def place(
     return Placement(fit[0].node if fit else None, (*fit, *refused))
 
 
-def peers_for(sandbox: str, node: str | None, nodes: Iterable[str], copies: int) -> tuple[str, ...]:
+class Domain(NamedTuple):
+    """A node's failure domain: the nodes of one host, or of one batch job, tend to be lost together."""
+
+    host: str = ""
+    job: str = ""
+
+    def distance(self, other: Domain) -> int:
+        """Return 2 for another host, 1 for another job on the same host, and else 0."""
+        return 2 if self.host != other.host else int(self.job != other.job)
+
+
+def peers_for(
+    sandbox: str,
+    node: str | None,
+    nodes: Iterable[str],
+    copies: int,
+    distance: Callable[[str], int] | None = None,
+) -> tuple[str, ...]:
     """Return which nodes other than `node` are to hold the checkpoints of `sandbox`, at most `copies`.
 
-    They come in rendezvous order, so a node that leaves changes only the sandboxes it held copies of.
+    The most distant come first. Equals come in rendezvous order, so a node that leaves changes only the sandboxes it
+    held copies of.
 
     >>> peers_for("shop", "alpha", ["alpha", "beta", "gamma", "delta"], 2)
     ('delta', 'beta')
+    >>> peers_for("shop", "alpha", ["alpha", "beta", "gamma", "delta"], 2, lambda name: name == "gamma")
+    ('gamma', 'delta')
     """
     weights = _weights(sandbox, (name for name in nodes if name != node))
-    return tuple(name for _weight, name in nlargest(copies, weights))
+    best = nlargest(copies, weights, key=distance and (lambda pair: (distance(pair[1]), pair)))
+    return tuple(name for _weight, name in best)
 
 
 def weight(sandbox: str, node: str) -> float:
