@@ -247,6 +247,28 @@ def test_a_long_outage_suspends_sandboxes_and_they_resume_with_their_memory(dask
         assert actor.read().result()[0] == ["before", "during"]
 
 
+def test_a_long_restore_reports_its_progress(dask, url, s3_endpoint):
+    with (
+        Proxy(s3_endpoint) as proxy,
+        sl.connect(dask().address, state_dir=url, storage_options=options(proxy.endpoint)) as cluster,
+    ):
+        actor = cluster.actor(ledger(), 4 * 10**6, name="ledger", durable=True)
+        before, sandbox = actor.read().result(scaled(30)), cluster.sandbox("ledger")
+        proxy.slowness = 8
+        proxy.fault = lambda method, path: (
+            "slow body" if method == "GET" and ".checkpoint" in path and not downloading() else None
+        )
+
+        def downloading():
+            return cluster.events(kind="checkpoint_downloading")
+
+        cluster.chaos.kill_node(sandbox.info().node)
+        wait_until(lambda: "downloading its checkpoints" in str(sandbox.info().reason))
+        assert actor.read().result(scaled(60)) == before
+        progress = downloading()[0].detail
+        assert (0 < progress["bytes"] < progress["total"], sandbox.info().reason) == (True, None)
+
+
 def test_the_preload_refuses_a_store_that_ignores_conditions(dask, url, s3_endpoint):
     with Proxy(s3_endpoint) as proxy:
         proxy.fault = lambda *_: "ignore conditions"

@@ -266,8 +266,11 @@ def test_the_environment_does_not_alter_an_explicit_endpoint_or_keys(store, s3_e
 
 
 @slow
-@pytest.mark.parametrize(("status", "cause"), [(301, "another region"), (200, "not that of an S3 server")])
-def test_a_wrong_region_or_server_is_not_reported_as_unreachable(store, proxy, status, cause):
+@pytest.mark.parametrize(
+    ("status", "cause"),
+    [(301, "another region"), (200, "not that of an S3 server"), (501, "not support conditional writes")],
+)
+def test_a_wrong_region_or_server_is_not_reported_as_unreachable(store, proxy, short_timeouts, status, cause):
     proxy.fault = lambda *_: status
     assert cause in store.location.why_unusable()
 

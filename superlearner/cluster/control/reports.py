@@ -35,7 +35,8 @@ def control_event(kind: str, fields: Mapping[str, Any], cause: str, at: float) -
     match kind:
         case "node_ready":
             who = of("node", "address", "memory", "cpus", "labels", "incarnation", "began")
-            return NodeJoined(*who, domain=fields.get("domain", Domain()), cause=cause, at=at)
+            who.append(fields.get("domain", Domain()))
+            return NodeJoined(*who, cause=cause, at=at)
         case "node_heard" | "renewer_heard":
             who = [*of("node", "address", "incarnation", "number"), kind == "renewer_heard"]
             return NodeHeard(*who, cause=cause, at=at)

@@ -280,7 +280,7 @@ class Bucket:
             finally:
                 self._delete_probes(folder)
         except OSError as error:
-            if "NotImplemented" in str(error):
+            if "returned 501" in str(error):
                 return f"does not support conditional writes, or one of the storage_options: {error}"
             return f"cannot be used: {error}. Check the bucket's name, the endpoint and the credentials"
         except (Unsupported, InvalidSpec) as error:

@@ -61,7 +61,7 @@ def flatten(options: Any, what: str = "storage_options") -> dict[str, Any]:
         elif name in {"client_options", "retry_config"} and not isinstance(value, Mapping):
             raise InvalidSpec(f"{what}[{name!r}] must be a dictionary; nothing was changed.")
         else:
-            flat[_ALIASES.get(str(name).lower(), name)] = value
+            flat[_ALIASES.get(str(name).lower(), str(name))] = value
     if not re.fullmatch(r"https?://[^\s@]+", str(flat.get("endpoint", "https://default"))):
         raise InvalidSpec(
             'The endpoint in storage_options must be a URL such as "https://host:9000", without credentials; '

@@ -126,8 +126,9 @@ def peers_for(
     ('gamma', 'delta')
     """
     weights = _weights(sandbox, (name for name in nodes if name != node))
-    best = nlargest(copies, weights, key=distance and (lambda pair: (distance(pair[1]), pair)))
-    return tuple(name for _weight, name in best)
+    if distance is None:
+        return tuple(name for _weight, name in nlargest(copies, weights))
+    return tuple(name for *_, name in nlargest(copies, ((distance(name), w, name) for w, name in weights)))
 
 
 def weight(sandbox: str, node: str) -> float:
