@@ -9,7 +9,7 @@ from __future__ import annotations
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Container, Iterator
 from contextlib import contextmanager
 from enum import Enum
 from types import CellType, FunctionType, ModuleType
@@ -41,6 +41,8 @@ Values = dict[str, tuple[Version, Any]]
 Update = tuple[type, Any, Values]
 #: The global that holds the versions of a module's variables, which its classes share.
 _VERSIONS = "__superlearner_versions__"
+#: Among the versions of a class once all its variables have one; a variable that appears later is a change.
+_USED = ""
 
 
 def accepts(new: Version, own: Version, *, edited: bool, in_program: bool) -> bool:
@@ -147,7 +149,7 @@ def _variables(cls: type, by_name: Callable[[Any], bool] = is_installed) -> dict
     def enter(path: str, part: Any) -> None:
         if isinstance(part, ModuleType):
             scope, kind = vars(part), "."
-            names = [name for name in scope if not name.startswith("__")]
+            names = [name for name in list(scope) if not name.startswith("__")]
         else:
             scope, kind = part.__globals__, ":"
             names = [name for name in _extract_code_globals(part.__code__) if name in scope]
@@ -171,11 +173,15 @@ def _in_program(record: ClassRecord) -> bool:
     return record.defined_here and not identity.registry().sandbox
 
 
-def _versions(cls: type, by_name: Callable[[Any], bool] = is_installed) -> dict[str, _Variable]:
-    """Return the variables of a class, after giving a version to those that have none."""
+def _versions(
+    cls: type, by_name: Callable[[Any], bool] = is_installed, only: Container[str] | None = None
+) -> dict[str, _Variable]:
+    """Return the attributes of a class and its other variables, or `only` some; give each a version if it has none."""
     record = identity.records[cls]
-    used, program = record.versions is not None, _in_program(record)
-    variables = _variables(cls, by_name)
+    used, program = _USED in (record.versions or ()), _in_program(record)
+    variables = {
+        p: v for p, v in _variables(cls, by_name).items() if only is None or p in only or v.owner is cls
+    }
     for variable in variables.values():
         if variable.key in variable.versions:
             continue
@@ -185,6 +191,7 @@ def _versions(cls: type, by_name: Callable[[Any], bool] = is_installed) -> dict[
             variable.record((None, RELOADED, 0))
         else:
             variable.record((fingerprint(variable.value, _refer, portable=True), INITIAL, time.time_ns()))
+    cast("Any", record.versions)[_USED] = True
     return variables
 
 
@@ -331,7 +338,9 @@ def _fill_class(cls: type, state: Any) -> None:
 def _load_constant(id: tuple[Any, ...], path: str, origin: bytes, kind: type) -> Any:
     """Return the receiver's own object for a constant such as ``MISSING = object()``, or else a new, empty one."""
     cls = identity.find(ClassId(*id))
-    own = _versions(cls).get(path) if cls is not None and identity.records[cls].complete else None
+    own = (
+        _versions(cls, only=[path]).get(path) if cls is not None and identity.records[cls].complete else None
+    )
     if own is not None and type(own.value) is kind and own.version[0] == origin:
         return own.value
     return object.__new__(kind)
@@ -369,10 +378,11 @@ def _record(cls: type, values: Values) -> None:
     for path, variable in _variables(cls).items():
         if path in values:
             variable.record(values[path][0])
+    cast("Any", identity.records[cls].versions)[_USED] = True
 
 
 def _merge(cls: type, state: Any, values: Values) -> None:
-    record, own = identity.records[cls], _versions(cls)
+    record, own = identity.records[cls], _versions(cls, only=values)
     program, taken = _in_program(record), {}
     for path, (version, value) in values.items():
         if (variable := own.get(path)) is None:

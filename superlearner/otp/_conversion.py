@@ -3,21 +3,23 @@
 from __future__ import annotations
 
 import asyncio
-import copy
-import copyreg
 import dataclasses
 import enum
 import gc
+import io
 import logging
+import pickle
 import threading
 import types
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
+import cloudpickle
+
 from superlearner.otp import _class_identity as identity
 from superlearner.otp._class_data import current_reload
-from superlearner.otp._fingerprints import SCALARS, module_of
+from superlearner.otp._fingerprints import CACHED, SCALARS, module_of
 
 #: Returns the class that takes the place of a class, which may be that class itself.
 Successor = Callable[[type], type]
@@ -25,7 +27,7 @@ Successor = Callable[[type], type]
 _OPAQUE = (
     type, types.ModuleType, types.FunctionType, types.MethodType, types.BuiltinFunctionType, types.FrameType,
     types.GeneratorType, types.CoroutineType, types.AsyncGeneratorType, types.TracebackType,
-    threading.Thread, asyncio.AbstractEventLoop, asyncio.Future, asyncio.Handle, logging.Logger,
+    threading.Thread, asyncio.AbstractEventLoop, asyncio.Future, asyncio.Handle, logging.Logger, CACHED,
 )  # fmt: skip
 
 
@@ -59,49 +61,60 @@ def converted(state: Any, successor: Successor = reloaded_class) -> Any:
 def _copy(
     state: Any, objects: Mapping[int, Any], holders: Mapping[int, list[int]], classes: Mapping[type, type]
 ) -> Any:
+    """Copy the objects of `classes` and their holders through pickle, which also runs their hooks; share the rest."""
     stale = [key for key, obj in objects.items() if _class_of(obj) in classes]
     affected = set(stale)
     while stale:
         new = set(holders[stale.pop()]) - affected
         affected |= new
         stale += new
-    memo = {key: obj for key, obj in objects.items() if key not in affected}
-    memo |= {id(old): new for old, new in classes.items()}
-    members = (objects[key] for key in affected if isinstance(objects[key], enum.Enum))
-    memo |= {id(member): _member(member, classes.get(type(member), type(member))) for member in members}
+    copied: dict[int, Any] = {}
+    shared: list[Any] = []
+
+    class Copier(pickle.Pickler):
+        dispatch_table = cloudpickle.Pickler.dispatch_table
+
+        def persistent_id(self, obj: Any) -> int | None:
+            kind = type(obj)
+            if issubclass(kind, type):
+                obj = classes.get(obj, obj)
+            elif issubclass(kind, enum.Enum):
+                obj = _member(obj, classes[kind]) if kind in classes else obj
+            elif id(obj) in affected and (obj is state or not issubclass(kind, _OPAQUE)):
+                copied[id(obj)] = obj
+                if kind.__dictoffset__:
+                    affected.add(id(vars(obj)))  # __setstate__ may change it
+                return None
+            elif id(obj) not in objects and not issubclass(kind, _OPAQUE):
+                return None  # a scalar, or made by __reduce__
+            shared.append(obj)
+            return len(shared) - 1
+
+    class Loader(pickle.Unpickler):
+        def persistent_load(self, pid: int) -> Any:
+            return shared[pid]
+
     try:
-        result = copy.deepcopy(state, memo)
+        copier = Copier(file := io.BytesIO(), 5)
+        copier.dump(state)
+        copier.dump(originals := list(copied.values()))
+        file.seek(0)
+        loader = Loader(file)
+        result, copies = loader.load(), loader.load()
     except Exception as error:
+        if isinstance(error, ConversionError) or not classes.keys() - {type(state)}:
+            raise
         raise ConversionError(f"stored objects do not fit the new {_names(classes)}: {error!r}") from error
-    for key in affected & memo.keys():
-        _finish(objects[key], memo[key], classes)
-    if left := _survey(result, lambda cls: classes.get(cls, cls))[2]:
-        raise ConversionError(f"{_names(left)} is stored inside an object that does not copy its contents")
+    for old, new in zip(originals, copies, strict=True):
+        _finish(old, new, classes)
     return result
 
 
 def converted_object(state: Any, cls: type) -> Any:
     """Return a copy of an actor's object as one of `cls`, whose ``__setstate__`` gets the converted attributes."""
     current_reload().apply()
-    old = type(state)
-    objects, holders, classes = _survey(state, lambda other: cls if other is old else reloaded_class(other))
-    if classes.keys() - {old} or holders[id(state)] or sum(type(obj) is old for obj in objects.values()) > 1:
-        return _copy(state, objects, holders, classes | {old: cls})
-    make, args, *rest = state.__reduce_ex__(4)
-    if make in (copyreg.__newobj__, copyreg.__newobj_ex__):  # type: ignore[attr-defined]
-        args = (cls, *args[1:])
-    result = copy.copy(_Reduced(make, args, *rest))
-    if type(result) is not cls:  # its own __reduce__ has named a class
-        result.__class__ = cls
-    return result
-
-
-class _Reduced:
-    def __init__(self, *reduced: Any) -> None:
-        self._reduced = reduced
-
-    def __reduce__(self) -> tuple[Any, ...]:
-        return self._reduced
+    objects, holders, classes = _survey(state, reloaded_class)
+    return _copy(state, objects, holders, classes | {type(state): cls})
 
 
 def unified(state: Any, on_failure: Callable[[str], None]) -> Any:
@@ -135,7 +148,12 @@ def _survey(
     holders: dict[int, list[int]] = defaultdict(list)
     while pending:
         holder = pending.pop()
-        for obj in _contents(holder):
+        # An actor may be a thread.
+        for obj in (
+            gc.get_referents(holder)
+            if holder is state and isinstance(state, threading.Thread)
+            else _contents(holder)
+        ):
             if type(obj) not in SCALARS:
                 holders[id(obj)].append(id(holder))
                 if id(obj) not in objects:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import abc
+import dataclasses
 import dis
 import enum
 import functools
@@ -9,9 +11,9 @@ import hashlib
 import inspect
 import pickle
 import sys
-import sysconfig
 from collections.abc import Callable, Iterator
 from contextlib import suppress
+from pathlib import Path
 from types import CodeType, FunctionType, MemberDescriptorType, ModuleType, SimpleNamespace
 from typing import Any
 
@@ -26,7 +28,7 @@ _MAINTAINED = frozenset({
 _LAYOUT = frozenset({"NOP", "PUSH_NULL", "EXTENDED_ARG", "NOT_TAKEN"})
 _FLAGS = inspect.CO_VARARGS | inspect.CO_VARKEYWORDS | inspect.CO_GENERATOR | inspect.CO_COROUTINE
 CACHED = type(functools.cache(len))
-_STDLIB = sysconfig.get_path("stdlib")
+_STDLIB = str(Path(enum.__file__).parent)
 SCALARS = frozenset({bool, bytes, complex, float, int, str, type(None)})
 
 
@@ -155,6 +157,9 @@ def definition(cls: type, bases: list[str], *, with_data: bool) -> str:
 
 
 def _fields(cls: type) -> list[str]:
+    """Return the annotated names if a metaclass may have made fields of them, without generating code."""
+    if type(cls) in (type, abc.ABCMeta, enum.EnumType):
+        return []
     try:
         return list(inspect.get_annotations(cls))
     except Exception:  # Python 3.14 evaluates them now
@@ -162,8 +167,10 @@ def _fields(cls: type) -> list[str]:
 
 
 def _is_constant(value: Any) -> bool:
-    if type(value) in (tuple, frozenset):
+    if isinstance(value, tuple | frozenset):
         return all(map(_is_constant, value))
+    if getattr(getattr(type(value), "__dataclass_params__", None), "frozen", False):
+        return all(_is_constant(getattr(value, field.name, None)) for field in dataclasses.fields(value))
     return type(value) in SCALARS or isinstance(value, type | enum.Enum) or bool(functions_in(value))
 
 
@@ -213,5 +220,7 @@ class _PortableHasher(_Hasher):
         if kind is tuple:
             return [0, *obj]
         if kind in (set, frozenset):
-            return [1, *sorted(fingerprint(item, self.refer, portable=True) for item in obj)]
+            # Other items may be the nodes of a graph, which would be hashed once for each path through it.
+            items = filter(_is_constant, obj)
+            return [1, len(obj), *sorted(fingerprint(item, _name, portable=True) for item in items)]
         return None

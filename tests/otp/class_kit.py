@@ -5,7 +5,8 @@ from __future__ import annotations
 import sys
 import types
 from contextlib import contextmanager
-from unittest import mock
+
+import pytest
 
 from superlearner.otp import _class_identity
 from superlearner.sandbox.pickling import payload
@@ -22,10 +23,9 @@ class Side:
 
     @contextmanager
     def active(self):
-        with (
-            mock.patch.object(_class_identity, "_registry", self.registry),
-            mock.patch.dict(sys.modules, __main__=self.module),
-        ):
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(_class_identity, "_registry", self.registry)
+            patch.setitem(sys.modules, "__main__", self.module)
             yield
 
     def run(self, source):

@@ -203,6 +203,13 @@ def test_constants_keep_their_identity(sides):
     assert second("got.unpriced()")
 
 
+def test_a_class_attribute_may_be_a_dense_graph():
+    program, sandbox = Side("class Node: pass\nNode.all = {Node() for _ in range(30)}"), Side()
+    program.run("for node in Node.all: node.edges = set(Node.all)")
+    program.send("Node", sandbox)
+    assert sandbox("len(got.all)") == 30
+
+
 def test_a_restored_sandbox_keeps_its_changes(sides):
     program, sandbox = sides
     sandbox("shop.sell()")
@@ -313,3 +320,12 @@ def test_copies_in_an_old_checkpoint_are_unified_unless_keys_collide(number, uni
     with Side().active():
         orders = pickle.loads(checkpoint).orders
     assert (len(orders), len(set(map(type, orders))), len(alerts)) == ((2, 1, 0) if unifies else (2, 2, 1))
+
+
+def test_a_reload_converts_the_objects_in_an_array_and_keeps_a_lock():
+    source = ORDERS.replace(
+        "self.index =", "self.table = [numpy.array([Status.OPEN]), threading.Lock()]; self.index ="
+    )
+    source = "import numpy, threading\n" + source
+    old, new = reload(source, source.replace("1, 2", "2, 4"))
+    assert (old.table[0][0].value, new.table[0][0].value, new.table[1]) == (1, 2, old.table[1])
