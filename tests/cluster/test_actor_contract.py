@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 import concurrent.futures
 import contextlib
+import dataclasses
+import enum
 import functools
 import queue
 import threading
@@ -18,9 +20,35 @@ from superlearner.testing import explore
 pytestmark = pytest.mark.slow
 
 
+class Colour(enum.Enum):
+    RED = 1
+
+
+class Refused(Exception):
+    pass
+
+
+def box_class(size):
+    @dataclasses.dataclass(frozen=True)
+    class Box:
+        def size(self):
+            return size
+
+    return Box
+
+
+SMALL, LARGE = box_class(1), box_class(2)
+
+
 class Source:
     def one(self):
         return 1
+
+    def values(self):
+        return Colour.RED, SMALL(), LARGE()
+
+    def refuse(self):
+        raise Refused
 
 
 class Pattern:
@@ -65,14 +93,14 @@ class AwaitsThread(Pattern):
 
 class StartsThreadTimer(Pattern):
     def __actor_start__(self):
-        threading.Timer(0.3, self.bump).start()
+        threading.Timer(1, self.bump).start()
 
     go = Pattern.until_bumped
 
 
 class LeavesPoolJob(Pattern):
     def __actor_start__(self):
-        concurrent.futures.ThreadPoolExecutor(1).submit(lambda: time.sleep(0.3) or self.bump())
+        concurrent.futures.ThreadPoolExecutor(1).submit(lambda: time.sleep(1) or self.bump())
 
     go = Pattern.until_bumped
 
@@ -201,7 +229,36 @@ class CreatesActor(Pattern):
             return cluster.actor(Source).one().result()
 
 
+class SubmitsTask(Pattern):
+    def go(self):
+        from distributed import get_client
+
+        return get_client().submit(abs, -1).result()
+
+
+# -- Class identity
+
+
+class LooksUpOthersValues(Pattern):
+    def __init__(self, *args):
+        super().__init__(*args)
+        self.stock = {Colour.RED: "red", SMALL(): "small", LARGE(): "large"}
+
+    async def go(self):
+        return [self.stock[key] for key in await self.source.values()] == ["red", "small", "large"]
+
+
+class CatchesOthersException(Pattern):
+    async def go(self):
+        try:
+            await self.source.refuse()
+        except Refused:
+            return 1
+
+
 WORKS = [
+    LooksUpOthersValues,
+    CatchesOthersException,
     JoinsThread,
     MapsInPool,
     AwaitsThread,
@@ -231,6 +288,7 @@ UNSUPPORTED = {
     HidesItsWait: "await the call",
     WaitsOnQueue: "asyncio's Event or Queue",
     CreatesActor: "pass their proxies",
+    SubmitsTask: "a real Cluster",
 }
 
 

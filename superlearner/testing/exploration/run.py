@@ -129,6 +129,8 @@ def _play(
             run.failure = Failure.of(error)
         if world.unsupported is not None:
             raise CannotSimulate(world.unsupported)
+        if run.failure is not None and "No global client found" in run.failure.summary:  # Dask's get_client()
+            raise CannotSimulate("The simulation cannot run Dask tasks. Test this on a real Cluster.")
         world.watcher = None
         run.output, run.duration, run.entered = output.getvalue(), world.time.now - _START, block.entered
         run.injected, run.boundaries = list(watcher.injected), list(watcher.boundaries)
