@@ -366,14 +366,8 @@ class TestTimers:
 
     @as_process
     async def test_a_name_is_looked_up_when_the_timer_fires(self):
-        me = self_()
         send_after("later", "tick", 0.001)
-
-        async def owner():
-            register("later")
-            send(me, await receive())
-
-        spawn(owner)
+        register("later")
         assert await receive() == "tick"
 
     @as_process
