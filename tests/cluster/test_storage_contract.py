@@ -243,6 +243,7 @@ def test_the_storage_options_of_dask_are_mapped(given, mapped):
         ({"config_kwargs": {"signature_version": "s3"}}, "signature_version"),
         ({"config_kwargs": {"client_cert": (SECRET, SECRET)}}, "client_cert"),
         ({"config_kwargs": {"s3": {"use_accelerate_endpoint": True}}}, "use_accelerate_endpoint"),
+        ({"s3_additional_kwargs": {"SSEKMSKeyId": SECRET}}, "SSEKMSKeyId"),
         ({"s3_additional_kwargs": {"ACL": SECRET}}, "ACL"),
     ],
 )

@@ -87,6 +87,9 @@ def for_obstore(flat: Mapping[str, Any], bucket: str) -> dict[str, Any]:
         options.pop("SSECustomerAlgorithm", None)  # there is only one
         encoded = base64.b64encode(key.encode() if isinstance(key, str) else key).decode()
         options |= {"server_side_encryption": "sse-c", "sse_customer_key_base64": encoded}
+    encryption = options.get("server_side_encryption", os.environ.get("AWS_SERVER_SIDE_ENCRYPTION", ""))
+    if "sse_kms_key_id" in options and not encryption.startswith("aws:kms"):  # obstore would ignore the key
+        raise _refused("SSEKMSKeyId", 'it needs ServerSideEncryption="aws:kms"')
     options["client_options"] = _take_http_options(options, endpoint) | options.get("client_options", {})
     return _override_environment(options)
 
