@@ -422,6 +422,8 @@ def test_a_replica_moves_to_the_first_node_of_another_job_or_host(elsewhere):
     assert sim.state.heirs("shop") == (first, ("x", "x"))
     sim.lose("x")
     assert sim.state.heirs("shop") in {(first, ("y", "y")), (first, ("z", "z"))}
+    sim.lose(first[0])
+    assert {name for name, _ in sim.state.heirs("shop")} == {"y", "z"}
     sim.create("till", node="y")
     sim.rest()
     assert {name for name, _ in sim.state.heirs("till")} <= set("abcd")
