@@ -459,7 +459,7 @@ def explored(trial, version, runs):
 def with_correct_ledgers(trial):
     for version in CORRECT:
         report = explored(trial, version, runs=20)
-        if report.outcome == "nondeterministic":
+        if report.outcome in ("nondeterministic", "unsupported"):
             raise BrokenOff(report.note)
         if report.counterexample and not isinstance(report.counterexample.error, AssertionError):
             raise BrokenOff(f"With a correct ledger, your test raised {report.counterexample.summary}")

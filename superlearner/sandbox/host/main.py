@@ -282,7 +282,7 @@ class Host:
     # -- Frames
 
     def _on_frame(self, frame: list[Any]) -> None:
-        if self._trees is not None and self._trees.state_timer is None and frame[0] != "ping":
+        if self._trees is not None and self._trees.state_timer is None and frame[0] not in ("ping", "own"):
             self._trees.schedule_states()
         match frame:
             case ["call", number, target, payload, timeout]:
