@@ -5,8 +5,12 @@ from __future__ import annotations
 import asyncio
 import fcntl
 import os
+import pickle
 import resource
 import stat
+import subprocess
+import sys
+import time
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -56,6 +60,9 @@ class Store:
 
     def zeros(self, size):
         return np.zeros(size, np.uint8)
+
+    def nap(self, seconds):
+        time.sleep(seconds)
 
     def size(self, value):
         return len(value)
@@ -242,6 +249,35 @@ def test_a_client_without_a_free_descriptor_gets_every_durable_reply(cluster):
     finally:
         here.close_files()
         resource.setrlimit(resource.RLIMIT_NOFILE, before)
+
+
+STOPS_ITSELF = """
+import os, pickle, signal, sys, time
+import superlearner as sl
+address, security, name = pickle.load(sys.stdin.buffer)
+store = sl.connect(address, security=security).actor(name)
+store.nap(0).result()
+calls = [store.nap(1), *(store.zeros(200_000) for _ in range(400))]
+time.sleep(0.5)
+os.kill(os.getpid(), signal.SIGSTOP)
+"""
+
+
+@pytest.mark.slow
+def test_a_stopped_client_does_not_hold_up_large_replies_to_others(cluster, fresh):
+    """Linux limits the descriptors that a user has in transit, unless that is root."""
+    first, second = cluster.actor(Store, name=fresh, node="alpha"), cluster.actor(Store, node="alpha")
+    with subprocess.Popen([sys.executable, "-c", STOPS_ITSELF], stdin=subprocess.PIPE) as stopped:
+        try:
+            stopped.stdin.write(pickle.dumps((cluster.address, cluster.security, fresh)))
+            stopped.stdin.close()
+            assert (
+                os.waitid(os.P_PID, stopped.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT).si_code
+                == os.CLD_STOPPED
+            )
+            assert [len(store.zeros(MIB).result(20)) for store in (first, second)] == [MIB, MIB]
+        finally:
+            stopped.kill()
 
 
 def test_a_python_without_memfd_create_shares_memory_too(monkeypatch):
