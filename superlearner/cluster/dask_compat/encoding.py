@@ -128,5 +128,5 @@ class MessageReader:
         taken[:ahead] = self._view[self._start : self._start + ahead]
         self._start += ahead
         while ahead < size:
-            ahead += await self._stream.read_into(taken[ahead : ahead + _MOST])
+            ahead += await self._stream.read_into(taken[ahead : ahead + _MOST])  # type: ignore[arg-type]
         return taken

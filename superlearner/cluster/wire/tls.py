@@ -52,7 +52,8 @@ class _Socket(ssl.SSLSocket):
         """Receive all full records that have arrived: Tornado takes longer for each call than OpenSSL for a record."""
         size = super().recv_into(buffer, nbytes, flags)
         if size == _RECORD and not self.getblocking():
-            read, count = ssl.SSLSocket.read, size
+            read: Any = ssl.SSLSocket.read  # with a buffer, it returns a count
+            count = size
             with memoryview(buffer)[: nbytes or None] as view:
                 try:
                     while count == _RECORD and size < len(view):

@@ -399,7 +399,8 @@ class FrameStream(asyncio.BufferedProtocol):
         """Called by the transport: the stream has ended."""
         self.closed = True
         self._outgoing.clear()
-        self._blobs_in, self._blobs_out = BlobReceiver(self.write), None  # frees their blobs
+        # Free their blobs now, not at the next garbage collection.
+        self._blobs_in, self._blobs_out, self._transport = BlobReceiver(self.write), None, None
         self.queued = 0
         self._wake()
         self._on_close(self._error or exc)
