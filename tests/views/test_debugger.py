@@ -25,6 +25,7 @@ from superlearner.views.protocol import display
 from superlearner.views.protocol.controls import Controls
 from superlearner.views.protocol.model import label, view
 from superlearner.views.protocol.plots import plots
+from superlearner.views.protocol.steps import Steps
 from superlearner.views.protocol.text import transcript
 
 BEAT = TracedMessage("m", "alpha", "beta", "cast", "('beat', 'alpha')")
@@ -98,7 +99,7 @@ def test_the_text_has_messages_effects_variables_and_the_violation():
 def test_an_incomplete_real_recording_is_shown_and_labelled(frames):
     trace = ProtocolTrace(("alpha", "beta"), frames=frames, real=True)
     assert transcript(trace).startswith("Real run")
-    assert view(trace)["real"]
+    assert view(Steps(trace))["real"]
 
 
 @pytest.mark.parametrize(
@@ -118,19 +119,20 @@ def test_an_arrow_is_labelled_with_the_users_own_word(text, short):
 def test_a_restart_shows_what_was_forgotten():
     restart = Frame("restart", 2, "beta", variables={"beta": {"me": "'beta'", "n": "0"}})
     kill = Frame("kill", 2, "beta", variables={"beta": None})
-    steps = view(trace_of(sending(), receiving(1), kill, restart))["steps"]
+    steps = view(Steps(trace_of(sending(), receiving(1), kill, restart)))["steps"]
     assert [step["changes"] for step in steps[3:]] == [{"beta": None}, {"beta": {"n": "0"}}]
+    assert [step["notes"] for step in steps[3:]] == [["killed"], ["restarts", "n=0"]]
 
 
 def test_steady_heartbeats_fold_but_faults_and_short_runs_do_not():
     run = Network(Beating).run()
     run.sleep(0.5)
-    assert view(run.trace)["folds"] == []
+    assert view(Steps(run.trace))["folds"] == []
     run.sleep(2)
     run.kill("gamma")
     killed = len(run.steps)
     run.sleep(2)
-    folded = {step for first, last in view(run.trace)["folds"] for step in range(first, last + 1)}
+    folded = {step for first, last in view(Steps(run.trace))["folds"] for step in range(first, last + 1)}
     assert len(folded) > 0.85 * len(run.steps)
     assert not folded & {1, killed, len(run.steps)}
     assert "are uneventful" in transcript(run.trace)
@@ -139,7 +141,7 @@ def test_steady_heartbeats_fold_but_faults_and_short_runs_do_not():
 def test_25_members_are_summarised_and_charted():
     run = Network(Beating, nodes=25).run()
     run.sleep(0.15)
-    assert view(run.trace)["summary"]
+    assert view(Steps(run.trace))["summary"]
     assert "beats=0 on 23 of 25 (3 different values)" in transcript(run.trace)
     messages, disagreement = plots(run.trace)
     assert {series.label: series.y[-1] for series in messages.series} == {
@@ -212,13 +214,14 @@ def test_the_widget_refuses_a_button_for_a_run_that_was_changed_elsewhere(widget
     for step in (0, 1, 2):
         screen._handle_custom_msg({"action": "kill", "arguments": ["beta"], "step": step}, [])
     assert [reply["error"][:19] for reply in replies] == ["The run was changed", "", "beta is down; nothi"]
-    assert len(json.loads(screen.view)["steps"]) == 3
+    sent = [[step["kind"] for step in json.loads(part)["steps"]] for part in (screen.view, screen.tail)]
+    assert sent == [["start"], ["kill", "kill"]]
 
 
 def test_a_trace_is_read_only_and_closing_releases_every_part(widget_of):
     widget = widget_of(Network(Beating, nodes=25).run().trace)
     screen, chart = widget.children
-    assert json.loads(screen.view)["actions"] is None
+    assert json.loads(screen.tail)["actions"] is None
     assert widget._repr_mimebundle_()["text/plain"] == widget.text()
     widget.close()
     assert [part.comm for part in (widget, widget.layout, screen, screen.layout, chart)] == [None] * 5

@@ -82,6 +82,7 @@ def test_the_learner_plays_the_network_and_the_run_outlives_its_kernel(tmp_path)
         page.keyboard.press("d")
         shows("prints <i>paid</i>")
         expect(debugger.locator("td.changed ins")).to_have_text("5")
+        press("paid", "paid=[5]")
         press("Deliver", "✕ beta was paid twice")
         expect(debugger.locator(".mark.repeated")).to_have_count(1)
 

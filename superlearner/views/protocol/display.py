@@ -12,6 +12,7 @@ from typing import Any
 from superlearner.core.checking.protocol_trace import ProtocolTrace
 from superlearner.views.display import kernel_shell, replace_in_cell
 from superlearner.views.protocol.model import view
+from superlearner.views.protocol.steps import Steps
 from superlearner.views.protocol.text import transcript
 from superlearner.views.web.assets import joined, styles
 
@@ -50,7 +51,7 @@ def displayed(subject: Any, text: str = "") -> dict[str, Any]:
 def saved(trace: ProtocolTrace) -> str:
     """Return a read-only debugger as self-contained HTML. Where scripts do not run, it shows the text version."""
     text = f'<pre style="white-space: pre-wrap">{escape(transcript(trace))}</pre>'
-    data = _packed(json.dumps(view(trace)))
+    data = _packed(json.dumps(view(Steps(trace))))
     if len(data) > MAX_SAVED:
         return text
     return f'<div data-sl-run="{data}">{text}</div><script>{_loader()}</script>'

@@ -8,11 +8,10 @@ from collections.abc import Collection, Mapping
 from dataclasses import asdict
 from typing import Any
 
-from superlearner.core.checking.protocol_trace import ProtocolTrace
 from superlearner.views.protocol.steps import MAX_LANES, Step, Steps, lost_in
 
-#: The most characters of a message's label in the diagram, and of a note beside a step.
-LABEL, NOTE = 14, 20
+#: The most characters of a message's label in the diagram, and of a value in a note beside a step.
+LABEL, NOTE = 14, 16
 #: If more variables than this change, the busiest one, such as a timer's counter, gets no notes.
 FEW = 4
 _FAILURES = {"power_failure": "power fails", "error": "raises", "kill": "killed", "restart": "restarts"}
@@ -22,12 +21,9 @@ _FRAME = re.compile(r'^ *File "(?:.*[/\\])?(.*)", (line \d+)', re.MULTILINE)
 _WORD = re.compile(r"""^(\w+)\(|'([^']*)'(:?)|"([^"]*)"(:?)""")
 
 
-def view(trace: ProtocolTrace) -> dict[str, Any]:
-    """Return everything that the debugger needs to step through a run without a kernel."""
-    run, violation = Steps(trace), trace.violation
-    frequency = Counter(
-        key for step in run.steps[1:] for values in step.changes.values() for key in values or ()
-    )
+def view(run: Steps, since: int = 0) -> dict[str, Any]:
+    """Return what the debugger needs to step through a run without a kernel, omitting the steps before `since`."""
+    trace, violation, frequency = run.trace, run.trace.violation, run.frequency.copy()
     if len(frequency) > FEW:
         del frequency[frequency.most_common(1)[0][0]]
     start = run.steps[0].changes if run.steps else {}
@@ -47,10 +43,12 @@ def view(trace: ProtocolTrace) -> dict[str, Any]:
                 "label": label(message.text, run.lanes),
                 "sent": run.sent[message.id],
             }
-            for message in run.messages.values()
+            for step in run.steps[since:]
+            for message in step.frame.sent
         ],
         "steps": [
-            _step(step, _note(step, frequency, start.get(step.frame.member) or {})) for step in run.steps
+            _step(step, _notes(step, frequency, start.get(step.frame.member) or {}))
+            for step in run.steps[since:]
         ],
         "addresses": run.addresses(),
         "folds": run.folds(),
@@ -73,7 +71,7 @@ def _shortened(text: str, length: int) -> str:
     return text if len(text) <= length else f"{text[: length - 1]}…"
 
 
-def _step(step: Step, note: str) -> dict[str, Any]:
+def _step(step: Step, notes: list[str]) -> dict[str, Any]:
     frame = step.frame
     return {
         "kind": frame.kind,
@@ -91,25 +89,22 @@ def _step(step: Step, note: str) -> dict[str, Any]:
         "changes": step.changes,
         "timers": frame.timers,
         "groups": frame.groups,
-        "note": note,
+        "notes": notes,
     }
 
 
-def _note(step: Step, frequency: Counter[str], start: Mapping[str, str]) -> str:
-    """Return what to write beside a step: a failure, its first print, or the change that says the most.
+def _notes(step: Step, frequency: Counter[str], start: Mapping[str, str]) -> list[str]:
+    """Return what to write beside a step, most telling first: a failure, a print, and then changes.
 
-    That is one that fits, is not a reset to the value at the `start`, and is rare in this run.
+    A change tells more if it is not a reset to the value at the `start`, and is rare in this run.
     """
     kinds = {step.frame.kind, *(kind for kind, _, _ in step.effects)}
-    for kind, note in _FAILURES.items():
-        if kind in kinds:
-            return note
-    for kind, _, text in step.effects:
-        if kind == "print":
-            return f"“{_shortened(text.strip(), NOTE)}”"
-    notes = [
-        (len(value) > LABEL, value == start.get(key), frequency[key], f"{key}={value}")
-        for key, value in (step.changes.get(step.frame.member) or {}).items()
-        if key in frequency
-    ]
-    return _shortened(min(notes, key=lambda note: note[:3])[3], NOTE) if notes else ""
+    failures = [note for kind, note in _FAILURES.items() if kind in kinds]
+    prints = [f"“{_shortened(text.strip(), NOTE)}”" for kind, _, text in step.effects if kind == "print"]
+    changes = step.changes.get(step.frame.member) or {}
+    keys = sorted(
+        changes.keys() & frequency.keys(),
+        key=lambda key: (changes[key] == start.get(key), frequency[key], key),
+    )
+    assignments = [f"{key}={changes[key]}" for key in keys if len(changes[key]) <= NOTE]
+    return [*failures[:1], *prints[:1], *assignments][:2] or [f"{key}=…" for key in keys[:1]]

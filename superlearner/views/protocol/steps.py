@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Hashable, Iterable, Mapping
 from dataclasses import dataclass
 from itertools import groupby
@@ -74,7 +75,18 @@ class Steps:
         self._delivered: set[str] = set()
         self._seen: set[Hashable] = set()
         self._names = re.compile(f"'({'|'.join(map(re.escape, self.lanes))})'")
-        self.steps = [self._describe(index, frame) for index, frame in enumerate(trace.frames)]
+        self.steps: list[Step] = []
+        #: How often each variable has changed since the start.
+        self.frequency: Counter[str] = Counter()
+        self.extend()
+
+    def extend(self) -> None:
+        """Describe the frames that have been added to the trace."""
+        for index in range(len(self.steps), len(self.trace.frames)):
+            step = self._describe(index, self.trace.frames[index])
+            self.steps.append(step)
+            if index:
+                self.frequency.update(key for values in step.changes.values() for key in values or ())
 
     def plain(self, text: str) -> str:
         """Return a ``repr`` without the quotes around the names of members."""
@@ -82,9 +94,7 @@ class Steps:
 
     def addresses(self) -> list[str]:
         """Return the variables that only name members and never change, such as ``me`` and ``peers``."""
-        excluded = {
-            key for step in self.steps[1:] for values in step.changes.values() for key in values or ()
-        }
+        excluded = set(self.frequency)
         variables = [item for values in self.variables.values() for item in values.items()]
         for key, text in variables:
             if not self._names.search(text) or self._names.sub("", text).strip(" ,()[]{}"):

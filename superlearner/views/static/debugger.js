@@ -230,6 +230,20 @@ class Debugger {
   /** @param {number} step */
   link = (step) => button(`step ${step}`, () => this.go(step), { class: "jump" });
 
+  /** @param {string} key */
+  watch = (key) => {
+    const watched = this.diagram.watched === key;
+    const toggle = () => {
+      this.diagram.watched = watched ? "" : key;
+      this.layOut();
+    };
+    return button(key, toggle, {
+      class: "watch",
+      title: "Show its changes in the diagram",
+      "aria-pressed": String(watched),
+    });
+  };
+
   networkButtons() {
     const { offer, minority, index, run } = this;
     const { lanes, members, actions, violation } = run.view;
@@ -308,7 +322,9 @@ class Debugger {
     const picked = lanes[this.chosen.selectedIndex - 1] ?? (step?.member || lanes[0] || "");
     const tables = summary ? [[picked]] : [lanes.slice(0, members), lanes.slice(members)];
     this.variables.replaceChildren(
-      ...tables.filter(({ length }) => length).map((names) => variablesTable(run, index, names, offer)),
+      ...tables
+        .filter(({ length }) => length)
+        .map((names) => variablesTable(run, index, names, { offer, watch: this.watch })),
     );
     const showAll = () => {
       this.listAll = true;
@@ -338,7 +354,15 @@ export function debuggerWidget() {
   return {
     /** @param {{model: any, el: HTMLElement}} context */
     render({ model, el }) {
-      const shown = new Debugger(JSON.parse(model.get("view")), (message) => model.send(message));
+      const read = () => {
+        const [view, tail] = ["view", "tail"].map((name) => JSON.parse(model.get(name)));
+        return {
+          ...tail,
+          steps: [...view.steps, ...tail.steps],
+          messages: [...view.messages, ...tail.messages],
+        };
+      };
+      const shown = new Debugger(read(), (message) => model.send(message));
       if (newest) shown.index = Math.min(newest.index, shown.run.last);
       else
         keepInView(
@@ -346,14 +370,14 @@ export function debuggerWidget() {
           () => false,
         );
       newest = shown;
-      const update = () => shown.update(JSON.parse(model.get("view")));
+      const update = () => shown.update(read());
       const acted = (/** @type {{error: string}} */ reply) => shown.acted(reply);
       el.append(shown.root);
-      model.on("change:view", update);
+      model.on("change:tail", update);
       model.on("msg:custom", acted);
       return () => {
         shown.close();
-        model.off("change:view", update);
+        model.off("change:tail", update);
         model.off("msg:custom", acted);
       };
     },

@@ -10,11 +10,15 @@ import { describeOperation } from "./protocol_run.js";
  * @typedef {{first: number, last: number, step: ProtocolStep, labels: Label[], x: number}} Column A step or a fold.
  */
 
+/** In characters. */
+const MAX_LABEL = 40;
 /** In pixels. */
 
 const AXIS = 16;
 const MIN_PITCH = 24;
-const MAX_PITCH = 76;
+const MAX_PITCH = 96;
+/** A run that fits at this pitch gets detailed labels. */
+const ROOMY_PITCH = 72;
 const FOLD_WIDTH = 44;
 const STUB_X = 22;
 const STUB_Y = 10;
@@ -38,6 +42,8 @@ export class Diagram {
     this.scroller = html("div", { class: "scroller", tabindex: -1 }, this.canvas);
     this.element = html("div", { class: "sequence", "aria-hidden": "true" }, this.names, this.scroller);
     this.onSelect = onSelect;
+    /** The variable whose changes replace the notes, if any. */
+    this.watched = "";
     this.ruler = /** @type {CanvasRenderingContext2D} */ (html("canvas").getContext("2d"));
     /** @type {Map<string, number>} */
     this.widths = new Map();
@@ -89,11 +95,17 @@ export class Diagram {
     for (const [first, step] of steps.entries()) {
       if (this.columnOf[first]) continue;
       const last = ends.get(first) ?? first;
-      const column = { first, last, step, labels: first === last ? this.labels(step) : [], x: 0 };
+      const column = { first, last, step, labels: [], x: 0 };
       this.columns.push(column);
       for (let index = first; index <= last; index++) this.columnOf[index] = column;
     }
     const room = this.scroller.clientWidth;
+    for (const detailed of this.columns.length * ROOMY_PITCH < room ? [true, false] : [false]) {
+      for (const column of this.columns) {
+        if (column.first === column.last) column.labels = this.labels(column.step, detailed);
+      }
+      if (detailed && this.place(ROOMY_PITCH) <= room) break;
+    }
     let pitch = Math.max(MIN_PITCH, Math.min(MAX_PITCH, Math.floor(room / this.columns.length)));
     while (pitch > MIN_PITCH && this.place(pitch) > room) pitch--;
     this.width = Math.max(room, this.place(pitch));
@@ -103,13 +115,19 @@ export class Diagram {
   /**
    * A message's label is on the side from which it arrives, and what it changes on the other.
    * @param {ProtocolStep} step
+   * @param {boolean} detailed Whether to show the whole message, and a second note.
    * @returns {Label[]}
    */
-  labels({ kind, member, message: id, again, note, lost }) {
+  labels({ kind, member, message: id, again, notes, changes, lost }, detailed) {
     const { lanes, members } = this.run.view;
     const message = kind === "duplicate" ? undefined : this.run.messages.get(id);
     const side = message && this.y(message.source) > this.y(message.target) ? 1 : -1;
-    const text = `${message?.label}${again ? " again" : ""}`;
+    const whole = detailed && message && message.text.length <= MAX_LABEL;
+    const text = `${whole ? message.text.replaceAll("'", "") : message?.label}${again ? " again" : ""}`;
+    const value = changes[member]?.[this.watched];
+    const note = this.watched
+      ? value && `${this.watched}=${value.length > MAX_LABEL ? `…${value.slice(-MAX_LABEL)}` : value}`
+      : notes.slice(0, detailed || kind === "restart" ? 2 : 1).join(" ");
     return [
       message && { text, lane: message.target, side, kind: lost.includes(id) ? "lost" : "message" },
       note &&
@@ -132,7 +150,7 @@ export class Diagram {
     const bars = new Map(this.run.view.operations.map((each) => [each.ended ?? this.run.last, each]));
     // Between close lanes there is room for only one row.
     /** @type {(lane: string, side: number) => number} */
-    const row = (lane, side) => this.y(lane) + side * (this.spacing < 42 ? this.spacing / 2 : 1);
+    const row = (lane, side) => this.y(lane) + side * (this.spacing < 46 ? this.spacing / 2 : 1);
     let x = 18 - pitch;
     for (const column of this.columns) {
       const padding = column.last > column.first ? FOLD_WIDTH / 2 : 0;

@@ -8,7 +8,7 @@
  * @property {number} at
  * @property {string} member
  * @property {string} text
- * @property {string} note
+ * @property {string[]} notes
  * @property {string} message
  * @property {boolean} again
  * @property {string[]} sent
@@ -82,5 +82,6 @@ export class ProtocolRun {
 
 /** @param {Operation} operation */
 export function describeOperation({ call, ended, result }) {
+  if (result === "None" && !call.endsWith("()")) return call;
   return `${call} → ${ended === null ? "no reply" : result}`;
 }

@@ -10,6 +10,8 @@ import { describeOperation } from "./protocol_run.js";
 
 /** The list of messages in flight shows this many, until the reader asks for all. */
 const MAX_LISTED = 30;
+/** In characters. */
+const LONG_VALUE = 60;
 
 /**
  * Mark the part of a value that has changed.
@@ -41,9 +43,9 @@ function difference(before, after) {
  * @param {ProtocolRun} run
  * @param {number} index
  * @param {string[]} names
- * @param {Offer} offer
+ * @param {{offer: Offer, watch: (key: string) => Node}} buttons
  */
-export function variablesTable(run, index, names, offer) {
+export function variablesTable(run, index, names, { offer, watch }) {
   const { violation, actions, summary, lanes, members, steps } = run.view;
   const everyone = lanes
     .slice(0, members)
@@ -100,9 +102,11 @@ export function variablesTable(run, index, names, offer) {
     );
   };
   const constant = (/** @type {string} */ key) => run.view.addresses.includes(key);
-  const rows = [...keys]
-    .filter((key) => !(summary && constant(key)))
-    .sort((a, b) => Number(constant(a)) - Number(constant(b)));
+  // Long values would push the short ones out of sight.
+  const long = (/** @type {string} */ key) =>
+    names.some((name) => (run.state(run.last, name).variables[key] ?? "").length > LONG_VALUE);
+  const rank = (/** @type {string} */ key) => (constant(key) ? 2 : Number(long(key)));
+  const rows = [...keys].filter((key) => !(summary && constant(key))).sort((a, b) => rank(a) - rank(b));
   const all = summary
     ? html("th", { scope: "col" }, html("b", {}, `${everyone.length} of ${members} members are up`))
     : "";
@@ -117,7 +121,7 @@ export function variablesTable(run, index, names, offer) {
         html(
           "tr",
           { class: constant(key) ? "soft" : "" },
-          html("th", { scope: "row" }, key),
+          html("th", { scope: "row" }, summary ? key : watch(key)),
           summary ? consensus(key) : "",
           ...names.map((name) => cell(name, key)),
         ),

@@ -20,8 +20,11 @@ from superlearner.views.protocol.controls import Controls
 from superlearner.views.protocol.display import SCRIPT, STYLE, saved
 from superlearner.views.protocol.model import view
 from superlearner.views.protocol.plots import plots
-from superlearner.views.protocol.steps import MAX_LANES
+from superlearner.views.protocol.steps import MAX_LANES, Steps
 from superlearner.views.protocol.text import transcript
+
+#: After this many new steps the whole view is sent again.
+MAX_TAIL = 100
 
 
 class _Screen(anywidget.AnyWidget):  # type: ignore[misc]
@@ -29,6 +32,8 @@ class _Screen(anywidget.AnyWidget):  # type: ignore[misc]
     _css = STYLE
     #: As JSON text: Pyodide's comms drop the keys whose value is None.
     view = traitlets.Unicode().tag(sync=True)
+    #: The view of the steps taken since, so that a button does not resend a long run.
+    tail = traitlets.Unicode().tag(sync=True)
 
 
 class DebuggerWidget(ipywidgets.VBox):  # type: ignore[misc]
@@ -38,6 +43,8 @@ class DebuggerWidget(ipywidgets.VBox):  # type: ignore[misc]
         self._controls = None if isinstance(subject, ProtocolTrace) else Controls(subject)
         self._trace: ProtocolTrace = getattr(subject, "trace", subject)
         self._shown: list[Any] = []
+        self._steps: Steps | None = None
+        self._sent = self._version = 0
         self._lock = threading.Lock()
         self._screen = _Screen()
         self._screen.on_msg(self._receive)
@@ -67,7 +74,18 @@ class DebuggerWidget(ipywidgets.VBox):  # type: ignore[misc]
                 "undo": bool(controls.history),
                 "liveness": bool(controls.run.network.eventually),
             }
-        self._screen.view = json.dumps(view(self._trace) | {"actions": actions, "remark": remark})
+        with self._screen.hold_sync():
+            if (
+                self._steps is None
+                or self._steps.trace is not self._trace
+                or len(self._trace.frames) > self._sent + MAX_TAIL
+            ):
+                self._steps, self._sent = Steps(self._trace), len(self._trace.frames)
+                self._screen.view = json.dumps(view(self._steps))
+            self._steps.extend()
+            self._version += 1
+            extras = {"actions": actions, "remark": remark, "version": self._version}
+            self._screen.tail = json.dumps(view(self._steps, self._sent) | extras)
         if self._chart is not None:
             self._chart.show(plots(self._trace))
 
