@@ -252,3 +252,16 @@ def test_a_traceback_names_the_file_and_the_line(programs):
     (program.folder / "prices.py").write_text("class Prices:\n    def mean(self):\n        return 1 / 0\n")
     notes = program("cluster.actor(import_again('prices').Prices).mean().exception(30).__notes__")
     assert f'{program.folder / "prices.py"}", line 3' in notes
+
+
+def test_a_reload_converts_objects_that_only_messages_have_brought(programs, fresh):
+    first, second = programs
+    first.run(
+        f"{KEEPERS}{LEDGER}cluster.actor(Keeper, name={fresh!r}).keep(Kind.IN).result(30)\n"
+        f"cluster.create_sandbox('{fresh}-server', KeepingServer).call('KeepingServer', Kind.IN)"
+    )
+    second.run(
+        f"{KEEPERS}{LEDGER.replace('1, 2', '5, 6')}cluster.sandbox({fresh!r}).reload(Keeper)\n"
+        f"server = cluster.sandbox('{fresh}-server'); server.reload(KeepingServer)"
+    )
+    assert second(f"cluster.actor({fresh!r}).kept is server.call('KeepingServer', None) is Kind.IN") == "True"
