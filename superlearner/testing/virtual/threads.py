@@ -48,8 +48,11 @@ class SimulatedThreads:
             self._running.append(lambda: not job.done())
 
     def wait(self) -> None:
-        """Refuse to wait on an event or queue that only other code of the simulation could set."""
-        if not self._has_started_any and _called_by_application():
+        """Refuse to wait on an event or queue that only other code of the simulation could set.
+
+        Outside of `explore`, a thread of the program around the simulation may set it.
+        """
+        if self._world.explored_block is not None and not self._has_started_any and _called_by_application():
             raise self._loop.unsupported(
                 "code that blocks on a threading or queue object",
                 "Use time.sleep, or asyncio's Event or Queue",
