@@ -6,6 +6,7 @@ from typing import NamedTuple
 from superlearner import Checkpoint
 from superlearner.otp import child
 from superlearner.teaching import ChartQuestion, Exercise, Explore, Mistake, Prediction, Recall
+from superlearner.teaching.seeds import seeded
 from superlearner.teaching.shop import Hall
 
 REFUSED = Recall(
@@ -131,7 +132,7 @@ SAME_TEXTS = (
 
 def delayed_notes(seed):
     """Return the notes of five halls whose clocks differ. Those of one hall stay in order, but any may be late."""
-    rng = random.Random(seed)
+    rng = random.Random(seeded(seed))
     halls = sorted([*range(5)] * 5, key=lambda hall: hall + rng.uniform(0, 3))
     clocks = [rng.randrange(100, 5000) for _ in range(5)]
     texts = rng.sample(range(100), len(halls))

@@ -6,6 +6,7 @@ from statistics import mean
 from superlearner.otp import child
 from superlearner.teaching import ChartQuestion, Exercise, Mistake, Prediction, Recall
 from superlearner.teaching.grading.learner_traceback import functions
+from superlearner.teaching.seeds import seeded
 from superlearner.teaching.supervisor_rig import SUPERVISOR, Exits, Rig, Start, Worker
 
 LINKS = Recall(
@@ -232,7 +233,7 @@ def every_reason(restart, strategy="one_for_one", limit=()):
 
 def at_random(seed, strategy="one_for_one", limit=()):
     """Return children of every restart type, and exits at whole seconds, away from the edge of any window."""
-    rng = random.Random(seed)
+    rng = random.Random(seeded(seed))
     types = rng.sample(["permanent", "permanent", "transient", "transient", "temporary"], 5)
     workers = tuple(
         Worker(*pair, cleanup=rng.choice((0.01, 0.03))) for pair in zip(NAMES, types, strict=True)

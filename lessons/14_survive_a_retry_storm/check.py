@@ -7,6 +7,7 @@ from statistics import mean, pstdev
 from superlearner.teaching import ChartQuestion, Exercise, Mistake, Prediction, Recall
 from superlearner.teaching.check import Trace
 from superlearner.teaching.retry_storm import PATIENCE, Scenario, shop
+from superlearner.teaching.seeds import seeded
 
 JITTER = Recall(
     id="jitter",
@@ -57,7 +58,7 @@ LATE_OUTAGE = Scenario(seconds=100, outages=((90, 100),))
 STALLED = Scenario(seconds=35, stall=(5, 9))
 
 NOISY = Scenario(seconds=60, errors=0.05, declines=0.4)
-REFUSED = Scenario(seconds=100, outages=((3, 15), (30, 85)), seed=2)
+REFUSED = Scenario(seconds=100, outages=((3, 15), (30, 85)), seed=seeded(2))
 #: Whatever a breaker carries over from one outage to the next adds up. The lengths vary, so no pause fits them all.
 RECURRING = Scenario(seconds=365, outages=tuple((5 + 30 * n, 15 + 30 * n + n * 7 % 5) for n in range(12)))
 SILENT = Scenario(seconds=70, outages=((5, 25), (40, 57)), silent=True)

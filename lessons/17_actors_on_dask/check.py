@@ -22,6 +22,7 @@ from superlearner.teaching.drills.nightly_job import (
     worker_holding,
 )
 from superlearner.teaching.grading.trial import BrokenOff
+from superlearner.teaching.seeds import seeded
 from superlearner.testing import explore
 
 TIMEOUT = Recall(
@@ -147,7 +148,7 @@ class Job:
 
     def __init__(self, trial, seed):
         self.trial, self.cluster, self.name = trial, trial.cluster, trial.sandbox().id
-        self.batches, self.calls, self.bytes = make_batches(seed), 0, 0
+        self.batches, self.calls, self.bytes = make_batches(seeded(seed)), 0, 0
         prepared = trial.run(trial.given, self.cluster, self.name, timeout=PATIENCE)
         if not isinstance(prepared, tuple | list) or len(prepared) != 2 or not callable(prepared[1]):
             raise BrokenOff("prepare must return two things: the actor, and the function for the task.")

@@ -20,6 +20,7 @@ from superlearner.teaching.drills.rest import Api, open_api
 from superlearner.teaching.grading.learner_traceback import blank_line, line_of_error
 from superlearner.teaching.grading.trial import BrokenOff, silent
 from superlearner.teaching.housekeeping.required_nodes import NODES, restore_nodes
+from superlearner.teaching.seeds import seeded
 
 DRAIN = Recall(
     id="drain",
@@ -136,7 +137,9 @@ def other_teams(trial, shop):
 def rehearse(trial, rehearsals):
     for rehearsal in rehearsals:  # none on the real cluster
         cluster, requests = trial.cluster, []
-        shop = Incident(trial.start, rehearsal.seed, printer=rehearsal.printer, popular=rehearsal.popular)
+        shop = Incident(
+            trial.start, seeded(rehearsal.seed), printer=rehearsal.printer, popular=rehearsal.popular
+        )
         foreign = other_teams(trial, shop)
         shop.wait_for_page(pause=0.1)
         paged = shop.failed

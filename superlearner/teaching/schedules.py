@@ -14,6 +14,7 @@ from superlearner.teaching.finders import owner_at
 from superlearner.teaching.grading.missing_await import line_without_await, without_warnings
 from superlearner.teaching.grading.recorder import MAIN
 from superlearner.teaching.grading.trial import STEP_TIMEOUT, Trial, observe, script_of
+from superlearner.teaching.seeds import seeded
 
 #: The faults that `schedule` chooses from, in words.
 FAULTS = {
@@ -79,7 +80,7 @@ def schedule(seed: int, orders: Sequence[Any], sandboxes: Sequence[str], caller:
     >>> print(steps[0], steps[1], steps[2], sep="; ")
     order 1; the node of the hall freezes for 6 s; order 2
     """
-    rng = random.Random(seed)
+    rng = random.Random(seeded(seed))
     faults = {
         place: Fault(rng.choice(sorted(FAULTS)), rng.choice(sandboxes), caller)
         for place in sorted(rng.sample(range(1, len(orders)), 4))
@@ -158,7 +159,7 @@ def play(exercise: Exercise, steps: tuple[Any, ...], given: Any, manager: Any, i
         from superlearner.testing.virtual.cluster import VirtualCluster
         from superlearner.testing.virtual.runaway_handlers import ending_endless_handlers
 
-        with VirtualCluster() as cluster, ending_endless_handlers(STEP_TIMEOUT):
+        with VirtualCluster(seed=seeded()) as cluster, ending_endless_handlers(STEP_TIMEOUT):
             return play(exercise, steps, given, cluster, id)
     return replace(observe(partial(_script, exercise, steps), given, manager, id), steps=steps)
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import shutil
 import subprocess
 import sys
 import tempfile
@@ -13,7 +12,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from superlearner._util.simulated_mode import SIMULATED_VARIABLE
-from superlearner.teaching.authoring.lesson_files import notebook_files
+from superlearner.teaching.authoring.lesson_files import copy_notebook_files
 from superlearner.teaching.course import REAL_ONLY
 from superlearner.teaching.lesson import LESSONS_VARIABLE, Lesson
 from superlearner.teaching.progress import PROGRESS_VARIABLE
@@ -31,10 +30,7 @@ def _run(lesson: Lesson) -> list[str]:
     with tempfile.TemporaryDirectory(prefix="superlearner-check-") as scratch:
         report, errors, notebooks = (Path(scratch) / name for name in ("report", "errors", "notebooks"))
         report.touch()
-        notebooks.mkdir()
-        for name, path in notebook_files(lesson).items():
-            (notebooks / name).parent.mkdir(parents=True, exist_ok=True)
-            shutil.copyfile(path, notebooks / name)
+        copy_notebook_files(lesson, notebooks)
         folder = lesson.folder.absolute()
         environment = {
             SIMULATED_VARIABLE: "1",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shutil
 from pathlib import Path, PurePosixPath
 
 from superlearner.teaching.lesson import Lesson
@@ -57,6 +58,14 @@ def notebook_files(lesson: Lesson) -> dict[str, Path]:
                     chosen[name] = candidates[name]
                     sources.append(chosen[name].read_text("utf-8", errors="replace"))
     return dict(sorted(chosen.items()))
+
+
+def copy_notebook_files(lesson: Lesson, folder: Path) -> None:
+    """Create `folder`, with copies of the lesson's `notebook_files`."""
+    folder.mkdir()
+    for name, path in notebook_files(lesson).items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copyfile(path, folder / name)
 
 
 def _imported(source: str) -> set[str]:

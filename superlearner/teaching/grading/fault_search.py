@@ -11,6 +11,7 @@ from typing import Any
 from superlearner.teaching.check import Exercise, Explore, Observation, judge
 from superlearner.teaching.grading.trial import STEP_TIMEOUT, Trial, observe, silent
 from superlearner.teaching.lesson import InvalidLesson
+from superlearner.teaching.seeds import seeded
 from superlearner.testing.exploration.report import Counterexample
 from superlearner.testing.exploration.search import explore
 from superlearner.testing.virtual.runaway_handlers import NeverEnds, ending_endless_handlers
@@ -53,7 +54,7 @@ def search(
         partial(scenario, quick=True),
         nodes=plan.nodes,
         runs=plan.runs,
-        seed=plan.seed,
+        seed=seeded(plan.seed),
         faults=plan.faults and [*plan.faults, *map(_with_id, plan.faults)],
         timeout=_TIMEOUT,
         check_determinism=False,  # a solution may use datetime.now() or secrets

@@ -1,0 +1,1 @@
+"""Exercises done in files: ``lessons starter`` and ``lessons grade``."""

@@ -1,0 +1,144 @@
+"""Reads a Python file or a notebook as top-level statements, so that a broken one does not affect the others."""
+
+from __future__ import annotations
+import __future__
+
+import ast
+import codecs
+import dis
+import json
+import linecache
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from importlib.util import decode_source
+from pathlib import Path
+from types import CodeType
+
+from superlearner.teaching.authoring.exercise_script import plain
+from superlearner.teaching.grading.kernel_history import made_by
+
+#: A line that may begin a top-level statement.
+_STATEMENT = re.compile(r"^(?!(?:else|elif|except|finally)\b)(?=[\w@]|# %%)", re.MULTILINE)
+
+
+class Unreadable(ValueError):
+    """A submission is neither Python source nor a notebook."""
+
+
+@dataclass(frozen=True, eq=False)
+class Statement:
+    """A top-level statement, or a stretch of text that does not compile."""
+
+    source: str
+    #: Counted from 1 among a notebook's cells; 0 in a Python file.
+    cell: int
+    line: int
+    code: CodeType | SyntaxError
+    #: The global names that it binds, and those that it reads.
+    binds: frozenset[str]
+    reads: frozenset[str] = frozenset()
+
+    @property
+    def is_import(self) -> bool:
+        """Whether this is an import statement."""
+        return re.match(r"(import|from)\s", self.source) is not None
+
+
+def read_cells(path: Path) -> dict[int, str]:
+    """Return a notebook's code cells by number, or a Python file as cell 0."""
+    data = path.read_bytes()
+    try:
+        if path.suffix.lower() == ".ipynb" or data.removeprefix(codecs.BOM_UTF8).lstrip().startswith(b"{"):
+            cells = enumerate(json.loads(data)["cells"], 1)
+            return {n: _text("".join(cell["source"])) for n, cell in cells if cell["cell_type"] == "code"}
+        if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):  # as PowerShell's `>` writes
+            return {0: _text(data.decode("utf-16"))}
+        if b"\0" in data:
+            raise SyntaxError("it contains null bytes")  # noqa: TRY301 - as Python itself does
+        return {0: decode_source(data)}
+    except UnicodeDecodeError as error:
+        line = error.object.count(b"\n", 0, error.start) + 1
+        raise Unreadable(f"Line {line} of {path.name} is not {error.encoding}. Save it as UTF-8.") from None
+    except SyntaxError as error:
+        raise Unreadable(f"{path.name} cannot be decoded: {error.msg}. Save it as UTF-8.") from None
+    except (ValueError, LookupError, TypeError) as error:
+        raise Unreadable(
+            f"{path.name} is not a valid notebook ({error}). Save it again in Jupyter."
+        ) from None
+
+
+def _text(source: str) -> str:
+    return re.sub(r"\r\n?", "\n", source)
+
+
+def statements(cells: dict[int, str]) -> list[Statement]:
+    """Compile `cells`. A syntax error costs its cell in a notebook, and its statement in a file."""
+    postponed = any(
+        re.search(r"^from __future__ .*annotations", text, re.MULTILINE) for text in cells.values()
+    )
+    flags = ast.PyCF_ALLOW_TOP_LEVEL_AWAIT | (__future__.annotations.compiler_flag if postponed else 0)
+    found: list[Statement] = []
+    for cell, text in cells.items():
+        whole = _compile(text, cell, 1, flags)
+        if _is_broken(whole):
+            whole = _compile(plain(text), cell, 1, flags) if cell else list(_salvage(text, flags))
+        found += whole
+    return found
+
+
+def _is_broken(compiled: list[Statement]) -> bool:
+    return any(isinstance(one.code, SyntaxError) for one in compiled)
+
+
+def _salvage(text: str, flags: int) -> Iterator[Statement]:
+    """Yield the shortest stretches of `text` that compile, and the broken ones between them."""
+    edges = sorted({0, len(text), *(match.start() for match in _STATEMENT.finditer(text))})
+    while len(edges) > 1:
+        line = text.count("\n", 0, edges[0]) + 1
+        for end in (*edges[1:], edges[1]):
+            compiled = _compile(text[edges[0] : end], 0, line, flags)
+            if not _is_broken(compiled):
+                break
+        yield from compiled
+        edges = edges[edges.index(end) :]
+
+
+def _compile(text: str, cell: int, line: int, flags: int) -> list[Statement]:
+    padded, filename = "\n" * (line - 1) + text, f"<submission {cell}:{line}>"
+    lines = [f"{one}\n" for one in padded.split("\n")]
+    linecache.cache[filename] = (len(padded), None, lines, filename)
+    found = []
+    try:
+        for node in ast.parse(padded, filename).body:
+            code = compile(ast.Module([node], []), filename, "exec", flags, dont_inherit=True)
+            first = min(part.lineno for part in (node, *getattr(node, "decorator_list", ())))
+            binds = frozenset(op.argval for op in dis.get_instructions(code) if op.opname in _STORES)
+            source = "".join(lines[first - 1 : node.end_lineno]).rstrip()
+            found.append(Statement(source, cell, first, code, binds, frozenset(_reads(code))))
+    except SyntaxError as error:
+        return [Statement(text, cell, error.lineno or line, error, frozenset(made_by(text)))]
+    return found
+
+
+_STORES = ("STORE_NAME", "STORE_GLOBAL")
+
+
+def _reads(code: CodeType) -> Iterator[str]:
+    for op in dis.get_instructions(code):
+        if op.opname in ("LOAD_NAME", "LOAD_GLOBAL", "LOAD_FROM_DICT_OR_GLOBALS"):
+            yield op.argval
+        elif isinstance(op.argval, CodeType):
+            yield from _reads(op.argval)
+
+
+def needed_by(names: Iterable[str], program: Sequence[Statement]) -> set[str]:
+    r"""Return `names` and all the names that their definitions read, directly or indirectly.
+
+    >>> sorted(needed_by(["f"], statements({0: "A = 1\nB = 2\ndef g(B): return A + B\ndef f(): return g(0)"})))
+    ['A', 'f', 'g']
+    """
+    needed = set(names)
+    while more := {name for one in program if one.binds & needed for name in one.reads} - needed:
+        needed |= more
+    return needed

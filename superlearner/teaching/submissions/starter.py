@@ -1,0 +1,57 @@
+"""A lesson's exercises as one Python file."""
+
+from __future__ import annotations
+
+import re
+
+from superlearner.errors import Unsupported
+from superlearner.teaching.check import Exercise
+from superlearner.teaching.lesson import Lesson
+from superlearner.teaching.submissions.source import needed_by, statements
+
+
+def exercises(lesson: Lesson) -> dict[str, Exercise]:
+    """Return the exercises that can be done in a file, by id: those whose check runs a definition."""
+    found = {
+        id: one
+        for id, one in lesson.questions().items()
+        if isinstance(one, Exercise) and one.script and one.defines
+    }
+    if not found:
+        error = Unsupported(f"{lesson.name} has no exercise that can be done in a file.")
+        error.advice = "Open its notebook with `superlearner lab`."
+        raise error
+    return found
+
+
+def starter_file(lesson: Lesson) -> str:
+    """Return each exercise's task and starter code, after the lesson's imports and the definitions they use."""
+    wanted, cells = exercises(lesson), lesson.cells()
+    last = max((number for number, cell in enumerate(cells) if cell.exercise in wanted), default=0)
+    code = {number: cell for number, cell in enumerate(cells[: last + 1], 1) if cell.kind == "code"}
+    solved = statements({number: lesson.cut(cell, solution=True) for number, cell in code.items()})
+    blank = statements({number: lesson.cut(cell, solution=False) for number, cell in code.items()})
+    given = [one for one in blank if code[one.cell].exercise not in wanted and "q" not in one.reads]
+    own = [one for one in solved + blank if code[one.cell].exercise in wanted]
+    needed = needed_by({name for one in own for name in one.reads - one.binds}, given)
+    needed -= {name for one in own for name in one.binds}
+    parts = [
+        _comment(
+            f"{lesson.title}\n\nReplace each ... with your code, then check it:\n\n"
+            f"    superlearner lessons grade {lesson.name} THIS_FILE.py\n\n"
+            "The lesson's notebook has the full text, the experiments and more hints."
+        ),
+        "\n".join(dict.fromkeys(one.source for one in given if one.is_import)),
+        *(one.source for one in given if one.binds & needed and not one.is_import),
+    ]
+    for number, cell in code.items():
+        if cell.exercise in wanted:
+            before = "\n\n".join(one.source for one in cells[: number - 1] if one.kind == "markdown")
+            task = re.split(r"^#{1,2} .*", before, flags=re.MULTILINE)[-1].strip()
+            heading = f"# %% {wanted[cell.exercise].title}\n#\n{_comment(task)}"
+            parts += [heading, lesson.cut(cell, solution=False).strip()]
+    return "\n\n\n".join(filter(None, parts)) + "\n"
+
+
+def _comment(text: str) -> str:
+    return "\n".join(f"# {line}".rstrip() for line in text.splitlines())

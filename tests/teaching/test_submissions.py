@@ -1,0 +1,225 @@
+"""``lessons starter`` and ``lessons grade``: exercises done in a Python file or a notebook."""
+
+from __future__ import annotations
+
+import json
+import re
+from pathlib import Path
+
+import psutil
+import pytest
+from click.testing import CliRunner
+
+from superlearner.cli import main
+from superlearner.teaching import seeds
+from superlearner.teaching.authoring.selftest import cases
+from superlearner.teaching.lesson import Lesson, all_lessons, find_lesson
+from superlearner.teaching.progress import Progress
+from superlearner.teaching.submissions import grader
+from superlearner.teaching.submissions.grader_main import load, select
+from superlearner.teaching.submissions.source import Unreadable, read_cells, statements
+from superlearner.teaching.submissions.starter import exercises, starter_file
+
+each_lesson = pytest.mark.parametrize(
+    "lesson", [lesson for lesson in all_lessons() if lesson.part], ids=lambda lesson: lesson.name[:2]
+)
+
+
+def run(*words):
+    return CliRunner().invoke(main, ["lessons", *map(str, words)])
+
+
+def solved_file(lesson: Lesson) -> str:
+    text = starter_file(lesson)
+    for cell in lesson.cells():
+        if cell.exercise:
+            text = text.replace(lesson.cut(cell, solution=False).strip(), lesson.cut(cell, solution=True))
+    return text
+
+
+def notebook(*cells: str) -> str:
+    return json.dumps({"cells": [{"cell_type": "code", "source": cell.splitlines(True)} for cell in cells]})
+
+
+def solved_cells(lesson: Lesson) -> list[str]:
+    return [lesson.cut(cell, solution=True) for cell in lesson.cells() if cell.kind == "code"]
+
+
+@pytest.fixture
+def graded(tmp_path):
+    def grade(lesson: str, source: str, *options) -> list[dict]:
+        (tmp_path / "work.py").write_text(source, encoding="utf-8")
+        done = run("grade", lesson, tmp_path / "work.py", "--json", *options)
+        report = json.loads(done.stdout)
+        assert done.exit_code == (report["passed"] < report["total"])
+        return report["exercises"]
+
+    return grade
+
+
+# -- Reading ----------------------------------------------------------------------------------------------------------
+
+
+@each_lesson
+def test_a_solved_starter_and_a_solved_notebook_define_all_that_they_use(lesson: Lesson):
+    blank = statements({0: run("starter", lesson.name).stdout})
+    assert "..." in "".join(one.source for one in blank)
+    assert load(blank, {"__name__": "__main__"}, 60) == {}
+    for cells in ({0: solved_file(lesson)}, dict(enumerate(solved_cells(lesson), 1))):
+        for exercise in exercises(lesson).values():
+            program, names = select(statements(cells), exercise), {"__name__": "__main__"}
+            assert load(program, names, 60) == {}
+            assert exercise.defines in names
+            read = {name for one in program for name in one.reads} - {"__annotations__"}
+            assert read <= {*names, *names["__builtins__"]}
+
+
+@pytest.mark.parametrize(
+    "data",
+    [
+        "\nname = 'Zoë'\n".encode("utf-8-sig"),
+        "\r\nname = 'Zoë'\r\n".encode(),
+        "\rname = 'Zoë'\r".encode(),
+        "\r\nname = 'Zoë'\r\n".encode("utf-16"),
+        "# coding: cp1252\nname = 'Zoë'\n".encode("cp1252"),
+        notebook("%time 1\r\nname = 'Zoë'").encode("utf-8-sig"),
+    ],
+)
+def test_encodings_and_line_endings_are_understood(data: bytes, tmp_path: Path):
+    (tmp_path / "work").write_bytes(data)
+    [one] = statements(read_cells(tmp_path / "work"))
+    assert (one.line, one.source) == (2, "name = 'Zoë'")
+
+
+@pytest.mark.parametrize(
+    ("data", "said"),
+    [
+        ("\n\nname = 'Zoë'".encode("cp1252"), "Line 3 of work is not utf-8"),
+        (b"# coding: klingon", "unknown encoding: klingon"),
+        (b"PK\x03\x04\x00", "null bytes"),
+        (b'{"cells": [', "not a valid notebook"),
+        (b'{"cells": [1]}', "not a valid notebook"),
+    ],
+)
+def test_an_unreadable_file_is_refused_with_the_reason(data: bytes, said: str, tmp_path: Path):
+    (tmp_path / "work").write_bytes(data)
+    with pytest.raises(Unreadable, match=said):
+        read_cells(tmp_path / "work")
+
+
+@pytest.mark.parametrize(
+    ("broken", "said"),
+    [
+        ("def broken(:\n    pass", "SyntaxError"),
+        ("def broken():\n    return (1,", "SyntaxError: '(' was never closed"),
+        ("return 1", "SyntaxError: 'return' outside function"),
+        ("raise SystemExit(0)", "SystemExit: 0"),
+        ("while True:\n    pass", "Does a loop or a wait in your code never end?"),
+    ],
+)
+def test_a_broken_statement_does_not_affect_the_others(broken: str, said: str):
+    rest = "@staticmethod\ndef last():\n    return '''\ntext'''\ntry:\n    x = 1\nfinally:\n    y = 2\n"
+    names = {}
+    [error] = load(statements({0: f"first = 1\n{broken}\n{rest}"}), names, 0.3).values()
+    assert re.match(r"Line [23]: ", error)
+    assert said in error
+    assert (names["first"], names["last"](), names["y"]) == (1, "\ntext", 2)
+
+
+def test_of_a_notebook_only_the_needed_cells_run_up_to_the_check():
+    cells = [
+        "import math\nraise SystemExit",
+        "TABLE = {}\nTABLE['step'] = 1",
+        "not python at all",
+        "def Counter(): return TABLE['step'] * math.inf",
+        "q.check('counter', Counter)\nCounter = q.use('counter', Counter)",
+        "TABLE = None",
+    ]
+    program, names = statements(dict(enumerate(cells, 1))), {}
+    assert load(select(program, exercises(find_lesson("01"))["counter"]), names, 60) == {}
+    assert names["Counter"]() == float("inf")
+
+
+def test_a_lesson_without_exercises_says_so():
+    done = run("starter", "museum")
+    assert (done.exit_code, done.stdout) == (1, "")
+    assert "no exercise that can be done in a file" in done.stderr
+
+
+@pytest.mark.parametrize("target", ["work.py", "other.ipynb", "missing/results.json"])
+def test_a_report_cannot_replace_source_code(target: str, tmp_path: Path):
+    (tmp_path / "work.py").write_text("x = 1")
+    assert run("grade", "01", tmp_path / "work.py", "--html", tmp_path / target).exit_code == 2
+    assert (tmp_path / "work.py").read_text() == "x = 1"
+
+
+@pytest.mark.parametrize(("number", "id"), [("10", "board"), ("13", "shutdown"), ("14", "budget")])
+def test_a_private_seed_draws_other_schedules(number: str, id: str, monkeypatch):
+    def drawn(seed: int) -> str:
+        monkeypatch.setattr(seeds, "private", seed)
+        return repr(exercises(find_lesson(number))[id].schedules)
+
+    assert drawn(7) == drawn(7) != drawn(0)
+
+
+# -- Grading ----------------------------------------------------------------------------------------------------------
+
+
+def test_a_wrong_solution_gets_its_hint_in_every_report(graded, tmp_path: Path):
+    lesson = find_lesson("01")
+    mistake = exercises(lesson)["counter"].mistakes[0]
+    results, page = tmp_path / "results.json", tmp_path / "page.html"
+    source = next(case.source for case in cases(lesson) if case.mistake == mistake.id)
+    [one] = graded("01", source, "--gradescope", results, "--html", page)
+    assert (one["mistake"], one["message"]) == (mistake.id, mistake.message)
+    assert mistake.hint in one["feedback"]
+    [test] = json.loads(results.read_text("utf-8"))["tests"]
+    assert (test["score"], test["status"], test["output"]) == (0, "failed", one["feedback"])
+    assert "replayWidget(" in page.read_text("utf-8")
+    assert Progress().entry(lesson.name, "counter").mistake == mistake.id
+
+
+def test_a_solved_notebook_passes_and_counts_as_progress(tmp_path: Path):
+    lesson = find_lesson("01")
+    (tmp_path / "work.ipynb").write_text(notebook("input()", *solved_cells(lesson)))
+    done = run("grade", "01", tmp_path / "work.ipynb")
+    assert (done.exit_code, done.stdout.splitlines()[-1]) == (0, "1 of 1 passed.")
+    assert Progress().entry(lesson.name, "counter").outcome == "passed"
+
+
+@pytest.mark.slow
+def test_a_broken_exercise_does_not_affect_the_others(graded):
+    source = solved_file(find_lesson("13")).replace("def rest_for_one(", "def rest_for_one((")
+    source = source.replace("def graceful(parent, children):", "def graceful(parent, children):\n    input()")
+    first, second, third = graded("13", f"import sys\nsys.exit()\n{source}")
+    assert (first["outcome"], third["outcome"]) == ("passed", "wrong")
+    assert "Line 2: SystemExit" in first["feedback"]
+    assert "EOFError" in second["feedback"]
+    assert "rest_for_one could not be loaded" in third["message"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("code", "said", "seconds"),
+    [
+        ("import os; os._exit(0)", "exited with code 0", 180),
+        ("while True: print('x' * 9999)", "printed more than 8 MiB", 180),
+        ("import time; big = b'x' * 400_000_000; time.sleep(60)", "more than 300 MiB of memory", 180),
+        ("while True:\n    try:\n        while True: pass\n    except Exception: pass", "within 2 s", 2),
+    ],
+)
+def test_a_submission_is_stopped_at_each_limit(code: str, said: str, seconds: int, graded, monkeypatch):
+    monkeypatch.setattr(grader, "MEMORY_LIMIT", 300)
+    [one] = graded("01", code, "--timeout", seconds)
+    assert one["outcome"] == "crashed"
+    assert said in one["message"]
+    assert len(one["feedback"]) < 30_000
+
+
+@pytest.mark.slow
+def test_processes_that_a_submission_starts_are_ended(graded):
+    [one] = graded("01", "import subprocess\nprint('pid', subprocess.Popen(['sleep', '600']).pid)")
+    assert one["message"] == "work.py does not define Counter."
+    pid = int(re.search(r"pid (\d+)", one["feedback"])[1])
+    for process in psutil.wait_procs([p for p in psutil.process_iter() if p.pid == pid], timeout=2)[1]:
+        assert process.status() == psutil.STATUS_ZOMBIE
