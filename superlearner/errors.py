@@ -750,6 +750,8 @@ class NoConnection(SuperlearnerError):
 
     def what(self) -> str:
         why = f": {in_words(self.reason)}" if self.reason else ""
+        if self.definite and str(self.target).startswith("the cluster"):  # there never was a connection
+            return f"Cannot reach {self.target}{why}."
         return f"The connection to {str(self.target)!r} was lost before it replied{why}."
 
 

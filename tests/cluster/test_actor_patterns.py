@@ -10,6 +10,7 @@ import functools
 import os
 import time
 
+import dask
 import pytest
 
 import superlearner as sl
@@ -62,6 +63,14 @@ class Signal(Counter):
 
     def block(self, seconds):
         time.sleep(seconds)
+
+
+def test_a_returned_dask_collection_is_a_value_although_it_is_awaitable(cluster):
+    class Planner:
+        def plan(self):
+            return dask.delayed(abs)(-1)
+
+    assert cluster.actor(Planner).plan().result().compute(scheduler="sync") == 1
 
 
 # -- Concurrency

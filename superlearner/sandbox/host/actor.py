@@ -662,7 +662,9 @@ def _call(state: Any, name: str, args: Any, kwargs: Any) -> Any:
         error = NotSerializable("the result", f"{name}() is a generator, and actors do not stream results")
         error.advice = "Return a list, or one batch per call."
         raise error
-    return _awaited(value) if inspect.isawaitable(value) else ("value", dumps_large(value, "the result"))
+    if inspect.isawaitable(value) and not hasattr(type(value), "__dask_graph__"):  # collections are values
+        return _awaited(value)
+    return "value", dumps_large(value, "the result")
 
 
 async def _awaited(value: Awaitable[Any]) -> MethodResult:
