@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from superlearner.errors import SuperlearnerError, did_you_mean
+from superlearner.errors import SuperlearnerError, did_you_mean, with_fields
 
 
 class InvalidOperation(SuperlearnerError, TypeError):
@@ -21,24 +21,20 @@ class BadRequest(SuperlearnerError):
     advice = "GET openapi.json describes the parameters of each operation."
 
 
+@with_fields
 class InvalidParameters(SuperlearnerError, ValueError):
-    """The parameters of an operation are invalid; nothing was done.
-
-    Parameters
-    ----------
-    operation
-        Its name.
-    problems
-        The location and description of each problem.
-    """
+    """The parameters of an operation are invalid; nothing was done."""
 
     code = "invalid_parameters"
 
-    def __init__(self, operation: str = "it", problems: tuple[tuple[str, str], ...] = ()) -> None:
-        super().__init__(operation, problems)
-        self.operation = operation
-        self.problems = problems
-        self.advice = f"`superlearner op {operation} --help` describes its parameters."
+    #: Its name.
+    operation: str = "it"
+    #: The location and description of each problem.
+    problems: tuple[tuple[str, str], ...] = ()
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        self.advice = f"`superlearner op {self.operation} --help` describes its parameters."
 
     def what(self) -> str:
         """Say what happened."""
@@ -46,26 +42,17 @@ class InvalidParameters(SuperlearnerError, ValueError):
         return f"The parameters of {self.operation} are not valid; nothing was done: {failure}."
 
 
+@with_fields
 class NotConfirmed(SuperlearnerError):
-    """A dangerous operation was not confirmed; nothing was done.
-
-    Parameters
-    ----------
-    operation
-        Its name.
-    """
+    """A dangerous operation was not confirmed; nothing was done."""
 
     code = "not_confirmed"
+    template = "{operation} cannot be undone and was not confirmed; nothing was done."
     advice = "Add confirm=true to the request, confirm=True in Python, or --confirm to the command."
     plain_advice = "Add confirm=true to the request, or --confirm to the command."
 
-    def __init__(self, operation: str = "it") -> None:
-        super().__init__(operation)
-        self.operation = operation
-
-    def what(self) -> str:
-        """Say what happened."""
-        return f"{self.operation} cannot be undone and was not confirmed; nothing was done."
+    #: Its name.
+    operation: str = "it"
 
 
 class Unauthenticated(SuperlearnerError):
@@ -104,6 +91,7 @@ class NoOperation(SuperlearnerError):
     """
 
     code = "no_operation"
+    template = "There is no operation {wanted!r}; nothing was done."
 
     def __init__(self, wanted: str = "it", known: tuple[str, ...] = ()) -> None:
         super().__init__(wanted, known)
@@ -111,43 +99,29 @@ class NoOperation(SuperlearnerError):
         near = did_you_mean(wanted, known)
         self.advice = f"{near} " * bool(near) + "`superlearner op --list` lists all operations."
 
-    def what(self) -> str:
-        """Say what happened."""
-        return f"There is no operation {self.wanted!r}; nothing was done."
-
 
 class NoRoute(NoOperation):
     """There is no such route."""
 
     code = "no_route"
+    template = "There is nothing at this path; nothing was done."
 
     def __init__(self) -> None:
         super().__init__()
         self.advice = "GET openapi.json lists all routes."
 
-    def what(self) -> str:
-        """Say what happened."""
-        return "There is nothing at this path; nothing was done."
 
-
+@with_fields
 class MethodNotAllowed(SuperlearnerError):
-    """The route does not support this method; nothing was done.
-
-    Parameters
-    ----------
-    method
-        The method of the request.
-    allowed
-        The supported methods.
-    """
+    """The route does not support this method; nothing was done."""
 
     code = "method_not_allowed"
     advice = "Use one of the allowed methods."
 
-    def __init__(self, method: str = "GET", allowed: tuple[str, ...] = ()) -> None:
-        super().__init__(method, allowed)
-        self.method = method
-        self.allowed = allowed
+    #: The method of the request.
+    method: str = "GET"
+    #: The supported methods.
+    allowed: tuple[str, ...] = ()
 
     def what(self) -> str:
         """Say what happened."""
@@ -168,25 +142,16 @@ class UnknownContent(SuperlearnerError):
     advice = "Send JSON with the header `Content-Type: application/json`."
 
 
+@with_fields
 class TooManyRequests(SuperlearnerError):
-    """The caller has exceeded the rate limit; nothing was done.
-
-    Parameters
-    ----------
-    wait
-        Seconds until the next request is accepted.
-    """
+    """The caller has exceeded the rate limit; nothing was done."""
 
     code = "too_many_requests"
+    template = "Too many requests; nothing was done."
     advice = "Wait for the time in the Retry-After header, or follow events/stream instead of polling."
 
-    def __init__(self, wait: float = 1.0) -> None:
-        super().__init__(wait)
-        self.wait = wait
-
-    def what(self) -> str:
-        """Say what happened."""
-        return "Too many requests; nothing was done."
+    #: Seconds until the next request is accepted.
+    wait: float = 1.0
 
 
 class OperationTimeout(SuperlearnerError, TimeoutError):
@@ -203,6 +168,7 @@ class OperationTimeout(SuperlearnerError, TimeoutError):
     """
 
     code = "operation_timeout"
+    template = "{operation} did not finish within {timeout:g} s."
 
     def __init__(self, operation: str = "it", timeout: float = 0.0, *, reads: bool = False) -> None:
         super().__init__(operation, timeout)
@@ -210,10 +176,6 @@ class OperationTimeout(SuperlearnerError, TimeoutError):
         self.timeout = timeout
         self.definite = reads
         self.advice = "Retry the request." if reads else "It may still take effect: check before you retry."
-
-    def what(self) -> str:
-        """Say what happened."""
-        return f"{self.operation} did not finish within {self.timeout:g} s."
 
 
 class RemoteFailure(SuperlearnerError):
@@ -246,23 +208,14 @@ class RemoteFailure(SuperlearnerError):
         )
 
 
+@with_fields
 class Unexpected(SuperlearnerError):
-    """An unexpected error; the server's log contains it under the same id.
-
-    Parameters
-    ----------
-    id
-        The id in the log.
-    """
+    """An unexpected error; the server's log contains it under the same id."""
 
     code = "internal_error"
+    template = "An unexpected error occurred (id {id})."
     definite = False
     advice = "The request may have taken effect. The details are logged under this id, by the server or this process."
 
-    def __init__(self, id: Any = None) -> None:
-        super().__init__(id)
-        self.id = id
-
-    def what(self) -> str:
-        """Say what happened."""
-        return f"An unexpected error occurred (id {self.id})."
+    #: The id in the log.
+    id: Any = None

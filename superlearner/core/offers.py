@@ -7,7 +7,7 @@ with that client.
 from __future__ import annotations
 
 from superlearner._util.immutable import immutable
-from superlearner.errors import SuperlearnerError, did_you_mean
+from superlearner.errors import SuperlearnerError, did_you_mean, with_fields
 
 
 @immutable
@@ -35,6 +35,7 @@ class NotOffered(SuperlearnerError):
     """
 
     code = "not_offered"
+    template = "The process that registered {name!r} has exited, withdrawn it or registered it again; nothing was done."
 
     def __init__(self, name: str = "it", known: tuple[str, ...] = ()) -> None:
         super().__init__(name, known)
@@ -44,33 +45,23 @@ class NotOffered(SuperlearnerError):
             f"{near} " * bool(near) + "List the operations again; if this one is yours, register it again."
         )
 
-    def what(self) -> str:
-        """Say what happened."""
-        return (
-            f"The process that registered {self.name!r} has exited, withdrawn it or registered it again; "
-            "nothing was done."
-        )
 
-
+@with_fields
 class OfferTaken(SuperlearnerError):
-    """Another process has registered an offer with that name or place; nothing was registered.
-
-    Parameters
-    ----------
-    name
-        The name of the refused offer.
-    other
-        The name of the existing offer.
-    place
-        The place that both use; None if they share the name.
-    """
+    """Another process has registered an offer with that name or place; nothing was registered."""
 
     code = "offer_taken"
 
-    def __init__(self, name: str = "it", other: str = "it", place: str | None = None) -> None:
-        super().__init__(name, other, place)
-        self.name, self.other, self.place = name, other, place
-        self.advice = "Choose another path." if place else "Choose another name, or pass replace=True."
+    #: The name of the refused offer.
+    name: str = "it"
+    #: The name of the existing offer.
+    other: str = "it"
+    #: The place that both use; None if they share the name.
+    place: str | None = None
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        self.advice = "Choose another path." if self.place else "Choose another name, or pass replace=True."
 
     def what(self) -> str:
         """Say what happened."""

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from superlearner._util.paths import writing
-from superlearner.errors import SuperlearnerError
+from superlearner.errors import SuperlearnerError, with_fields
 
 #: The lock, in the state directory, of whoever starts the shared local cluster or removes the files of one.
 STARTING = "starting.lock"
@@ -18,23 +18,16 @@ STARTING = "starting.lock"
 _TRY_AGAIN = 0.05
 
 
+@with_fields
 class LockHeld(SuperlearnerError):
-    """Another process holds the lock.
-
-    Parameters
-    ----------
-    path
-        The locked file.
-    holder
-        The holder's pid, if known.
-    """
+    """Another process holds the lock."""
 
     code = "lock_held"
 
-    def __init__(self, path: str, holder: int | None = None) -> None:
-        super().__init__(path, holder)
-        self.path = path
-        self.holder = holder
+    #: The locked file.
+    path: str
+    #: The holder's pid, if known.
+    holder: int | None = None
 
     def what(self) -> str:
         """Say what happened."""
