@@ -2,18 +2,18 @@
 
 ::
 
-    event ──► its handler (the table below) ──► facts about sandboxes ──► a change of the table in ``life``
+    event ──► its handler (the table below) ──► facts about sandboxes ──► a change of the table in ``transitions``
                                                                                      │
-    instructions ◄── ``outbox`` ◄── the steps in ``sandboxes`` and ``moves`` ◄───────┘
+    instructions ◄── ``outbox`` ◄── the steps in ``sandboxes`` and ``migrations`` ◄──┘
 
-==================  ================================================================================
+==================  ==============================================================================================
 to learn            read
-==================  ================================================================================
+==================  ==============================================================================================
 what can happen     ``events`` (in), ``instructions`` (out), ``facts`` (between them)
-what is decided     ``life``: the table; ``alone`` and ``group``: restarts; ``leases``; ``drains``
-what is done        ``sandboxes``: start, stop, destroy; ``moves``; ``copies`` of checkpoints
+what is decided     ``transitions``: the table; ``standalone`` and ``group``: restarts; ``leases``; ``drains``
+what is done        ``sandboxes``: start, stop, destroy; ``migrations``; ``replicas`` of checkpoints
 what is known       ``registry``: the sandboxes; ``nodes``; ``records``
-==================  ================================================================================
+==================  ==============================================================================================
 
 Rules that always hold, and that ``validate`` checks:
 
