@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import dataclass
 
 from superlearner.core.control.events import (
     ControlEvent,
@@ -25,26 +26,19 @@ from superlearner.core.supervision.events import Begin
 from superlearner.errors import GroupExists, GroupFailed, NoGroup, SuperlearnerError
 
 
+@dataclass(eq=False, repr=False)
 class Groups:
     """All groups by id."""
 
-    def __init__(
-        self,
-        registry: Registry,
-        nodes: Nodes,
-        sandboxes: Sandboxes,
-        moves: Moves,
-        life: Life,
-        outbox: Outbox,
-        alone: Alone,
-    ) -> None:
-        self._registry = registry
-        self._nodes = nodes
-        self._sandboxes = sandboxes
-        self._moves = moves
-        self._life = life
-        self._outbox = outbox
-        self._alone = alone
+    _registry: Registry
+    _nodes: Nodes
+    _sandboxes: Sandboxes
+    _moves: Moves
+    _life: Life
+    _outbox: Outbox
+    _alone: Alone
+
+    def __post_init__(self) -> None:
         self.by_id: dict[str, Group] = {}
         #: Groups that may have changed, come or gone since `ControlState.take_changes`.
         self.changed: set[str] = set()

@@ -6,7 +6,7 @@ is lost while the new instance starts, the new one is adopted: it starts from th
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any
 
 from superlearner.core.control.events import ControlEvent, InstanceStopped
@@ -23,17 +23,15 @@ from superlearner.core.scheduling.placement import Placement
 from superlearner.errors import MoveFailed, NoPlacement, SuperlearnerError, in_words
 
 
+@dataclass(eq=False, repr=False)
 class Moves:
     """The steps of a move, and its roll-back."""
 
-    def __init__(
-        self, registry: Registry, nodes: Nodes, copies: Copies, sandboxes: Sandboxes, outbox: Outbox
-    ) -> None:
-        self._registry = registry
-        self._nodes = nodes
-        self._copies = copies
-        self._sandboxes = sandboxes
-        self._outbox = outbox
+    _registry: Registry
+    _nodes: Nodes
+    _copies: Copies
+    _sandboxes: Sandboxes
+    _outbox: Outbox
 
     def begin(self, work: Work, fact: MoveWanted, event: ControlEvent) -> None:
         """Choose a target and quiesce the owner, or refuse while nothing has changed."""

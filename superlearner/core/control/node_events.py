@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from superlearner.core.control.events import (
     ControlEvent,
@@ -26,18 +26,16 @@ from superlearner.core.control.transitions import Life
 from superlearner.core.scheduling.node_loads import NodeLoad
 
 
+@dataclass(eq=False, repr=False)
 class NodeEvents:
     """One method for each kind of event."""
 
-    def __init__(
-        self, registry: Registry, nodes: Nodes, copies: Copies, leases: Leases, life: Life, outbox: Outbox
-    ) -> None:
-        self._registry = registry
-        self._nodes = nodes
-        self._copies = copies
-        self._leases = leases
-        self._life = life
-        self._outbox = outbox
+    _registry: Registry
+    _nodes: Nodes
+    _copies: Copies
+    _leases: Leases
+    _life: Life
+    _outbox: Outbox
 
     def joined(self, event: NodeJoined) -> None:
         """Add a node. A known name with another process or incarnation: the former one is lost."""

@@ -15,7 +15,7 @@ Messages overtake each other: a report of an instance may arrive before that of 
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from enum import Enum, auto
 
 from superlearner.core.control.events import (
@@ -76,26 +76,17 @@ def role_of(work: Work | None, epoch: int) -> Role:
     return Role.STOPPING if epoch in work.stopping else Role.STRANGER
 
 
+@dataclass(eq=False, repr=False)
 class Reports:
     """One method for each kind of report."""
 
-    def __init__(
-        self,
-        registry: Registry,
-        nodes: Nodes,
-        copies: Copies,
-        sandboxes: Sandboxes,
-        moves: Moves,
-        life: Life,
-        outbox: Outbox,
-    ) -> None:
-        self._registry = registry
-        self._nodes = nodes
-        self._copies = copies
-        self._sandboxes = sandboxes
-        self._moves = moves
-        self._life = life
-        self._outbox = outbox
+    _registry: Registry
+    _nodes: Nodes
+    _copies: Copies
+    _sandboxes: Sandboxes
+    _moves: Moves
+    _life: Life
+    _outbox: Outbox
 
     # -- Instances --
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from superlearner.core.control.events import (
     CreateRequested,
@@ -25,26 +25,17 @@ from superlearner.core.control.transitions import Life
 from superlearner.errors import InvalidSpec, NoPlacement, NoSandbox, SandboxExists, SuperlearnerError
 
 
+@dataclass(eq=False, repr=False)
 class Requests:
     """One method for each kind of request."""
 
-    def __init__(
-        self,
-        registry: Registry,
-        nodes: Nodes,
-        sandboxes: Sandboxes,
-        life: Life,
-        groups: Groups,
-        alone: Alone,
-        outbox: Outbox,
-    ) -> None:
-        self._registry = registry
-        self._nodes = nodes
-        self._sandboxes = sandboxes
-        self._life = life
-        self._groups = groups
-        self._alone = alone
-        self._outbox = outbox
+    _registry: Registry
+    _nodes: Nodes
+    _sandboxes: Sandboxes
+    _life: Life
+    _groups: Groups
+    _alone: Alone
+    _outbox: Outbox
 
     def create(self, event: CreateRequested) -> None:
         """Create a sandbox on a node that can take it now, or refuse."""

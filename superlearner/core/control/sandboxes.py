@@ -6,7 +6,7 @@ decides it, is in ``life``. Orders to start an instance come from `Sandboxes.ord
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any, Literal
 
 from superlearner.core.control.events import ControlEvent, RunRemembered
@@ -35,14 +35,14 @@ from superlearner.errors import NoPlacement, SuperlearnerError, is_state_lost, s
 SERIALS = 1_000_000
 
 
+@dataclass(eq=False, repr=False)
 class Sandboxes:
     """The steps of which the life of a sandbox is made."""
 
-    def __init__(self, registry: Registry, nodes: Nodes, copies: Copies, outbox: Outbox) -> None:
-        self._registry = registry
-        self._nodes = nodes
-        self._copies = copies
-        self._outbox = outbox
+    _registry: Registry
+    _nodes: Nodes
+    _copies: Copies
+    _outbox: Outbox
 
     # -- Start --
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import Any
 
 from superlearner.core.control.events import ControlEvent
@@ -14,14 +15,14 @@ from superlearner.core.scheduling.placement import Placement
 from superlearner.core.supervision.restart import ASKED, should_restart
 
 
+@dataclass(eq=False, repr=False)
 class Alone:
     """The `Restarter` of all sandboxes without a group."""
 
-    def __init__(self, policy: ControlPolicy, sandboxes: Sandboxes, moves: Moves, outbox: Outbox) -> None:
-        self._policy = policy
-        self._sandboxes = sandboxes
-        self._moves = moves
-        self._outbox = outbox
+    _policy: ControlPolicy
+    _sandboxes: Sandboxes
+    _moves: Moves
+    _outbox: Outbox
 
     def created(self, work: Work, event: ControlEvent, placement: Placement) -> None:
         """Start it at once."""

@@ -16,6 +16,7 @@ the sandbox, or leaves it down, by the steps in ``sandboxes``.
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import dataclass
 from typing import Any, TypeAlias
 
 from superlearner.core.control.events import ControlEvent
@@ -48,24 +49,16 @@ from superlearner.core.supervision.restart import should_restart
 from superlearner.errors import CheckpointFailed, InvalidTransition, MoveFailed, NoSandbox, StartFailed
 
 
+@dataclass(eq=False, repr=False)
 class Life:
     """Applies facts to sandboxes; each method is a change of the table."""
 
-    def __init__(
-        self,
-        registry: Registry,
-        nodes: Nodes,
-        copies: Copies,
-        sandboxes: Sandboxes,
-        moves: Moves,
-        outbox: Outbox,
-    ) -> None:
-        self._registry = registry
-        self._nodes = nodes
-        self._copies = copies
-        self._sandboxes = sandboxes
-        self._moves = moves
-        self._outbox = outbox
+    _registry: Registry
+    _nodes: Nodes
+    _copies: Copies
+    _sandboxes: Sandboxes
+    _moves: Moves
+    _outbox: Outbox
 
     def apply(self, work: Work, fact: Fact, event: ControlEvent) -> None:
         """Change a sandbox as the table says; `event` gives the cause and the time.
