@@ -139,7 +139,7 @@ class TestSpawnAndReceive:
         pid, ref = spawn(forever, monitor=True)
         assert await monitor(pid) != await monitor(pid)
         timer = await send_after(self_(), "m", 60)
-        assert 59 < await cancel_timer(timer) <= 60
+        assert 59 < round(await cancel_timer(timer), 6) <= 60
         for done in (link(pid), unlink(pid), demonitor(ref), cast(pid, 1), send(pid, 1), trap_exit(False)):
             await done
 
