@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import closing, contextmanager
 from functools import cached_property
 from itertools import combinations
 from time import monotonic as wall_clock
@@ -12,6 +13,8 @@ from typing import Any
 from superlearner.cluster.client.observer import current_observer
 from superlearner.core.checking.network_steps import NetworkStep, to_token
 from superlearner.testing.exploration.report import Counterexample, Coverage, Exploration, Outcome
+from superlearner.testing.network.episodes import NEEDED, Episodes
+from superlearner.testing.network.timeline import Timeline
 from superlearner.testing.network.isolation import ProcessGlobals
 from superlearner.testing.network.run import NetworkRun, replay_note
 from superlearner.testing.network.scheduler import Habits, Scheduler
@@ -94,7 +97,8 @@ class NetworkSearch:
             self._runs < self._most_runs and wall_clock() - self._began < self._most_seconds
         ):
             world = World(self._network, self._seed * 1_000_003 + self._runs, self._globals)
-            _within(world, Scheduler(world, habits, calm=self._runs == 0 and self._most_runs > 1).play)
+            with _playing(world):
+                self._scheduler(world, habits).play()
             self._count(world)
             if world.violation is not None:
                 return self._shrink(world)
@@ -107,6 +111,11 @@ class NetworkSearch:
                 "nothing_explored", "No member sent a message or set a timer. Is workload= missing?"
             )
         return self.report()
+
+    def _scheduler(self, world: World, habits: Habits) -> Scheduler:
+        faults = self._network.allowed if self._runs or self._most_runs == 1 else frozenset()
+        # Episodes find deep bugs several times as often; a timeline has realistic timing.
+        return (Episodes if faults >= NEEDED and self._runs % 5 else Timeline)(world, habits, faults)
 
     def replay(self, script: Script, *, shrink: bool = False) -> Exploration:
         """Play one run; the steps that no longer apply are skipped."""
@@ -148,7 +157,9 @@ class NetworkSearch:
     ) -> World:
         world = World(self._network, seed, self._globals)
         world.on_step = on_step and (lambda: on_step(world))
-        _within(world, lambda: (world.begin(), world.replay(script)))
+        with _playing(world):
+            world.begin()
+            world.replay(script)
         self._spent += len(world.steps) + 4 * len(world.members)
         return world
 
@@ -239,9 +250,7 @@ def _signature(world: World) -> object:
     return world.violation and world.failure and (world.violation.property, world.failure.signature)
 
 
-def _within(world: World, play: Callable[[], object]) -> None:
-    with world.active():
-        try:
-            play()
-        finally:
-            world.close()
+@contextmanager
+def _playing(world: World) -> Iterator[None]:
+    with world.active(), closing(world):
+        yield

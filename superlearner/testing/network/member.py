@@ -13,11 +13,11 @@ from functools import partial
 from heapq import heappop, heappush
 from math import inf
 from types import FrameType
-from typing import TYPE_CHECKING, Any, Literal, NoReturn
+from typing import TYPE_CHECKING, Any, Literal, NoReturn, TypeVarTuple
 
 from superlearner.core.history import EventLog
 from superlearner.errors import NoProcess, SuperlearnerError, Unsupported
-from superlearner.otp import child
+from superlearner.core.childspec import ChildSpec
 from superlearner.otp._gateway import OnDown, SandboxAddress
 from superlearner.otp._kernel import Kernel
 from superlearner.otp._pid import Pid
@@ -34,6 +34,7 @@ from superlearner.testing.virtual_time import Clock, SimulatedProcess, VirtualTi
 if TYPE_CHECKING:
     from superlearner.testing.network.world import World
 
+Ts = TypeVarTuple("Ts")
 #: The Unix time at which a member's clock shows 0.
 _BEGAN = 1_700_000_000.0
 #: Seconds by which timers are late; as in reality, they are never early.
@@ -58,10 +59,9 @@ class Disk(Shared):
         """Replace the stored value."""
         stored, instance = Frozen(value, "the value for the disk"), self._member.instance
         if instance is not None and current.environment is instance.environment:
-            if self._member.world.power_fails_during_write(self._member, value):
-                instance.process.alive = False
-                current.environment = instance.silent
-                raise Halt
+            changes = stored.data != self._stored.data
+            if self._member.world.power_fails_during_write(self._member, value, changes=changes):
+                instance.power_off()
             self._stored = stored
 
     def load(self) -> Any:
@@ -122,11 +122,11 @@ class _Loop(HostedLoop):
     def time(self) -> float:
         return self.member.world.time + self.member.offset
 
-    def call_soon(self, callback: Any, *args: Any, context: Context | None = None) -> Any:
+    def call_soon(self, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None) -> Any:
         self._calls.append(call := _Call(callback, args, copy_context() if context is None else context))
         return call
 
-    def call_at(self, when: float, callback: Any, *args: Any, context: Context | None = None) -> Any:
+    def call_at(self, when: float, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None) -> Any:
         call = _Call(callback, args, copy_context() if context is None else context, when)
         heappush(self._timers, (when + _TIMER_DELAY, next(self._numbers), call))
         return call
@@ -159,15 +159,14 @@ class Instance(_Loop):
         self.kernel = self.create_kernel(self)
         self.kernel.aliases = world.addresses
         behaviour, *arguments = world.network.start(member.name, member.disk)
-        self.server = ServerProcess(
-            self.kernel, child(behaviour, *arguments), parent=self.kernel.outside, path=None
-        )
+        spec = ChildSpec(id=member.name, start=behaviour, args=tuple(arguments))
+        self.server = ServerProcess(self.kernel, spec, parent=self.kernel.outside, path=None)
         self.kernel.add(self.server, member.name)
         self.kernel.on_event = self._on_event
-        self.kernel.warned_classes.add(
-            self.server.behaviour
-        )  # nothing restores a state here, so `self` may hold data
-        self._spins = 0
+        # Nothing restores a state here, so `self` may hold data without a warning.
+        self.kernel.warned_classes.add(self.server.behaviour)
+        #: How many timers in a row have set an immediate one, and whether the one that is firing has.
+        self._spins, self._spun = 0, False
         self._observer: tuple[_Loop, Process] | None = None
         #: The monitors that other members hold on processes here.
         self._watchers: dict[OnDown, None] = {}
@@ -177,6 +176,7 @@ class Instance(_Loop):
     def start(self) -> None:
         """Run ``init``."""
         self.run(self.server.context.run, self.server._init)  # noqa: SLF001
+        self.server.attribute_check = None
 
     def run(self, action: Callable[..., object], *args: Any) -> None:
         """Call a function as this member, and then all callbacks that become ready."""
@@ -221,7 +221,11 @@ class Instance(_Loop):
     def halt(self, name: str, what: str) -> NoReturn:
         """Fail the run at the line of the user's code that is running."""
         self.world.fail_here(name, f"{self.member.name} {what}")
-        self.process.alive = False
+        self.power_off()
+
+    def power_off(self) -> NoReturn:
+        """Leave the user's code; nothing that it does while it unwinds has an effect."""
+        self.process.alive, self.server.dead = False, True
         current.environment = self.silent
         raise Halt
 
@@ -238,23 +242,19 @@ class Instance(_Loop):
         self.member.offset = max(self.member.offset, due - self.world.time)
         self.world.timer_fired(self, call.callback, call.args)
         self._calls.append(call)
-        spins = self._spins
+        self._spun = False
         self.run(int)
-        if self._spins == spins:
-            self._spins = 0
+        self._spins = (self._spins + 1) * self._spun
 
-    def call_at(self, when: float, callback: Any, *args: Any, context: Context | None = None) -> Any:
+    def call_at(self, when: float, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None) -> Any:
         """Set a timer."""
-        if when - self.time() < _IMMEDIATE and self.world.steps and self.world.steps[-1].kind == "timer":
-            self._spins += self._spun_in != len(self.world.steps)
-            self._spun_in = len(self.world.steps)
+        if when - self.time() < _IMMEDIATE:
+            self._spun = True
             if self._spins > _MAX_SPINS and self.process.alive:
                 self.halt("flood", "keeps setting a timer of zero seconds, so that time stands still")
         return super().call_at(when, callback, *args, context=context)
 
-    _spun_in = 0
-
-    def create_task(self, coro: Any, **options: Any) -> Any:  # type: ignore[override]
+    def create_task(self, coro: Any, **options: Any) -> Any:
         """Create a task, whose exception is reported even if nothing awaits it."""
         task = super().create_task(coro, **options)
         task.add_done_callback(self._task_done)
@@ -356,7 +356,7 @@ class Instance(_Loop):
             if other is not None:
                 other._watchers.pop(notify, None)  # noqa: SLF001
             _Loop.call_at(
-                self, self.time() + self.world.network.latency, lambda: cancelled or on_down(pid, reason)
+                self, self.time() + self.world.network.latency, lambda: None if cancelled else on_down(pid, reason)
             )
 
         other = self.world.instance_of(to.sandbox)

@@ -41,7 +41,7 @@ class NetworkRun:
 
     def _restart(self, steps: Sequence[NetworkStep], trace: ProtocolTrace | None) -> None:
         """Execute steps from the start. A coroutine cannot be copied, so this is the only way back."""
-        world = World(self.network, self.seed, recorder=trace and Recorder(trace))
+        world = World(self.network, self.seed, recorder=None if trace is None else Recorder(trace))
         close = weakref.finalize(self, _close, world)
         with world.active():
             world.begin()
@@ -194,13 +194,11 @@ class NetworkRun:
 
     def back(self, steps: int = 1) -> None:
         """Undo the last steps. The next action starts a branch."""
-        done, recorder = self._world.steps, self._world.recorder
+        done = self._world.steps
         if type(steps) is not int or not 0 <= steps <= len(done):
             raise InvalidSpec(f"Cannot go back {steps!r} steps: the run has {len(done)}. Nothing was done.")
-        kept = done[: len(done) - steps]
-        self._restart(
-            _keeping_last(kept) if steps else kept, recorder and truncated(recorder.trace, len(kept))
-        )
+        if steps:
+            self._adopt(self, _keeping_last(done[:-steps]))
 
     def branch(self) -> NetworkRun:
         """Return an independent copy of this run."""
@@ -216,8 +214,12 @@ class NetworkRun:
             other.skipped,
             other._note,
         )
+        self._adopt(other, other.steps)
+
+    def _adopt(self, other: NetworkRun, steps: Sequence[NetworkStep]) -> None:
+        """Execute the first steps of a run, and keep what it has recorded of them."""
         recorder = other._world.recorder
-        self._restart(other.steps, recorder and truncated(recorder.trace, len(other.steps)))
+        self._restart(steps, None if recorder is None else truncated(recorder.trace, len(steps)))
 
     def retry(self, network: Network | None = None) -> NetworkRun:
         """Return a run of the same steps on another network; by default, on the newest definitions of the classes."""
@@ -226,7 +228,7 @@ class NetworkRun:
         return other
 
     def _act(self, kind: StepKind, member: str = "", detail: Any = None, at: float = 0.0) -> None:
-        world = self._world
+        world, before = self._world, len(self._world.steps)
         if world.violation is not None:
             raise InvalidSpec(
                 f"The run has failed ({world.violation.message}); nothing was done. Go back first."
@@ -235,9 +237,7 @@ class NetworkRun:
             with world.active():
                 world.choose(kind, member, detail, at)
         except BaseException:
-            # A step may be half done.
-            kept = world.steps[:-1]
-            self._restart(_keeping_last(kept), world.recorder and truncated(world.recorder.trace, len(kept)))
+            self._adopt(self, world.steps[:before])  # a step may be half done
             raise
 
     def _known(self, name: str) -> str:

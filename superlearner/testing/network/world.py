@@ -119,6 +119,7 @@ class World:
         self._positions: dict[str, int] = {}
         self._writes_before = self._failing_write = 0
         self._returned = False
+        self._printed_in: StepId | None = None
         self._background_error = ""
         self._turns: list[float] | None = None
         self._let_through: Callable[[], None] = _nothing
@@ -375,8 +376,6 @@ class World:
                 break
         self._ran(instance)
 
-    _printed_in: StepId | None = None
-
     @property
     def had_effect(self) -> bool:
         """Whether the last step sent a message, wrote to a disk or finished an operation."""
@@ -508,16 +507,12 @@ class World:
         if self.groups and not self.connected(message.source, message.target):
             self._lose(message)
 
-    def power_fails_during_write(self, member: Member, value: Any) -> bool:
+    def power_fails_during_write(self, member: Member, value: Any, *, changes: bool) -> bool:
         """Count a write, and return whether the power fails during it."""
         self.writes += 1
         number = self.writes - self._writes_before
-        if (
-            self.power_fails is not None
-            and self.steps
-            and not self.steps[-1].automatic
-            and self.power_fails()
-        ):
+        chosen = self.steps and not self.steps[-1].automatic
+        if changes and chosen and self.power_fails is not None and self.power_fails():
             self.steps[-1] = self.steps[-1]._replace(failing_write=number)
             self._failing_write = number
         fails = number == self._failing_write
@@ -543,7 +538,8 @@ class World:
     # -- Verdicts
 
     def _check(self) -> None:
-        network, one = self.network, None
+        network = self.network
+        one: Any = None
         try:
             for one in network.always:
                 violations.require(one, self)
