@@ -254,10 +254,10 @@ class Trial:
         for fault in self.cluster.chaos.faults():
             if fault.id not in self._faults_before:
                 fault.revert()
-        for id in self._started:
+        for id in reversed(self._started):  # a sandbox would crash without the earlier ones that it calls
             with contextlib.suppress(Exception):  # it never started, or its node is gone
                 lines = self.cluster.sandbox(id).logs().splitlines()
-                printed += [line for line in lines if not line.startswith(_LOG_MARKERS)]
+                printed[:0] = [line for line in lines if not line.startswith(_LOG_MARKERS)]
             since = len(self._record.events)
             with contextlib.suppress(NoSandbox):
                 self.cluster.destroy_sandbox(id)
