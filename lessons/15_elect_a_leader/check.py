@@ -1,4 +1,4 @@
-"""The questions of lesson 15. The scenarios decide each verdict; the mistakes here only choose the hint."""
+"""The questions of lesson 15. The network's properties decide each verdict; the mistakes here only choose the hint."""
 
 from superlearner.teaching import ChartQuestion, Mistake, Prediction, Recall
 from superlearner.teaching.protocols.detector import DETECTOR
@@ -57,7 +57,7 @@ DETECT = exercise(
     mistakes=(
         Mistake(
             "jumpy",
-            broke("accuracy", during="glitches"),
+            broke("accuracy", during="glitch"),
             "A brief glitch made your detector suspect a healthy peer.",
             "How long is the silence between the last heartbeat before a 0.3 s glitch and the first one after it?",
             {"TIMEOUT = 1.0": "TIMEOUT = 0.45"},
@@ -92,7 +92,7 @@ DETECT = exercise(
         ),
         Mistake(
             "no-set",
-            broke("invalid"),
+            broke("valid_reply"),
             'Your detector did not promptly reply to "suspects" with a set of node names.',
             "Reply with a set such as `{'beta'}`, or an empty one. No handler may sleep or wait for a peer.",
             {"Reply(suspects,": "Reply(len(suspects),"},
@@ -102,7 +102,7 @@ DETECT = exercise(
             broke("flood"),
             "Your detectors flooded the network.",
             "Does one message or timer cause more than one new one? A few heartbeats a second are enough.",
-            {"INTERVAL = 0.2": "INTERVAL = 0.002"},
+            {"INTERVAL = 0.2": "INTERVAL = 0.001"},
         ),
     ),
     hints=(
@@ -124,7 +124,7 @@ VOTE = exercise(
     mistakes=(
         Mistake(
             "own-vote",
-            broke("two leaders", during="asks the other"),
+            broke("one_leader_per_term", during="own vote"),
             "Two nodes won the same term.",
             "The second candidate reached the first one. Had that node already voted in this term, for itself? And "
             "does a tally hold only real votes from this term?",
@@ -132,15 +132,15 @@ VOTE = exercise(
         ),
         Mistake(
             "votes-twice",
-            broke("two leaders"),
+            broke("one_leader_per_term"),
             "Two nodes won the same term.",
             "Find the node that both candidates reached. Did it vote twice, perhaps because a heartbeat cleared its "
             "vote? Or does a tally hold a refusal, or a vote from an earlier term?",
-            {" if node.voted_for in (None, peer):": ":"},
+            {"node.voted_for in (None, peer):": "node.voted_for != node.me:"},
         ),
         Mistake(
             "duplicates",
-            broke("no majority", during="duplicates"),
+            broke("elected_by_a_majority", during="duplicate"),
             "A node became leader without a majority.",
             "Messages in this run arrive several times. Does your tally count each voter once, and start empty in "
             "each term? And how many of five do you need?",
@@ -148,14 +148,14 @@ VOTE = exercise(
         ),
         Mistake(
             "old-votes",
-            broke("no majority", during="vote"),
+            broke("elected_by_a_majority", during="old message"),
             "A node became leader without a majority in its term.",
             "A vote is valid for one term only. Do you check its term, and start each election with an empty tally?",
             {"if term < node.term:": 'if term < node.term and kind != "vote":'},
         ),
         Mistake(
             "minority",
-            broke("no majority"),
+            broke("elected_by_a_majority"),
             "A node became leader without a majority in its term.",
             "It takes three of the five nodes, all in the same term. Does a voter adopt the candidate's term, and does "
             "each voter count only once?",
@@ -163,22 +163,31 @@ VOTE = exercise(
         ),
         Mistake(
             "wrong-leader",
-            broke("follows"),
+            broke("follows_the_winner"),
             "A node reported a leader that had not won the node's current term.",
             "Forget the leader whenever the term changes, and learn the new one only from a heartbeat of that term.",
             {"node.votes = term, None,": "node.votes = term, node.leader,"},
         ),
         Mistake(
+            "term-goes-back",
+            broke("term_never_decreases"),
+            "A node went back to an earlier term.",
+            "Messages from earlier terms can arrive at any time. Which terms may a node adopt?",
+            {
+                "if term < node.term:\n            return node\n        if term > node.term:": "if term != node.term:"
+            },
+        ),
+        Mistake(
             "no-first-leader",
-            broke("no leader", during="start together"),
+            broke("agree_on_a_leader", during="no first leader"),
             "Five healthy nodes did not elect a leader.",
             "If the terms rise in lockstep, every node is voting for itself: what would let one go first? Otherwise, "
-            "`print` each message to see where the election stops.",
+            "follow one vote request in the debugger, and see where the election stops.",
             {"random.uniform(0.4, 0.8)": "0.5"},
         ),
         Mistake(
             "no-leader",
-            broke("no leader"),
+            broke("agree_on_a_leader", during="leaderless"),
             "A connected majority did not elect a leader.",
             "Three nodes must be enough, so a candidate's own vote counts. Does every node that is not leading have an "
             "election timer running, with a timeout that differs from the others'?",
@@ -186,7 +195,7 @@ VOTE = exercise(
         ),
         Mistake(
             "disagreement",
-            broke("disagreement"),
+            broke("agree_on_a_leader"),
             "There was a leader, but the nodes that could reach it did not all follow it.",
             "Does the leader keep sending heartbeats, and does every node that sees a higher term step down, even a "
             "leader?",
@@ -194,7 +203,7 @@ VOTE = exercise(
         ),
         Mistake(
             "unstable",
-            broke("unstable"),
+            broke("leader_stays"),
             "Leaders kept being replaced, although nothing had failed.",
             "Heartbeats must come more often than the shortest election timeout, and each must reset the follower's "
             "timer.",
@@ -202,7 +211,7 @@ VOTE = exercise(
         ),
         Mistake(
             "no-status",
-            broke("invalid"),
+            broke("valid_reply"),
             'Your voter did not promptly reply to "status" with a term and a leader.',
             "Reply with a pair such as `(3, 'beta')` or `(3, None)`. No handler may sleep or wait for a peer.",
             {"Reply((node.term, node.leader),": "Reply(node.leader,"},
@@ -237,7 +246,7 @@ RESTART = exercise(
     mistakes=(
         Mistake(
             "saves-late",
-            broke("two leaders", during="middle of a write"),
+            broke("one_leader_per_term", during="power_failure"),
             "Two nodes won the same term, after a power failure during a disk write.",
             "The vote was already on its way, but it never reached the disk. Which must happen first?",
             {
@@ -246,30 +255,40 @@ RESTART = exercise(
             },
         ),
         Mistake(
-            "forgets-own-vote",
-            broke("two leaders", during="winner restarts"),
-            "Two nodes won the same term, after the first of them restarted.",
-            "A candidate votes too. Is that vote on its disk before it asks for others?",
-            {"if node.disk.load() != promise:": 'if kind == "vote":'},
-        ),
-        Mistake(
             "forgets-later",
-            broke("two leaders", during="twice"),
+            broke("one_leader_per_term", during="second restart"),
             "Two nodes won the same term, after a voter had restarted twice.",
             "After one restart, does the disk still hold the term and the vote? Does `init` overwrite them?",
             {"disk.load() or (0, None)": "disk.load() or (0, None)\n        disk.save((node.term, None))"},
         ),
         Mistake(
+            "forgets-own-vote",
+            broke("one_leader_per_term", during="own vote"),
+            "Two nodes won the same term, after the first of them restarted.",
+            "A candidate votes too. Is that vote on its disk before it asks for others?",
+            {
+                "promise = node.term, node.voted_for": "promise = node.term, node.voted_for if kind == 'vote' else None"
+            },
+        ),
+        Mistake(
             "forgets-vote",
-            broke("two leaders", during="restarts"),
+            broke("one_leader_per_term", during="restart"),
             "Two nodes won the same term, after a restart.",
             "What did the restarted node need to know in order to refuse the second candidate? A vote means nothing "
             "without its term.",
-            {"node.term, node.voted_for = disk.load()": "node.term, _ = disk.load()"},
+            {"disk.save(promise)": "disk.save(promise if kind != 'vote' else (node.term, None))"},
+        ),
+        Mistake(
+            "forgets-term",
+            broke("term_never_decreases", during="restart"),
+            "A node restarted in an earlier term than one in which it had sent a message.",
+            "Its peers remember that message, so the node must too. Is the term on its disk before every message, "
+            "also when the node is a candidate, and does `init` load it?",
+            {"node.term, node.voted_for = disk.load()": "_, node.voted_for = disk.load()"},
         ),
         Mistake(
             "bad-restart",
-            broke(during="restarts"),
+            broke(during="restart"),
             "After a restart, the election broke a requirement.",
             "A restarted node has no timers, and its leader and tally may be out of date. Does it come back as a "
             "follower, with an election timer running?",

@@ -1,4 +1,4 @@
-"""The questions of lesson 16. The scenarios decide each verdict; the mistakes here only choose the hint."""
+"""The questions of lesson 16. The network's properties decide each verdict; the mistakes here only choose the hint."""
 
 from superlearner.teaching import ChartQuestion, Mistake, Prediction, Recall
 from superlearner.teaching.protocols.register import ASK_MAJORITY, ATOMIC_REGISTER, REGULAR_REGISTER
@@ -80,28 +80,28 @@ MAJORITY = exercise(
     mistakes=(
         Mistake(
             "waits",
-            broke("slow"),
+            broke("operations_return", during="two replicas are down"),
             "Two dead replicas held up a request, although the other three could reply.",
             "Ask all replicas at the same time, and return at the third reply. `asyncio.gather` waits for all five.",
             {"len(replies) > len(replicas) / 2": "len(replies) == len(replicas)"},
         ),
         Mistake(
             "long-outage",
-            broke("stuck", "invalid", "minority", during="outage is long"),
+            broke(during="an outage is long"),
             "Your function did not recover promptly from a long outage.",
             "Do you limit the number of attempts? If your timeout or your wait grows, cap it well under 3 s.",
             {"while True:": "for _ in range(30):"},
         ),
         Mistake(
             "equal-replies",
-            broke("equal"),
+            broke(during="all replies are equal"),
             "Three replicas replied, but their replies were not all counted.",
             "Replies may be equal, and `None` is a reply too. Count the replicas that have replied, not the values.",
             {"len(replies) > len(replicas) / 2": "len(set(replies)) > len(replicas) / 2"},
         ),
         Mistake(
             "no-retry",
-            broke("stuck"),
+            broke("operations_return", "never_raises"),
             "A majority was reachable, but the request did not finish in time.",
             "A lost request is never answered. Do you send it again, and is your timeout longer than a round trip but "
             "well under 3 s?",
@@ -109,21 +109,21 @@ MAJORITY = exercise(
         ),
         Mistake(
             "minority",
-            broke("minority"),
+            broke("returns_a_majority", "heard_from_a_majority"),
             "Your function returned before a majority had replied.",
             "Two of five can miss another two of five. Count only real replies, and keep trying until you have three.",
             {"len(replies) > len(replicas) / 2": "len(replies) >= len(replicas) // 2"},
         ),
         Mistake(
             "repeated",
-            broke("repeated"),
+            broke("counts_each_replica_once"),
             "One replica was counted more than once.",
             "A replica may reply to each retry. Keep at most one reply from each replica.",
             {"for replica in replicas]": "for replica in sorted(replicas * 3)]"},
         ),
         Mistake(
             "not-replies",
-            broke("invalid"),
+            broke("returns_replies"),
             "Your function returned something other than a list of replies to this request.",
             "Return what `call` returned, without tasks, exceptions or a `None` for a timeout.",
             {"return replies": "return [*replies, None]"},
@@ -137,9 +137,17 @@ MAJORITY = exercise(
     ),
 )
 
+STALE, DIVERGED = "sees_finished_writes", "writes_have_one_order"
+NO_MAJORITY = Mistake(
+    "no-majority",
+    broke("heard_from_a_majority"),
+    "An operation returned before its client had heard from a majority.",
+    "A client that is cut off must not finish. Does every operation wait for `ask_majority`?",
+    {"len(replies) > len(replicas) / 2": "len(replies) >= 2"},
+)
 UNAVAILABLE = Mistake(
     "unavailable",
-    broke("stuck"),
+    broke("operations_return", "never_raises"),
     "An operation did not return, although its client could reach a majority.",
     "Does every step use `ask_majority`, and does a replica reply to every request, even one that it ignores?",
     {
@@ -149,7 +157,7 @@ UNAVAILABLE = Mistake(
 )
 INVENTED = Mistake(
     "invented",
-    broke("invented"),
+    broke("reads_a_written_value"),
     "A read returned something that no client had written.",
     "Return only the value, without its version. Before the first write, that is `None`.",
     {"        return value": "        return [value]"},
@@ -164,7 +172,7 @@ VERSIONS = exercise(
     mistakes=(
         Mistake(
             "lost-write",
-            broke("stale", during="take turns"),
+            broke(STALE, during="two writers"),
             "A finished write was lost to an earlier one.",
             "The second writer's version must be higher than the first one's. Neither its clock nor a counter of its "
             "own can guarantee that. Who knows the highest version so far?",
@@ -172,14 +180,14 @@ VERSIONS = exercise(
         ),
         Mistake(
             "overwritten",
-            broke("stale", during="arrive again"),
+            broke(STALE, DIVERGED, during="late write"),
             "A late request from an old write replaced a newer value.",
             "A replica should acknowledge every write. Should it also store every write?",
             {"(version, value) if version > stored[0] else stored": "(version, value)"},
         ),
         Mistake(
             "version-order",
-            broke("stale", during="many times"),
+            broke(STALE, during="many writes"),
             "After many writes, a new version was no longer higher than the old one.",
             'Strings compare character by character, so "10" is less than "9". Does your counter have a limit?',
             {
@@ -189,7 +197,7 @@ VERSIONS = exercise(
         ),
         Mistake(
             "same-price",
-            broke("stale", during="same price"),
+            broke(STALE, during="same price"),
             "A write of a price that had been written before was lost.",
             "A write is needed even if its value looks current: another client may have replaced it, or only a "
             "minority may have it. Does every write store a new version?",
@@ -200,7 +208,7 @@ VERSIONS = exercise(
         ),
         Mistake(
             "stale",
-            broke("stale"),
+            broke(STALE),
             "A read missed a write that had already finished.",
             "Perhaps only one replica in a majority has the latest write. Does a read take the highest version of "
             "three replies, and does a write wait until three replicas have stored a higher version than before?",
@@ -208,11 +216,12 @@ VERSIONS = exercise(
         ),
         Mistake(
             "tie",
-            broke("diverged"),
+            broke(DIVERGED),
             "All writes had finished, but reads disagreed about which was the last.",
             "Can two writes get the same version? Tuples compare item by item, and each client has a unique name.",
             {"(counter + 1, self.name)": '(counter + 1, "")'},
         ),
+        NO_MAJORITY,
         UNAVAILABLE,
         INVENTED,
         flood({"timeout=0.3": "timeout=0.001"}),
@@ -239,14 +248,14 @@ ATOMIC = exercise(
     mistakes=(
         Mistake(
             "hurried",
-            broke("inversion", during="a write and a read"),
+            broke("never_goes_back", during="unfinished write-back"),
             "One read returned the new value, and a later read returned the old one.",
             "The first read returned while its later requests were still held up. What must it wait for?",
             {"await self.store(version, value)  #": "asyncio.create_task(self.store(version, value))  #"},
         ),
         Mistake(
             "inversion",
-            broke("inversion"),
+            broke("never_goes_back"),
             "Two reads saw the writes in different orders.",
             "When the first read returned, how many replicas had its value? How many must have it, so that no later "
             "majority can miss it?",
@@ -254,19 +263,20 @@ ATOMIC = exercise(
         ),
         Mistake(
             "resurrected",
-            broke("stale", during="overtakes"),
+            broke(STALE, DIVERGED, during="several reads"),
             "A slow read brought back a value that had been overwritten.",
             "A read must not create a new write. Which version should it pass on?",
             {"await self.store(version, value)  #": "await self.write(value)  #"},
         ),
         Mistake(
             "stage-two",
-            broke("stale", "diverged"),
+            broke(STALE, DIVERGED),
             "A read missed a finished write, or disagreed with other reads after all writes had finished.",
             "Does your `Client` pass stage two? If so, check that `read` still takes the highest version of a "
             "majority, and never changes that version.",
             {"max(replies, key=lambda reply: reply[0])": "replies[0]"},
         ),
+        NO_MAJORITY,
         UNAVAILABLE,
         INVENTED,
         flood({"timeout=0.3": "timeout=0.001"}),

@@ -218,6 +218,8 @@ class Trace:
     heading: str
     #: For each step: the seconds since the start of the run or None, a mark, and a sentence.
     steps: Sequence[tuple[float | None, str, str]]
+    #: A run of a `superlearner.testing.Network`, which opens in the debugger instead.
+    run: Any = field(default=None, repr=False, compare=False)
 
 
 @immutable

@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import sys
+from contextlib import closing
+from types import SimpleNamespace
 
 import pytest
-from judge_solution import LESSONS
+from judge_solution import LESSONS, cell_in, corpus, verdict_on
 
 import superlearner as sl
 from superlearner.teaching.authoring.exercise_script import run_source, standalone
 from superlearner.teaching.lesson import find_lesson
-from superlearner.teaching.protocols import network
+from superlearner.teaching.protocols import election, register, runner
 from superlearner.testing import VirtualCluster
 from superlearner.testing.exploration import progress
+from superlearner.views.panels.sweep_point import Measurement
 
 
 def check(name, id, replaced):
@@ -27,16 +30,42 @@ def check(name, id, replaced):
         return sl.lesson(lesson.name, cluster).check(id, given)
 
 
-def test_a_failure_shows_its_run_step_by_step_and_what_was_printed():
-    shown = check(
-        "16", "majority", {"if len(replies) > len(replicas) / 2:": 'if print("<got>", len(replies)) is None:'}
-    )
-    lines = shown.text.splitlines()
-    assert lines[0] == "[wrong] Ask a majority"
-    assert lines[2] == "  Simulated run 1, in which two replicas are down:"
-    assert lines[3].endswith("ann: calls ask_majority with 'request 0'")
-    assert "✕  It returned with replies from " in shown.text
-    assert "&lt;got&gt; 1" in shown.html
+def test_a_failure_opens_the_debugger_with_messages_variables_and_prints():
+    shown = check("16", "majority", {"if len(replies) > len(replicas) / 2:": 'if print("<got>") is None:'})
+    assert shown.text.startswith("[wrong] Ask a majority")
+    for part in ("A simulated run in which nothing fails:", "'request 1'", "<got>", "✕ returns_a_majority"):
+        assert part in shown.text
+    assert "&lt;got&gt;" in shown.html
+    assert "<got>" in shown.widget.children[-1].text()
+
+
+def test_a_failed_election_shows_the_votes():
+    shown = check("15", "votes", {"        node.votes.add(node.me)\n": ""})
+    assert shown.verdict.mistake == "no-leader"
+    assert "vote for me" in shown.text
+    assert "voted_for=" in shown.text
+
+
+def test_the_failed_run_can_be_tried_on_the_corrected_function():
+    source = standalone(find_lesson("16", LESSONS), "majority")
+    names = run_source(source.replace("return replies", "return []"), "<wrong>")
+    run = register.majority_network(names["ask_majority"]).run()
+    run.request("ann", "ask_majority", "price?")
+    run.sleep(1)
+    names["ask_majority"] = run_source(source, "<right>")["ask_majority"]
+    assert (run.violation.property, run.retry().violation) == ("returns_a_majority", None)
+
+
+def test_a_sweep_replays_the_protocol():
+    voter = run_source(standalone(find_lesson("15", LESSONS), "votes"), "<voter>")["Voter"]
+
+    def run():
+        return {"samples": len(election.watch(voter, loss=0.3, seconds=1))}
+
+    point = Measurement(run, {}, real=False, on_progress=int).result()
+    with closing(point.recording.replay()) as debugger:
+        assert (point.metrics, point.origin) == ({"samples": 10}, "simulated")
+        assert "heartbeat" in debugger.text()
 
 
 def test_a_crash_in_an_inherited_method_shows_the_learners_line():
@@ -56,16 +85,15 @@ def test_a_progress_line_counts_the_runs_and_is_removed_when_one_fails(monkeypat
     monkeypatch.setattr(progress, "_UPDATE_INTERVAL", 0)
     monkeypatch.setattr(sys.stderr, "isatty", lambda: True)
     assert check("16", "majority", {"return replies": "return []"}).outcome == "wrong"
-    first, last = filter(None, capsys.readouterr().err.split("\r"))
+    first, *_, last = filter(None, capsys.readouterr().err.split("\r"))
     assert first.startswith("Simulating run 1 of ")
-    assert last == " " * len(first)
+    assert last.isspace()
 
 
-@pytest.mark.slow
-def test_timers_that_spin_are_stopped(monkeypatch):
-    monkeypatch.setattr(network, "_CPU_LIMIT", 0.2)
+def test_timers_that_spin_are_stopped():
     shown = check("15", "detector", {"INTERVAL = 0.2": "INTERVAL = 1e-6", 'cast(peer, state["me"])': "pass"})
-    assert "keeps the simulation busy" in shown.text
+    assert shown.verdict.mistake == "flood"
+    assert 'send_after(self_(), "beat", self.INTERVAL)' in shown.text
 
 
 @pytest.mark.slow
@@ -78,7 +106,7 @@ def test_a_failure_is_the_same_each_time():
 @pytest.mark.slow
 def test_the_worked_solution_costs_as_much_as_itself():
     costs = check("16", "majority", {}).verdict.costs
-    assert len(costs) == 2
+    assert len(costs) == 3
     assert [yours for _, yours, _ in costs] == pytest.approx([worked for *_, worked in costs])
 
 
@@ -89,3 +117,54 @@ def test_costs_are_compared_with_those_of_the_worked_solution():
     assert messages == pytest.approx([200, 100], rel=0.05)
     assert seconds[0] < seconds[1]
     assert "Costs, lower is better (simulated" in shown.text
+
+
+@pytest.mark.slow
+def test_retries_that_outlive_their_request_are_a_cost():
+    verdict = check("16", "majority", {"task.cancel()": "pass"}).verdict
+    (label, yours, worked), *_ = verdict.costs
+    assert (verdict.outcome, worked) == ("passed", 0)
+    assert "after a request has returned" in label
+    assert yours > 50
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("lesson", "name"),
+    [
+        ("15", "wrong_ticker_does_not_record_own_vote"),
+        ("15", "wrong_pre_vote_saves_only_the_term"),
+        ("15", "wrong_senders_loop_time"),
+        ("16", "wrong_shares_a_file"),
+    ],
+)
+def test_a_mistake_that_scripted_scenarios_miss_is_found(lesson, name):
+    [path] = [path for path in corpus(lesson) if path.stem == name]
+    assert verdict_on(find_lesson(lesson, LESSONS), path.parent.name, cell_in(path)).outcome == "wrong"
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("seed", range(1, 10))
+@pytest.mark.parametrize(
+    "path", corpus("15") + corpus("16"), ids=lambda path: f"{path.parent.name}-{path.stem}"
+)
+def test_the_verdict_does_not_depend_on_the_seed(path, seed, monkeypatch):
+    monkeypatch.setattr(runner, "SEED", seed)
+    verdict = verdict_on(find_lesson(path.parts[-3], LESSONS), path.parent.name, cell_in(path))
+    assert verdict.outcome in (("passed",) if path.name.startswith("correct_") else ("wrong", "crashed"))
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(
+    "path",
+    [path for path in corpus("15") + corpus("16") if path.name.startswith("correct_")],
+    ids=lambda path: f"{path.parent.name}-{path.stem}",
+)
+def test_the_search_reaches_its_situations_with_each_correct_solution(path):
+    lesson, id = find_lesson(path.parts[-3], LESSONS), path.parent.name
+    trial = SimpleNamespace(answers={})
+    trial.given = run_source(standalone(lesson, id, cell=cell_in(path)), "<cell>")[
+        lesson.questions()[id].defines
+    ]
+    lesson.questions()[id].script(trial)
+    assert all(trial.answers["reached"].values())

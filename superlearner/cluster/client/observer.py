@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 if TYPE_CHECKING:
     from superlearner.cluster.client.manager import Manager
@@ -16,6 +16,9 @@ class Observer(Protocol):
 
     def opened(self, cluster: Manager) -> None:
         """Take note of a blocking cluster that the code has opened."""
+
+    def simulating(self, run: Any) -> None:
+        """Take note of a run of a `superlearner.testing.Network` that the code has started."""
 
     def waiting(self) -> None:
         """Run repeatedly while the code waits for a cluster; raise `KeyboardInterrupt` to interrupt it."""

@@ -37,6 +37,7 @@ class NetworkStep(NamedTuple):
     member: str = ""
     #: A `MessageId`; the groups of a partition; a request, or its number in the workload; or for a timer, where to
     #: stop firing timers: after the ``"next"``, at a ``"change"`` of any kind, or at a ``"message"`` or disk write.
+    #: A wait that is ``"due"`` takes only the steps that no allowed fault could delay.
     detail: Any = None
     #: The number of the disk write in this step during which the power fails; 0 for none.
     failing_write: int = 0

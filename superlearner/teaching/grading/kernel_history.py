@@ -22,7 +22,7 @@ from superlearner.core.checking.operations import Operation
 from superlearner.errors import did_you_mean
 from superlearner.teaching.check import Observation, Verdict
 from superlearner.teaching.lesson import Lesson
-from superlearner.teaching.ui.replay import Replay
+from superlearner.teaching.ui.replay import ProtocolReplay, Replay
 
 #: How many calls are remembered.
 CALLS = 10_000
@@ -57,7 +57,7 @@ class Memory:
     #: The worked solutions that `Questions.use` has lent.
     borrowed: list[Any] = field(default_factory=list)
     #: The newest recorded run of each question, the newest of all at the end.
-    replays: dict[str, Replay] = field(default_factory=dict)
+    replays: dict[str, Replay | ProtocolReplay] = field(default_factory=dict)
     #: The question that was asked last.
     last: str | None = None
 

@@ -1,6 +1,5 @@
-"""Tests a learner's distributed protocol on a network that loses, delays, duplicates and reorders messages.
+"""The protocols of lessons 15 and 16: for each exercise a `superlearner.testing.Network`, with its requirements.
 
-Each member of the protocol runs in a sandbox of its own, beside a `station` that passes its messages to one `network`.
-A scenario controls that network, and never looks inside a message, so any message format works. `election` and
-`register` hold the scenarios of two lessons, and `runner` plays them.
+Learners design their own messages and states, so the requirements read only a stated request, such as ``"status"``, and
+the clients' history. `runner` turns a network into an exercise.
 """

@@ -1,144 +1,184 @@
-"""Scenarios for a failure detector: it suspects exactly the peers that it cannot reach."""
+"""A failure detector: it suspects exactly the peers that it cannot reach."""
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import Collection
+import random
+from dataclasses import dataclass
+from itertools import permutations
+from math import inf
 from typing import Any
 
-from superlearner.sandbox.pickling import payload
-from superlearner.teaching.protocols.network import NODES, Network, Violation, names
-from superlearner.teaching.protocols.runner import Scenario, Suite
-from superlearner.teaching.protocols.station import Member, Message
+from superlearner.teaching.protocols.runner import LATENCY, MAX_RATE, NODES, Scenario, Suite
+from superlearner.testing.network.run import NetworkRun
+from superlearner.testing.network.spec import Network
+from superlearner.testing.network.variables import text_of
+from superlearner.testing.network.violations import Contradiction
+from superlearner.testing.network.world import World
 
-#: Seconds in which a detector must notice a change, and for which a working link may lose every message.
-DEADLINE, GLITCH = 1.5, 0.3
+#: Seconds in which a detector must notice a change, and how much longer the check waits.
+DEADLINE, _GRACE = 1.5, 0.1
+#: A partition of these seconds loses what is sent during 0.3 s, since it also loses the messages in flight.
+_GLITCH = 0.3 - LATENCY
+#: Steps that are closer together than this ask only the member that took them.
+_POLL = 0.01
 
 
-def _suspects(reply: Any) -> frozenset[str]:
-    if not set(reply) <= set(NODES):
-        raise ValueError(reply)
-    return frozenset(reply)
+@dataclass
+class _Link:
+    """What one member may believe about a peer."""
+
+    reachable: bool = True
+    since: float = 0.0
+    #: The step in which that changed.
+    step: int = 0
+    #: Until when a suspicion is excused, and whether it is from the start of the current outage.
+    excused_until: float = -inf
+    serious: bool = False
 
 
-def members(detector: type) -> list[Member]:
-    """Return a detector for each node."""
-    return [
-        Member(
-            name,
-            payload.dumps((detector, name, [peer for peer in NODES if peer != name])),
-            ("suspects", _suspects),
-            skew=100.0 * number,
+def valid_reply(run: World) -> None:
+    """Ask the members whom they suspect, and note whom they can reach."""
+    memo, running = run.memo, run.states
+    step = run.steps[-1] if run.steps else None
+    routine = step is not None and step.kind in ("deliver", "timer")
+    if not routine:
+        _update_links(run, running)
+    everyone = not routine or run.time >= memo.get("polled", 0.0) + _POLL
+    if everyone:
+        memo["polled"] = run.time
+    memo["suspects"] = asked = {}
+    for name in running if everyone or step is None else running.keys() & {step.member}:
+        reply = run.ask(name, "suspects")
+        valid = isinstance(reply, set | frozenset | list | tuple | type({}.keys())) and all(
+            map(NODES.__contains__, reply)
         )
-        for number, name in enumerate(NODES)
+        assert valid, f'{name} replied {text_of(reply)} to "suspects", which is not a set of node names.'
+        assert name not in reply, f"{name} suspects itself."
+        asked[name] = reply
+
+
+def _update_links(run: World, running: dict[str, Any]) -> None:
+    links = run.memo.setdefault("links", {pair: _Link() for pair in permutations(NODES, 2)})
+    restarted = run.steps[-1].member if run.steps and run.steps[-1].kind == "restart" else None
+    for (name, peer), link in links.items():
+        reachable = peer in running and run.connected(name, peer)
+        if reachable != link.reachable or restarted in (name, peer):
+            if link.reachable:
+                link.serious = run.time < link.excused_until
+            link.serious |= (
+                peer not in running or restarted == peer or (not link.reachable and _is_long(run, link))
+            )
+            # After a glitch the next outage may come too soon to tell the two apart.
+            link.excused_until = run.time + DEADLINE + _GRACE if reachable else inf
+            link.reachable, link.since, link.step = reachable, run.time, len(run.steps)
+        link.serious |= peer not in running
+
+
+def _is_long(run: World, link: _Link) -> bool:
+    return run.time - link.since > _GLITCH + 1e-6
+
+
+def _opinions(run: World, *, suspected: bool) -> list[tuple[str, str, _Link]]:
+    links = run.memo["links"]
+    return [
+        (name, peer, links[name, peer])
+        for name, suspects in run.memo["suspects"].items()
+        for peer in NODES
+        if peer != name and (peer in suspects) == suspected
     ]
 
 
-class Detection:
-    """Knows whom each node can reach, and compares that with whom it suspects."""
-
-    def __init__(self, network: Network) -> None:
-        self.network = network
-        network.watch, network.traces_messages = self._watch, False
-        #: The peers that each node may suspect at the moment.
-        self._excused: dict[str, frozenset[str]] = dict.fromkeys(NODES, frozenset())
-
-    def _watch(self, name: str, suspects: frozenset[str]) -> None:
-        self.network.note(f"suspects {names(suspects)}", name)
-        if wronged := suspects - self._excused[name]:
-            raise Violation("accuracy", f"{name} suspects {names(wronged)}, which it can reach.")
-
-    async def expect(self, *groups: Collection[str]) -> float:
-        """Wait until each node suspects exactly those outside its group; return how long that took."""
-        network, began = self.network, self.network.now
-        wanted = {name: frozenset(NODES) - set(group) for group in groups for name in group}
-        self._excused |= {name: self._excused[name] | peers for name, peers in wanted.items()}
-
-        def mistaken() -> list[str]:
-            return [name for name, peers in wanted.items() if network.status.get(name) != peers]
-
-        await network.until(lambda: not mistaken(), DEADLINE + 0.1)  # allows for the time of polling
-        took = network.now - began
-        await network.until(mistaken, 0.5)
-        for name in mistaken():
-            suspects = network.status.get(name, frozenset())
-            if missed := wanted[name] - suspects:
-                raise Violation("completeness", f"{name} does not suspect {names(missed)}.")
-            raise Violation("recovery", f"{name} still suspects {names(suspects - wanted[name])}.")
-        self._excused |= wanted
-        return took
+def completeness(run: World) -> None:
+    """Require that an unreachable peer is suspected in time."""
+    for name, peer, link in _opinions(run, suspected=False):
+        if not link.reachable and (seconds := run.time - link.since) > DEADLINE + _GRACE:
+            raise Contradiction(
+                f"{name} does not suspect {peer}, which has been unreachable for {seconds:.1f} s.", link.step
+            )
 
 
-async def crash(network: Network) -> None:
-    """Crash a node and restart it; measure the costs."""
-    detection = Detection(network)
-    network.boot(*NODES)
-    await asyncio.sleep(2)
-    network.measured["Messages per second"] = round(len(network.sent) / 2)
-    network.note("Gamma crashes.")
-    await network.crash("gamma")
-    took = await detection.expect(set(NODES) - {"gamma"})
-    network.measured["Time to detect a crash (s)"] = round(took, 1)
-    network.note("Gamma restarts.")
-    network.boot("gamma")
-    await detection.expect(NODES)
+def recovery(run: World) -> None:
+    """Require that a peer that is back is trusted again in time."""
+    for name, peer, link in _opinions(run, suspected=True):
+        if link.reachable and link.serious and link.excused_until < run.time < link.excused_until + DEADLINE:
+            seconds = run.time - link.since
+            raise Contradiction(
+                f"{name} still suspects {peer}, which has been back for {seconds:.1f} s.", link.step
+            )
 
 
-async def absent(network: Network) -> None:
-    """Start all nodes but one."""
-    detection = Detection(network)
-    network.note("Alpha never starts.")
-    network.boot(*NODES[1:])
-    await detection.expect(NODES[1:])
+def accuracy(run: World) -> None:
+    """Require that no peer is suspected without an outage, or after a mere glitch."""
+    for name, peer, link in _opinions(run, suspected=True):
+        if not (link.serious and run.time <= link.excused_until) and (
+            link.reachable or not _is_long(run, link)
+        ):
+            glitch = ", apart from a glitch of at most 0.3 s" if run.time <= link.excused_until else ""
+            raise Contradiction(f"{name} suspects {peer}, which it can reach{glitch}.", link.step)
 
 
-async def split(network: Network) -> None:
-    """Partition the network in two different ways, and heal it."""
-    detection = Detection(network)
-    network.boot(*NODES)
-    await detection.expect(NODES)
-    for groups in ((NODES[:2], NODES[2:]), (NODES[:4], NODES[4:])):
-        network.note(f"A partition separates {names(groups[0])} from {names(groups[1])}.")
-        network.partition(*groups)
-        await detection.expect(*groups)
-        network.note("The partition heals, and every message is now delivered twice.")
-        network.partition(NODES, copies=2)
-        await detection.expect(NODES)
+def network(detector: type) -> Network:
+    """Return five detectors, with the requirements of the exercise. Clocks differ, but timers are punctual."""
+    return Network(
+        detector,
+        NODES,
+        always=[valid_reply, completeness, recovery, accuracy],
+        faults=["partition", "restart", "duplicate_message"],
+        latency=LATENCY,
+        max_rate=MAX_RATE,
+    )
 
 
-async def glitches(network: Network) -> None:
-    """Interrupt each link briefly, at its own moments."""
-    Detection(network)
-    period = 2.0
-    phases = {frozenset((a, b)): network.random.uniform(0, period) for a in NODES for b in NODES}
-
-    def rule(message: Message) -> None:
-        if (network.now + phases[frozenset((message.source, message.target))]) % period > GLITCH:
-            network.deliver(message)
-
-    network.note(f"Every {period:g} s, each link loses all messages for {GLITCH:g} s.")
-    network.rule = rule
-    network.boot(*NODES)
-    await asyncio.sleep(3 * period)
+def _crash(run: NetworkRun) -> dict[str, float]:
+    run.sleep(3)
+    rate, crashed = run.messages_sent / 3, run.time
+    run.kill("gamma")
+    while run.time < crashed + 2 and not all("gamma" in run.ask(name, "suspects") for name in run.states):
+        run.sleep(0.1)
+    took = run.time - crashed
+    run.sleep(crashed + 2.5 - run.time)
+    run.restart("gamma")
+    run.sleep(2.5)
+    return {"Messages per second": round(rate), "Time to detect a crash (s)": round(took, 1)}
 
 
-async def shown(network: Network) -> None:
-    """Crash a node."""
-    detection = Detection(network)
-    network.boot(*NODES)
-    await detection.expect(NODES)
-    network.note("Gamma crashes.")
-    await network.crash("gamma")
-    await detection.expect(set(NODES) - {"gamma"})
+def _absent(run: NetworkRun) -> None:
+    run.kill("alpha")
+    for message in run.in_flight:
+        if message.source == "alpha":
+            run.drop(message)
+    run.sleep(2.5)
+
+
+def _split(run: NetworkRun) -> None:
+    run.sleep(0.5)
+    run.partition([NODES[:2]])
+    run.sleep(2.5)
+    run.heal()
+    run.sleep(2.5)
+
+
+def _glitches(run: NetworkRun) -> None:
+    phases = random.Random(run.seed)
+    for _ in range(12):
+        run.partition([name] for name in NODES)
+        run.sleep(_GLITCH)
+        run.heal()
+        run.sleep(DEADLINE + _GRACE + phases.uniform(0.01, 0.5))
+
+
+def _features(run: NetworkRun) -> list[str]:
+    return ["glitch"] if run.violation and "glitch" in run.violation.message else []
 
 
 DETECTOR = Suite(
-    members,
+    network,
     (
-        Scenario("a node crashes and restarts", crash, measures=True),
-        Scenario("one node never starts", absent),
-        Scenario("partitions come and go", split),
-        Scenario("links have brief glitches", glitches),
+        Scenario("a node crashes and restarts", _crash, measures=True),
+        Scenario("one node never starts", _absent),
+        Scenario("a partition comes and goes", _split),
+        Scenario("links have brief glitches", _glitches),
     ),
-    Scenario("a node crashes", shown),
+    runs=6,
+    features=_features,
 )

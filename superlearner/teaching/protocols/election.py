@@ -1,24 +1,23 @@
-"""Scenarios for a leader election: at most one leader per term, and a connected majority elects one.
-
-Election timeouts are the learner's, so a scenario cannot schedule a candidacy. It cuts a node off instead, holds that
-node's messages, and waits for its term to rise.
-"""
+"""A leader election: at most one leader per term, and a connected majority elects one."""
 
 from __future__ import annotations
 
-import asyncio
 import operator
-from collections.abc import Collection
-from functools import partial
+import random
+from dataclasses import replace
+from math import inf
 from typing import Any, NamedTuple
 
-from superlearner.sandbox.pickling import payload
-from superlearner.teaching.protocols.network import MAJORITY, NODES, Network, Violation, names
-from superlearner.teaching.protocols.runner import Scenario, Suite, play
-from superlearner.teaching.protocols.station import Member, Message
+from superlearner.core.checking.network_steps import FAULTS
+from superlearner.teaching.protocols.runner import LATENCY, MAJORITY, MAX_RATE, NODES, Scenario, Suite, names
+from superlearner.testing.network.run import NetworkRun
+from superlearner.testing.network.spec import Network
+from superlearner.testing.network.variables import text_of
+from superlearner.testing.network.violations import Contradiction
+from superlearner.testing.network.world import World
 
-#: Seconds in which a connected majority must agree on a leader.
-DEADLINE = 5.0
+#: Seconds in which a connected majority must agree on a leader, and for which an undisturbed leader must last.
+DEADLINE, _LASTING = 5.0, 3.0
 
 
 class Status(NamedTuple):
@@ -28,346 +27,243 @@ class Status(NamedTuple):
     leader: str | None
 
 
-def _status(reply: Any) -> Status:
-    term, leader = reply
-    if leader not in (None, *NODES):
-        raise ValueError(leader)
-    return Status(operator.index(term), leader)
+class _Record:
+    """What has been observed of one run. Each fact that a later one may contradict is kept with its step."""
+
+    def __init__(self) -> None:
+        self.status: dict[str, Status] = {}
+        #: The members that have just run, each with its status before; None if it has just started.
+        self.changed: dict[str, Status | None] = {}
+        self.starts: dict[str, int] = {}
+        self.winners: dict[int, tuple[str, int]] = {}
+        #: The term of each message's sender. It is unknown, and so infinite, if the power failed in that step.
+        self.terms: dict[Any, float] = {}
+        #: For each member, the highest term in which it sent a message, and in which it heard from each peer.
+        self.spoke: dict[str, tuple[int, int]] = {}
+        self.heard: dict[str, dict[str, float]] = {name: {} for name in NODES}
+        #: Those that sent messages in a step in which their power failed.
+        self.unobserved: set[str] = set()
 
 
-def members(voter: type, *, has_disk: bool = False) -> list[Member]:
-    """Return a voter for each node."""
-    return [
-        Member(
-            name,
-            payload.dumps((voter, name, _others(name))),
-            ("status", _status),
-            has_disk,
-            skew=100.0 * number,
+def _status(run: World | NetworkRun, name: str) -> Status:
+    reply = run.ask(name, "status")
+    try:
+        term, leader = reply
+        if leader is None or leader in NODES:
+            return Status(operator.index(term), leader)
+    except (TypeError, ValueError):
+        pass
+    raise AssertionError(f'{name} replied {text_of(reply)} to "status", which is not a term and a leader.')
+
+
+def valid_reply(run: World) -> None:
+    """Ask the members that have just run for their status."""
+    record: _Record = run.memo.get("record") or run.memo.setdefault("record", _Record())
+    record.changed.clear()
+    for name in [run.steps[-1].member] if run.steps and run.steps[-1].member else NODES:
+        member, before = run.members[name], record.status.pop(name, None)
+        if member.instance is not None and member.instance.server.status == "running":
+            record.status[name] = _status(run, name)
+            before = before if record.starts.get(name) == member.starts else None
+            record.starts[name] = member.starts
+            if record.status[name] != before:
+                record.changed[name] = before
+    if (message := run.received) is not None:
+        heard, term = record.heard[message.target], record.terms.get(message.id, inf)
+        heard[message.source] = max(heard.get(message.source, -inf), term)
+    for message in run.sent:
+        if (status := record.status.get(message.source)) is None:
+            record.unobserved.add(message.source)
+        else:
+            record.terms[message.id] = status.term
+            # Turning down an outdated message promises nothing.
+            outdated = run.received is not None and record.terms.get(run.received.id, inf) < status.term
+            if not outdated and status.term > record.spoke.get(message.source, (-inf,))[0]:
+                record.spoke[message.source] = status.term, len(run.steps)
+
+
+def one_leader_per_term(run: World) -> None:
+    """Require that no term has two leaders."""
+    record: _Record = run.memo["record"]
+    for name in record.changed:
+        term, leader = record.status[name]
+        if leader == name:
+            first, step = record.winners.setdefault(term, (name, len(run.steps)))
+            if first != name:
+                raise Contradiction(f"Term {term} has two leaders: {first} and {name}.", step)
+
+
+def elected_by_a_majority(run: World) -> None:
+    """Require that a leader has heard from a majority in its term."""
+    record: _Record = run.memo["record"]
+    for name in record.changed:
+        term, leader = record.status[name]
+        if leader == name:
+            heard = [peer for peer, latest in record.heard[name].items() if latest >= term]
+            enough = len(heard) + 1 >= MAJORITY
+            assert enough, f"{name} leads term {term}, but in that term it has heard from {names(heard)}."
+
+
+def follows_the_winner(run: World) -> None:
+    """Require that a member reports only the winner of its term as the leader."""
+    record: _Record = run.memo["record"]
+    for name in record.changed:
+        term, leader = record.status[name]
+        if leader in record.unobserved:
+            record.winners.setdefault(term, (leader, len(run.steps)))
+        winner, step = record.winners.get(term, (None, 0))
+        if leader not in (None, winner):
+            raise Contradiction(f"{name} follows {leader} in term {term}, which {leader} has not won.", step)
+
+
+def term_never_decreases(run: World) -> None:
+    """Require that a term only rises, and that a restart keeps the highest one in which a message was sent."""
+    record: _Record = run.memo["record"]
+    for name, before in record.changed.items():
+        term, (spoke, step) = record.status[name].term, record.spoke.get(name, (-inf, 0))
+        assert before is None or term >= before.term, (
+            f"{name} has gone back from term {before and before.term} to {term}."
         )
-        for number, name in enumerate(NODES)
-    ]
-
-
-def _others(*excluded: str) -> list[str]:
-    return [name for name in NODES if name not in excluded]
-
-
-class Election:
-    """Starts the voters, and checks the safety rules whenever one of them changes its status."""
-
-    def __init__(self, network: Network) -> None:
-        self.network = network
-        #: The winner of each term.
-        self.winners: dict[int, str] = {}
-        network.watch, network.traces_messages = self._watch, False
-        network.boot(*NODES)
-
-    def _watch(self, name: str, status: Status) -> None:
-        term, leader = status
-        role = "no leader" if leader is None else "LEADS" if leader == name else f"follows {leader}"
-        self.network.note(f"term {term}, {role}", name)
-        if leader is None or self.winners.get(term) == leader:
-            return
-        if leader != name:
-            raise Violation("follows", f"{name} follows {leader} in term {term}, which {leader} has not won.")
-        if term in self.winners:
-            raise Violation("two leaders", f"Term {term} has two leaders: {self.winners[term]} and {name}.")
-        heard = {
-            message.source
-            for message in self.network.delivered
-            if message.target == name and (message.status is None or message.status.term >= term)
-        }
-        if len(heard) + 1 < MAJORITY:
-            raise Violation(
-                "no majority", f"{name} leads term {term}, but in that term it has heard from {names(heard)}."
+        if term < spoke:
+            raise Contradiction(
+                f"{name} has restarted in term {term}, but it sent a message in term {spoke}.", step
             )
-        self.winners[term] = name
-
-    def agreed(self, group: Collection[str]) -> Status | None:
-        """Return the status that a whole group shares, if its leader is among them."""
-        status, *different = {self.network.status.get(name) for name in group}
-        return status if status and not different and status.leader in group else None
-
-    async def leader(self, group: Collection[str] = NODES, *, lasting: float = 0.0) -> str:
-        """Wait until a group agrees on a leader, and keeps it for `lasting` seconds."""
-        deadline, lost = self.network.now + DEADLINE, None
-        while await self.network.until(lambda: self.agreed(group), deadline - self.network.now):
-            status = self.agreed(group)
-            assert status is not None
-            if not await self.network.until(lambda: self.agreed(group) != status, lasting):  # noqa: B023
-                return str(status.leader)
-            lost = status
-        if lost:
-            raise Violation("unstable", f"No leader lasts for {lasting:g} s, although nothing has failed.")
-        leading = [
-            name for name in group if name in self.network.status and self.network.status[name].leader == name
-        ]
-        raise Violation(
-            "disagreement" if leading else "no leader",
-            f"After {DEADLINE:g} s, {names(group)} have not agreed on a leader.",
-        )
-
-    def term(self, name: str) -> int:
-        """Return the term of a node; 0 while it is down."""
-        return int(self.network.status.get(name, Status(0, None)).term)
-
-    async def candidates(self, *chosen: str) -> list[Message]:
-        """Cut nodes off until they are in the same, later term; return the messages that they sent in it."""
-        network, before, since = self.network, max(map(self.term, chosen)), len(self.network.sent)
-        network.note(f"The network cuts off {names(chosen)}, whose messages are delayed.")
-        network.partition(_others(*chosen))
-
-        def campaign() -> list[Message]:
-            term = self.term(chosen[0])
-            sent = [
-                m for m in network.sent[since:] if m.source in chosen and m.status and m.status.term == term
-            ]
-            ready = term > before and all(self.term(name) == term for name in chosen)
-            return sent if ready and {message.source for message in sent} == set(chosen) else []
-
-        await network.until(campaign, 3)
-        await asyncio.sleep(0.01)  # the rest of the last broadcast
-        network.traces_messages = True
-        return campaign()
-
-    def release(self, messages: list[Message], candidate: str, *voters: str) -> None:
-        """Connect a candidate to some voters only, and deliver its delayed messages to them."""
-        self.network.note(
-            f"The delayed messages from {candidate} reach {names(voters)}. All other links are down."
-        )
-        self.network.partition([candidate, *voters], delay=0)
-        for message in messages:
-            if message.source == candidate and message.target in voters:
-                self.network.deliver(message, 0)
-
-    async def restart(self, *crashed: str) -> None:
-        """Crash nodes, and start them again."""
-        await self.network.crash(*crashed)
-        self.network.note(f"The power fails briefly on {names(crashed)}: a restart from init.")
-        for name in crashed:
-            self.network.command(name, "fail_write", None)
-        self.network.boot(*crashed)
-        await self.network.until(lambda: self.network.status.keys() >= set(crashed), 1)
-
-    async def heal(self) -> None:
-        """End all faults; the nodes must then agree on a leader."""
-        self.network.note("All links work again.")
-        self.network.traces_messages = False
-        self.network.partition(NODES)
-        await self.leader()
 
 
-async def calm(network: Network) -> None:
-    """Inject no fault, and measure the cost of keeping a leader."""
-    election = Election(network)
-    await election.leader(lasting=3)
-    sent, writes = len(network.sent), sum(network.writes.values())
-    await asyncio.sleep(1)
-    network.measured["Messages per second with a stable leader"] = len(network.sent) - sent
-    if writes:
-        network.measured["Disk writes per second with a stable leader"] = (
-            sum(network.writes.values()) - writes
-        )
+def two_broadcast_in_one_term(run: World) -> bool:
+    """Return whether a second member has addressed a majority in some term, as two candidates do."""
+    status = run.memo["record"].status.get(name := run.steps[-1].member if run.steps else "")
+    if status is None or status.term == 0 or len(run.sent) < MAJORITY:
+        return False
+    return bool(run.memo.setdefault(("broadcast", status.term), name) != name)
 
 
-async def failover(network: Network, crashes: int = 2) -> None:
-    """Crash one leader after another, and measure the recovery."""
-    election, running = Election(network), list(NODES)
-    leader = await election.leader()
-    began, writes = network.now, sum(network.writes.values())
-    for _ in range(crashes):
-        network.note(f"The leader, {leader}, crashes and stays down.")
-        await network.crash(leader)
-        running.remove(leader)
-        leader = await election.leader(running)
-    network.measured["Failover time (s)"] = (network.now - began) / crashes
-    if writes:
-        network.measured["Disk writes per failover"] = (sum(network.writes.values()) - writes) / crashes
+def _agreed(run: World) -> Status | None:
+    status, *different = set(run.memo["record"].status.values()) or {None}
+    return status if status and not different and status.leader in run.memo["record"].status else None
 
 
-async def split(network: Network, copies: int = 1) -> None:
-    """Put two nodes behind a partition: the leader is one of them, unless messages are duplicated."""
-    election = Election(network)
-    leader = await election.leader()
-    few = network.random.sample(_others(leader), 2)
-    if copies == 1:
-        few[0] = leader
-    repeated = f" Every message arrives {copies} times." if copies > 1 else ""
-    network.note(f"A partition separates {names(few)} from the rest.{repeated}")
-    network.partition(few, _others(*few), copies=copies)
-    network.traces_messages = copies > 1
-    await election.leader(_others(*few))
-    await asyncio.sleep(2.5)
-    await election.heal()
+def agree_on_a_leader(run: World) -> None:
+    """Require that all running members report the same term and leader."""
+    if _agreed(run) is None:
+        statuses = run.memo["record"].status
+        leading = [name for name, status in statuses.items() if status.leader == name]
+        what = f"do not all follow {names(leading)}" if leading else "have no leader"
+        raise AssertionError(f"After {DEADLINE:g} s without faults, {names(statuses)} {what}.")
 
 
-async def duel(
-    network: Network,
-    *,
-    winner: bool = False,
-    late: bool = False,
-    again: bool = False,
-    restarts: int = 0,
-    write: int = 0,
-) -> None:
-    """Let two candidates of one term reach two majorities in turn, which share one node.
-
-    That node is a voter, or else the `winner`. If the second candidate is `late`, that node has heard from the winner.
-    It may vote for the same candidate `again`, as in an earlier term. It `restarts` so many times in between, perhaps
-    during its nth disk `write`.
-    """
-    election = Election(network)
-    leader = await election.leader()
-    first, second, left, shared = network.random.sample(_others(leader), 4)
-    earlier = await election.candidates(first, second) if again else []
-    messages = await election.candidates(first, second)
-    if messages and messages[0].source == second:  # the later candidate has more time before it gives up
-        first, second = second, first
-    if earlier:
-        election.release(earlier, first, shared)
-        await asyncio.sleep(0.02)
-    if write:
-        network.command(shared, "fail_write", write)
-    election.release(messages, first, left, shared)
-    await network.until(lambda: network.status[first].leader == first, 0.1)
-    if late:
-        await network.until(lambda: network.status[shared].leader == first, 0.5)
-    if winner:
-        shared = first
-    if write and shared not in network.status:
-        network.note(f"The power of {shared} failed inside disk.save.")
-    for _ in range(restarts):
-        await election.restart(shared)
-    election.release(messages, second, leader, shared)
-    await asyncio.sleep(0.15)
-    await election.heal()
+def leader_stays(run: World) -> None:
+    """Require that the members keep one leader for a while."""
+    status = _agreed(run)
+    before, since = run.memo.get("agreed", (None, 0.0))
+    if status != before:
+        run.memo["agreed"] = status, (since := run.time)
+    lasts = status is not None and run.time >= since + _LASTING
+    assert lasts, f"No leader lasts for {_LASTING:g} s, although nothing has failed."
 
 
-async def late_votes(network: Network) -> None:
-    """Deliver the replies to a candidate only after it has begun its next election."""
-    election = Election(network)
-    candidate = network.random.choice(_others(await election.leader()))
-    messages, since = await election.candidates(candidate), len(network.sent)
-    term = election.term(candidate)
-    network.note(f"The messages from {candidate} arrive, but the replies are delayed.")
-    network.partition()
-    for message in messages:
-        network.deliver(message, 0)
-    await asyncio.sleep(0.1)
-    replies = [message for message in network.sent[since:] if message.target == candidate]
-    await network.until(lambda: election.term(candidate) > term, 3)
-    network.note(f"The replies from term {term} reach {candidate}.")
-    for message in replies:
-        network.deliver(message, 0)
-    await asyncio.sleep(0.1)
-    await election.heal()
+def network(voter: type, *, disk: bool = False) -> Network:
+    """Return five voters, with the requirements of the exercise."""
+    safety = [
+        valid_reply,
+        one_leader_per_term,
+        elected_by_a_majority,
+        follows_the_winner,
+        term_never_decreases,
+    ]
+    return Network(
+        voter,
+        NODES,
+        disk=disk,
+        always=safety,
+        eventually=[agree_on_a_leader],
+        sometimes=[two_broadcast_in_one_term],
+        deadline=DEADLINE,
+        latency=LATENCY,
+        max_rate=MAX_RATE,
+        faults=FAULTS if disk else None,
+    )
 
 
-async def one_vote_per_term(network: Network) -> None:
-    """Let a candidate reach a different single voter in each of two terms."""
-    election = Election(network)
-    candidate, *voters = network.random.sample(_others(await election.leader()), 3)
-    for voter in voters:
-        election.release(await election.candidates(candidate), candidate, voter)
-        await asyncio.sleep(0.05)
-    await election.heal()
-
-
-async def echoes(network: Network) -> None:
-    """Deliver the messages of an earlier term again, after a failover."""
-    election = Election(network)
-    old = await election.leader()
-    await asyncio.sleep(0.3)
-    messages = list({(m.source, m.target, m.text): m for m in network.sent}.values())
-    network.note(f"The network cuts off the leader, {old}.")
-    network.partition(_others(old))
-    await election.leader(_others(old))
-    network.note("Copies of the messages from before the partition arrive.")
-    network.traces_messages = True
-    for message in messages:
-        network.deliver(message, 0)
-    await asyncio.sleep(0.1)
-    await election.heal()
-
-
-async def blackouts(network: Network) -> None:
-    """Restart all nodes together, several times."""
-    election = Election(network)
-    for _ in range(3):
-        await election.leader()
-        await election.restart(*NODES)
-    await election.leader()
-
-
-async def storm(network: Network, *, restarts: bool = False) -> None:
-    """Inject random faults."""
-    election = Election(network)
-    network.note("Messages are lost, duplicated and reordered at random.")
-    for _ in range(6):
-        few = network.random.sample(NODES, network.random.choice((0, 1, 2, 2)))
-        network.note(
-            f"A partition separates {names(few)} from the rest." if few else "There is no partition."
-        )
-        network.rule = lambda m, few=few: (m.source in few) == (m.target in few) and network.unreliable(m)  # type: ignore[misc, func-returns-value]
-        await asyncio.sleep(network.random.uniform(0.3, 1))
-        if restarts:
-            await election.restart(*network.random.sample(NODES, 2))
-    await election.heal()
-
-
-async def _lossy(network: Network, loss: float, seconds: int) -> None:
-    election = Election(network)
-    await election.leader()
-    network.rule = lambda message: network.random.random() >= loss and network.deliver(message)  # type: ignore[func-returns-value]
-    samples = []
-    for _ in range(seconds * 10):
-        await asyncio.sleep(0.1)
-        samples.append(list(network.status.values()))
-    network.measured["samples"] = samples
-
-
-def watch_election(cluster: Any, voter: type, *, loss: float, seconds: int = 20) -> list[list[Status]]:
+def watch(voter: type, *, loss: float, seconds: int = 20) -> list[list[Status]]:
     """Elect a leader, then lose a share of all messages; return the status of every voter, ten times a second.
 
     Raises `AssertionError` if the voters break a rule of the election.
     """
-    result = play(cluster, members(voter), partial(_lossy, loss=loss, seconds=seconds))
-    if result.broken:
-        raise AssertionError(result.why)
-    samples: list[list[Status]] = result.measured["samples"]
+    calm = network(voter)
+    first = NetworkRun(calm)
+    if first.violation is None:
+        first.stabilize()
+
+    def link(_source: str, _target: str, chance: random.Random, at: float) -> float:
+        return inf if at > first.time and chance.random() < loss else 0.0
+
+    run = replace(calm, link=link).run()
+    samples: list[list[Status]] = []
+    if run.violation is None:
+        run.stabilize()
+    while run.violation is None and len(samples) < 10 * seconds:
+        run.sleep(0.1)
+        samples.append([_status(run, name) for name in run.states])
+    assert run.violation is None, run.violation.message
     return samples
 
 
-_WITHOUT_RESTARTS = (
-    Scenario("all five nodes start together, and nothing fails", calm, measures=True),
-    *[Scenario("two leaders crash in turn", failover, measures=True)] * 3,
-    Scenario("a partition cuts off the leader", split),
-    Scenario("a minority receives duplicates", partial(split, copies=3)),
-    *[Scenario("two candidates compete", duel)] * 2,
-    *[Scenario("two candidates compete, and one asks the other", partial(duel, winner=True))] * 2,
-    *[Scenario("a vote request arrives after the election", partial(duel, late=True))] * 3,
-    *[Scenario("votes arrive late", late_votes)] * 2,
-    *[Scenario("a candidate gets one vote in each term", one_vote_per_term)] * 2,
-    Scenario("old messages arrive again", echoes),
-)
-_SHOWN = Scenario("the leader crashes", partial(failover, crashes=1))
+def watch_election(cluster: Any, voter: type, *, loss: float, seconds: int = 20) -> list[list[Status]]:
+    """Call `watch`, as the notebooks of release 0.2.0 do. The cluster is not used."""
+    return watch(voter, loss=loss, seconds=seconds)
 
-VOTER = Suite(members, (*_WITHOUT_RESTARTS, *[Scenario("faults strike at random", storm)] * 3), _SHOWN)
-DURABLE_VOTER = Suite(
-    partial(members, has_disk=True),
-    (
-        *_WITHOUT_RESTARTS,
-        Scenario("a voter restarts during an election", partial(duel, restarts=1)),
-        Scenario("a voter restarts twice during an election", partial(duel, restarts=2)),
-        *[Scenario("the winner restarts during an election", partial(duel, winner=True, restarts=1))] * 2,
-        *(
-            Scenario("a voter restarts in the middle of a write", partial(duel, restarts=1, write=n))
-            for n in (1, 1, 2, 2, 3)
-        ),
-        Scenario("the whole cluster restarts", blackouts),
-        *[Scenario("faults and restarts strike at random", partial(storm, restarts=True))] * 3,
-        *[Scenario("a voter restarts after votes in two terms", partial(duel, again=True, restarts=1))] * 2,
+
+def _calm(run: NetworkRun) -> dict[str, float]:
+    run.stabilize()
+    sent, writes = run.messages_sent, run.writes
+    run.sleep(1)
+    costs: dict[str, float] = {"Messages per second with a stable leader": run.messages_sent - sent}
+    return costs | (
+        {"Disk writes per second with a stable leader": run.writes - writes} if run.network.disk else {}
+    )
+
+
+def _failover(run: NetworkRun) -> dict[str, float]:
+    run.stabilize()
+    began, writes = run.time, run.writes
+    for _ in range(2):
+        run.kill(
+            next((name for name in run.states if not run.violation and _status(run, name).leader == name), "")
+        )
+        run.stabilize()
+    costs = {"Failover time (s)": (run.time - began) / 2}
+    return costs | ({"Disk writes per failover": (run.writes - writes) / 2} if run.network.disk else {})
+
+
+def _features(run: NetworkRun) -> set[str]:
+    """Tell the causes of one violation apart."""
+    record: _Record = run.memo["record"]
+    assert run.violation is not None
+    features = {"leaderless"} if "have no leader" in run.violation.message else set()
+    if features and [step.kind for step in run.steps if not step.automatic] == ["stabilize"]:
+        features.add("no first leader")
+    rivals = run.violation.members
+    if len(rivals) == 2:
+        term = max(record.status[name].term for name in record.changed) if record.changed else 0
+        first, second = (
+            {peer for peer, latest in record.heard[name].items() if latest >= term} for name in rivals
+        )
+        if not first & second:  # no third member can have voted for both
+            features.add("own vote")
+    if rivals and any(
+        term < record.status[name].term for name in record.changed for term in record.heard[name].values()
+    ):
+        features.add("old message")
+    return features
+
+
+_SCENARIOS = (
+    Scenario("all five nodes start together, and nothing fails", NetworkRun.stabilize),
+    Scenario(
+        "nothing fails", _calm, {"eventually": [leader_stays], "deadline": DEADLINE + _LASTING}, measures=True
     ),
-    _SHOWN,
+    *[Scenario("two leaders crash in turn", _failover, measures=True)] * 3,
 )
+VOTER = Suite(network, _SCENARIOS, runs=150, features=_features)
+DURABLE_VOTER = Suite(lambda voter: network(voter, disk=True), _SCENARIOS, runs=150, features=_features)

@@ -1,61 +1,81 @@
-"""Scenarios for a replicated register, whose histories the linearizability checker judges."""
+"""A replicated register, whose histories the linearizability checker judges, and its building block."""
 
 from __future__ import annotations
 
-import asyncio
-import itertools
-from collections.abc import Collection, Mapping
+import random
+from collections.abc import Collection, Sequence
 from dataclasses import replace
-from functools import partial
+from functools import partial, partialmethod
+from itertools import combinations
 from math import inf
 from typing import Any
 
-from superlearner.core.checking.linearizability import Register, linearizable
+from superlearner.core.checking.linearizability import Register
 from superlearner.core.checking.operations import Operation
+from superlearner.errors import InvalidSpec
 from superlearner.otp import GenServer, Reply
-from superlearner.sandbox.pickling import payload
-from superlearner.teaching.grading.comparable import comparable, short
-from superlearner.teaching.protocols.network import LATENCY, MAJORITY, NODES, Network, Violation, names
-from superlearner.teaching.protocols.runner import Scenario, Suite, play
-from superlearner.teaching.protocols.station import Member, Message
+from superlearner.teaching.grading.comparable import comparable
+from superlearner.teaching.protocols.runner import (
+    LATENCY,
+    MAJORITY,
+    MAX_RATE,
+    NODES,
+    LessonNetwork,
+    Scenario,
+    Suite,
+    names,
+)
+from superlearner.testing.network.run import NetworkRun
+from superlearner.testing.network.spec import Network
+from superlearner.testing.network.variables import text_of
+from superlearner.testing.network.violations import Unordered, linearizable
+from superlearner.testing.network.world import World
 
-#: Each client, and the seconds by which its clock is ahead.
-CLIENTS = {"ann": 60.0, "bob": 0.0, "cy": 30.0}
+CLIENTS = ("ann", "bob", "cy")
 #: Seconds in which an operation must return once a majority is reachable.
 DEADLINE = 3.0
 #: Seconds in which `ask_majority` must return if no message to or from a majority is lost.
 PROMPT = 0.15
-#: Two majorities that share only gamma.
-LEFT, RIGHT = NODES[:3], NODES[2:]
 _ACKNOWLEDGE = "acknowledge"
 
 
-class Caller(GenServer):
-    """The process of a client: it runs one method of the learner's object at a time."""
-
-    def init(self, client: Any, *args: Any) -> Any:
-        """Create the object."""
-        return client(*args)
-
-    async def handle_call(self, request: tuple[Any, ...], sender: Any, state: Any) -> Reply:
-        """Await a method, and reply with its result."""
-        method, *args = request
-        return Reply(await getattr(state, method)(*args), state)
+def never_raises(run: World) -> None:
+    """Require that an operation keeps trying."""
+    if (operation := run.returned) is not None:
+        assert operation.outcome == "ok", f"{operation.client}'s {operation.call} raised {operation.reason}"
 
 
-class Asker:
-    """Presents the learner's ``ask_majority`` as a client."""
+def heard_from_a_majority(run: World) -> None:
+    """Require that a client does not finish without a majority."""
+    step, heard = run.steps[-1] if run.steps else None, run.memo.setdefault("heard", {})
+    if step is not None and step.kind == "request":
+        heard[step.member] = set()
+    if (message := run.received) is not None and message.target in heard and message.source in NODES:
+        heard[message.target].add(message.source)
+    if (operation := run.returned) is not None:
+        replicas = heard[operation.client]
+        what = f"{operation.client}'s {operation.call} has returned after hearing from {names(replicas)}"
+        assert len(replicas) >= MAJORITY, f"{what}, which is no majority."
 
-    def __init__(self, function: Any) -> None:
-        self._function = function
 
-    async def ask(self, request: Any) -> Any:
-        """Ask the five replicas."""
-        return await self._function(list(NODES), request)
+def operations_return(run: World) -> None:
+    """Require that no operation is pending."""
+    for client, index in run.pending.items():
+        seconds, call = run.network.deadline, run.history[index].call
+        raise AssertionError(
+            f"A majority has been reachable for {seconds:g} s, but {client}'s {call} has not returned."
+        )
+
+
+# -- Asking a majority
 
 
 class Echo(GenServer):
-    """A replica that replies with its name and the request, or with None to `_ACKNOWLEDGE`."""
+    """A replica that replies with its name and the request, or with None to ``"acknowledge"``."""
+
+    def init(self, me: str, peers: list[str]) -> str:
+        """Keep the name."""
+        return me
 
     def handle_call(self, request: Any, sender: Any, state: str) -> Reply:
         """Reply."""
@@ -66,466 +86,314 @@ class Echo(GenServer):
         return state
 
 
-def _askers(function: Any) -> list[Member]:
-    replicas = [Member(name, payload.dumps((Echo, name))) for name in NODES]
-    return [*replicas, Member("ann", payload.dumps((Caller, Asker, function)))]
+def _replies(run: World) -> list[Any] | None:
+    """Return what ``ask_majority`` has just returned."""
+    return None if run.returned is None else list(comparable(run.returned.value))
 
 
-def members(client: Any) -> list[Member]:
-    """Return five replicas and three clients."""
-    replica = payload.dumps((client.replica,))
-    return [
-        *(Member(name, replica, skew=7.0 * number) for number, name in enumerate(NODES)),
+def returns_replies(run: World) -> None:
+    """Require a list of genuine replies to this request."""
+    if (operation := run.returned) is not None:
+        request, replies = operation.argument, comparable(operation.value)
+        genuine = [None if request == _ACKNOWLEDGE else (name, request) for name in NODES]
+        valid = isinstance(replies, list | tuple | set) and all(reply in genuine for reply in replies)
+        assert valid, f"{text_of(replies)} is not a list of replies to {request!r}, such as {genuine[0]}."
+
+
+def counts_each_replica_once(run: World) -> None:
+    """Require that the replies are from different replicas."""
+    if (replies := _replies(run)) is not None and None not in replies:
+        assert len(set(replies)) == len(replies), f"{text_of(replies)} counts one replica more than once."
+
+
+def returns_a_majority(run: World) -> None:
+    """Require enough replies."""
+    if (replies := _replies(run)) is not None:
+        assert len(replies) >= MAJORITY, f"ask_majority returned {text_of(replies)}, and not three replies."
+
+
+def _question(chance: random.Random, number: int) -> tuple[str, str]:
+    return "ask_majority", _ACKNOWLEDGE if chance.random() < 0.2 else f"request {number}"
+
+
+def majority_network(function: Any) -> Network:
+    """Return five replicas, and the client ann, whose operation ``ask_majority`` calls `function`."""
+
+    class Asker:
+        ask = staticmethod(function)
+
+        def __init__(self, _name: str, replicas: list[str]) -> None:
+            self.replicas = replicas
+
+        async def ask_majority(self, request: Any) -> Any:
+            return await self.ask(list(self.replicas), request)
+
+    return LessonNetwork(
+        Echo,
+        NODES,
+        clients={"ann": Asker},
+        workload=_question,
+        always=[
+            never_raises,
+            returns_replies,
+            counts_each_replica_once,
+            returns_a_majority,
+            heard_from_a_majority,
+        ],
+        eventually=[operations_return],
+        deadline=DEADLINE,
+        latency=LATENCY,
+        max_rate=2 * MAX_RATE,
+        made=(majority_network, function),
+    )
+
+
+def _ask(run: NetworkRun, down: Collection[str] = (), request: str = "request 1") -> None:
+    for name in down:
+        run.kill(name)
+    run.request("ann", "ask_majority", request)
+    run.stabilize()
+
+
+def _leftovers(run: NetworkRun) -> dict[str, float]:
+    _ask(run, NODES[:2])
+    sent = run.messages_sent
+    run.sleep(10)
+    return {"Messages in the 10 s after a request has returned": run.messages_sent - sent}
+
+
+def _outage(run: NetworkRun, reachable: Collection[str], seconds: float) -> dict[str, float]:
+    for name in NODES[MAJORITY:] if reachable else ():
+        run.kill(name)
+    run.partition([["ann", *reachable]])
+    run.request("ann", "ask_majority", "request 1")
+    run.sleep(seconds)
+    run.stabilize()
+    costs = {
+        "Messages per request during an outage": run.messages_sent,
+        "Delay after an outage (s)": run.time - seconds,
+    }
+    return costs if seconds < 10 else {}
+
+
+ASK_MAJORITY = Suite(
+    majority_network,
+    (
+        Scenario("nothing fails", _ask),
         *(
-            Member(name, payload.dumps((Caller, client, name, list(NODES))), skew=skew)
-            for name, skew in CLIENTS.items()
+            Scenario("two replicas are down", partial(_ask, down=down), {"deadline": PROMPT})
+            for down in combinations(NODES, 2)
         ),
+        Scenario("all replies are equal", partial(_ask, request=_ACKNOWLEDGE)),
+        Scenario("two replicas stay down", _leftovers, measures=True),
+        *(
+            Scenario(
+                "only a minority is reachable at first",
+                partial(_outage, reachable=up, seconds=s),
+                measures=True,
+            )
+            for up, s in (((), 0.5), (NODES[:2], 1.6), (NODES[:1], 2.7))
+        ),
+        # A timeout that keeps doubling cannot expire soon after both of these.
+        *(
+            Scenario("an outage is long", partial(_outage, reachable=(), seconds=seconds))
+            for seconds in (17, 26)
+        ),
+    ),
+    runs=30,
+)
+
+
+# -- The register
+
+
+def _history(run: World) -> tuple[list[Operation], list[Operation]] | None:
+    """Return the writes and the finished reads, if a read has just returned."""
+    if run.returned is None or run.returned.kind != "read":
+        return None
+    reads = [
+        replace(one, value=comparable(one.value))
+        for one in run.history
+        if one.kind == "read" and one.completed
     ]
+    return [one for one in run.history if one.kind == "write"], sorted(
+        reads, key=lambda one: one.completed or 0
+    )
 
 
-class Routes:
-    """Decides which replicas each client reaches. Requests to the others are held, not lost."""
-
-    def __init__(self, network: Network) -> None:
-        self._network = network
-        #: How many more requests may pass from a client to a replica; any number if the link is missing here.
-        self._passes: dict[tuple[str, str], float] = {}
-        self._held: list[Message] = []
-        #: The extra seconds that the replies of some replicas take.
-        self.slow: Mapping[str, float] = {}
-        network.rule = self._rule
-
-    def _rule(self, message: Message) -> None:
-        link = message.source, message.target
-        if self._passes.get(link, inf) > 0:
-            self._passes[link] = self._passes.get(link, inf) - 1
-            self._network.deliver(message, LATENCY + self.slow.get(message.source, 0))
-        else:
-            self._held.append(message)
-
-    def reach(self, client: str, replicas: Collection[str], *, once: Collection[str] = ()) -> None:
-        """Let a client reach some replicas, and others with its next request only."""
-        self._passes |= {(client, name): inf if name in replicas else int(name in once) for name in NODES}
-        rest = set(once) - set(replicas)
-        first = f", except that its next request also reaches {names(rest)}" if rest else ""
-        self._network.note(f"Client {client} now reaches {names(replicas)}{first}.")
-
-    def release(self, client: str) -> None:
-        """Deliver a client's held requests to the replicas that it now reaches."""
-        held, self._held = self._held, []
-        for message in held:
-            (self._rule if message.source == client else self._held.append)(message)
-
-
-async def _ask(network: Network, request: str, seconds: float) -> None:
-    """Call ``ask_majority``, and check its result."""
-    network.note(f"calls ask_majority with {request!r}", "ann")
-    answer = network.request("ann", ("ask", request))
-    answer.add_done_callback(lambda _: network.note(f"returns {short(answer.result())}", "ann"))
-    if not await network.until(answer.done, seconds):
-        raise Violation(
-            "slow" if seconds < 1 else "stuck", "A majority is reachable, but ask_majority has not returned."
-        )
-    replies = comparable(answer.result())
-    genuine = [(name, request) for name in NODES]
-    if not isinstance(replies, list | tuple | set) or any(reply not in genuine for reply in replies):
-        raise Violation("invalid", f"That is not a list of replies to {request!r}, such as {genuine[0]}.")
-    if len(set(replies)) < len(replies):
-        raise Violation("repeated", "The list counts one replica more than once.")
-    if len(replies) < MAJORITY:
-        raise Violation("minority", f"It returned with replies from {names([name for name, _ in replies])}.")
-
-
-async def two_down(network: Network) -> None:
-    """Ask with all replicas up, and then with each pair down."""
-    network.boot(*NODES, "ann")
-    await _ask(network, "request 0", DEADLINE)
-    for number, down in enumerate(itertools.combinations(NODES, 2), 1):
-        network.note(f"Only {names(down)} are down.")
-        network.partition({"ann", *NODES} - set(down))
-        await _ask(network, f"request {number}", PROMPT + 0.03)  # allows for the trip to the client and back
-
-
-async def equal_replies(network: Network) -> None:
-    """Let every replica reply None, as an acknowledgement may be."""
-    network.boot(*NODES, "ann")
-    network.note("Every replica is reachable, and replies None.")
-    answer = network.request("ann", ("ask", _ACKNOWLEDGE))
-    if not await network.until(answer.done, DEADLINE):
-        raise Violation("equal", "All five have replied, but ask_majority has not returned.")
-    if not isinstance(replies := answer.result(), list | tuple) or replies.count(None) < MAJORITY:
-        raise Violation("equal", f"ask_majority returned {short(replies)}, not three of those replies.")
-
-
-async def outage(
-    network: Network, reachable: Collection[str], later: Collection[str], seconds: float
-) -> None:
-    """Leave only a minority reachable for a while."""
-    network.boot(*NODES, "ann")
-    network.note(f"Ann reaches {names(reachable)}. All other messages are lost.")
-    network.partition({"ann", *reachable}, copies=2)
-    asking = asyncio.ensure_future(_ask(network, "request 1", seconds + DEADLINE))
-    await asyncio.wait([asking], timeout=seconds)
-    if not asking.done():
-        network.note(f"Ann now reaches {names(later)}.")
-        network.partition({"ann", *later})
-    await asking
-    network.measured["Messages per request during an outage"] = len(network.sent)
-    network.measured["Delay after an outage (s)"] = network.now - seconds
-
-
-async def lossy(network: Network) -> None:
-    """Ask several times on an unreliable network."""
-    network.boot(*NODES, "ann")
-    network.note("Messages are lost, duplicated and reordered at random.")
-    network.rule = network.unreliable
-    for number in range(1, 9):
-        await _ask(network, f"request {number}", 20 * DEADLINE)
-
-
-async def _shown_ask(network: Network) -> None:
-    network.boot(*NODES, "ann")
-    network.note("Alpha and beta are down.")
-    network.partition({"ann", *RIGHT})
-    await _ask(network, "request 1", DEADLINE)
-
-
-class History:
-    """Runs operations, and checks the history whenever one returns.
-
-    Unless `atomic`, each read that overlaps a write is checked apart from the other reads.
-    """
-
-    def __init__(self, network: Network, *, atomic: bool) -> None:
-        self.network, self.routes, self._atomic = network, Routes(network), atomic
-        self._operations: list[Operation] = []
-        network.boot(*NODES, *CLIENTS)
-
-    def start(self, client: str, *request: Any) -> asyncio.Task[None]:
-        """Start ``"read"``, or ``"write"`` with a value."""
-        return asyncio.create_task(self._run(client, request))
-
-    async def finish(self, operation: asyncio.Task[None], seconds: float = DEADLINE) -> None:
-        """Wait for an operation whose client reaches a majority."""
-        await asyncio.wait([operation], timeout=seconds)
-        if not operation.done():
-            raise Violation(
-                "stuck", f"A majority has been reachable for {seconds:g} s, but the client still waits."
-            )
-        await operation
-
-    async def do(self, client: str, replicas: Collection[str] | None, *request: Any) -> None:
-        """Run an operation to its end, with only these replicas in reach; None changes no routes."""
-        if replicas is not None:
-            self.routes.reach(client, replicas)
-        await self.finish(self.start(client, *request))
-
-    async def _run(self, client: str, request: tuple[Any, ...]) -> None:
-        network, index = self.network, len(self._operations)
-        begun = replace(Operation(client, *request), invoked=network.now, outcome="unknown")
-        self._operations.append(begun)
-        network.note(f"{begun.call} begins", client)
-        network.forget_repeats()
-        value = comparable(await network.request(client, request))
-        done = self._operations[index] = replace(begun, completed=network.now, outcome="ok", value=value)
-        network.note(f"{done.call} returns{f' {short(value)}' if done.kind == 'read' else ''}", client)
-        if done.kind == "read":
-            self._check(done)
-        await asyncio.sleep(0.001)  # operations that touch would count as concurrent
-
-    def _check(self, read: Operation) -> None:
-        writes = [operation for operation in self._operations if operation.kind == "write"]
-        reads = [
-            operation for operation in self._operations if operation.kind == "read" and operation.completed
-        ]
-        quiet = [one for one in reads if not any(_overlap(one, write) for write in writes)]
-        got = f"{read.client} read {short(read.value)}"
-        if read.value not in (None, *(write.argument for write in writes)):
-            raise Violation("invented", f"Not linearizable: {got}, which nobody wrote.")
-        if not _linearizable([*writes, read]):
-            raise Violation(
-                "stale", f"Not linearizable: {got}, but a later write had finished before that read began."
-            )
-        order = "and no single order of the operations explains both that and the earlier reads"
-        if not _linearizable([*writes, *quiet]):
-            raise Violation("diverged", f"Not linearizable: {got}, {order}.")
-        if self._atomic and not _linearizable([*writes, *reads]):
-            raise Violation("inversion", f"Not linearizable: {got}, {order}.")
+def _got(read: Operation) -> str:
+    return f"{read.client} read {text_of(read.value)}"
 
 
 def _overlap(one: Operation, other: Operation) -> bool:
     return one.invoked <= (other.completed or inf) and other.invoked <= (one.completed or inf)
 
 
-def _linearizable(history: list[Operation]) -> bool:
-    return linearizable(history, Register()).holds is not False
+def reads_a_written_value(run: World) -> None:
+    """Require that a read invents nothing."""
+    if history := _history(run):
+        writes, (*_, read) = history
+        if read.value not in (None, *(write.argument for write in writes)):
+            raise Unordered(f"{_got(read)}, which nobody wrote.", [read])
 
 
-async def calm(history: History) -> None:
-    """Inject no fault, and measure the costs."""
-    network = history.network
-    await history.do("cy", None, "read")
-    for requests in ([("write", price) for price in (40, 25, 55, 30)], [("read",)] * 4):
-        await asyncio.sleep(0.3)
-        sent, began = len(network.sent), network.now
-        for request in requests:
-            await history.do("bob", None, *request)
-        network.measured[f"Time per {request[0]} (s)"] = (network.now - began) / len(requests)
-        await asyncio.sleep(0.3)
-        network.measured[f"Messages per {request[0]}"] = (len(network.sent) - sent) / len(requests)
+def sees_finished_writes(run: World) -> None:
+    """Require that each read alone is consistent with the writes."""
+    if history := _history(run):
+        writes, (*_, read) = history
+        linearizable(
+            [*writes, read],
+            Register(),
+            f"{_got(read)}, but a later write had finished before that read began.",
+        )
 
 
-async def stale_replicas(history: History) -> None:
-    """Read from majorities in which only the slowest replica has the latest write."""
-    history.routes.slow = {"gamma": 0.02}
-    for price, written, read in ((40, LEFT, RIGHT), (25, RIGHT, LEFT), (0, LEFT, RIGHT)):
-        await history.do("bob", written, "write", price)
-        await history.do("cy", read, "read")
+def writes_have_one_order(run: World) -> None:
+    """Require that the reads that overlap no write agree on the order of the writes."""
+    if history := _history(run):
+        writes, reads = history
+        quiet = [read for read in reads if not any(_overlap(read, write) for write in writes)]
+        if reads[-1] in quiet:
+            linearizable(
+                [*writes, *quiet], Register(), f"{_got(reads[-1])}, which contradicts an earlier read."
+            )
 
 
-async def take_turns(history: History, first: str, second: str) -> None:
-    """Let one client write twice, and then another."""
-    history.routes.slow = {"gamma": 0.02}
-    history.network.note(
-        f"The clock of {first} is {CLIENTS[first] - CLIENTS[second]:+g} s off that of {second}."
+def never_goes_back(run: World) -> None:
+    """Require that the whole history is linearizable."""
+    if history := _history(run):
+        writes, reads = history
+        linearizable([*writes, *reads], Register(), f"{_got(reads[-1])}, which contradicts an earlier read.")
+
+
+def _operation(chance: random.Random, number: int) -> tuple[Any, ...]:
+    if chance.random() < 0.6:
+        return ("read",)
+    return "write", chance.choice((40, 40, 0, *(chance.randrange(10, 100) for _ in range(3))))
+
+
+def concurrent_writes(run: World) -> bool:
+    """Return whether two writes are pending."""
+    return sum(run.history[index].kind == "write" for index in run.pending.values()) > 1
+
+
+def _without_arguments(self: GenServer, replica: type[GenServer], _me: str, _peers: list[str]) -> Any:
+    return replica.init(self)
+
+
+def network(client: Any, *, atomic: bool = True, **options: Any) -> Network:
+    """Return five replicas and three clients, with the requirements of stage three, or unless `atomic` of stage two."""
+    replica = getattr(client, "replica", None)
+    if not (isinstance(replica, type) and issubclass(replica, GenServer)):
+        raise InvalidSpec(f"{client.__name__}.replica must be a subclass of GenServer.")
+    started = type(replica.__name__, (replica,), {"init": partialmethod(_without_arguments, replica)})
+    consistency = [
+        reads_a_written_value,
+        sees_finished_writes,
+        writes_have_one_order,
+        *[never_goes_back] * atomic,
+    ]
+    return LessonNetwork(
+        started,
+        NODES,
+        clients=dict.fromkeys(CLIENTS, client),
+        workload=_operation,
+        always=[never_raises, heard_from_a_majority, *consistency],
+        eventually=[operations_return],
+        sometimes=[concurrent_writes],
+        deadline=DEADLINE,
+        latency=LATENCY,
+        max_rate=2 * MAX_RATE,
+        made=(network, client),
+        **options,
     )
-    await history.do(first, LEFT, "write", 40)
-    await history.do(first, None, "write", 55)
-    await history.do(second, RIGHT, "write", 25)
-    await history.do("cy", LEFT, "read")
 
 
-async def many_writes(history: History) -> None:
-    """Write until a version needs two digits."""
-    for price in range(12, 0, -1):
-        await history.do("bob", None, "write", price)
-    await history.do("cy", None, "read")
+def _do(run: NetworkRun, client: str, *request: Any) -> float:
+    """Run one operation to its end, and return how long it took."""
+    began = run.time
+    run.request(client, *request)
+    run.stabilize()
+    return run.time - began
 
 
-async def same_price(history: History) -> None:
-    """Write a price that its writer has written before, has just read, and finds in a half-done write."""
-    for client, price in (("ann", 40), ("bob", 25), ("ann", 40)):
-        await history.do(client, None, "write", price)
-    await history.do("cy", None, "read")
-    await history.do("bob", None, "write", 55)
-    await history.do("cy", None, "write", 40)
-    await history.do("bob", None, "read")
-    history.routes.reach("ann", NODES[:1], once=NODES)
-    history.start("ann", "write", 30)
-    await asyncio.sleep(0.25)
-    await history.do("bob", LEFT, "write", 30)
-    await history.do("cy", RIGHT, "read")
+def _calm(run: NetworkRun) -> dict[str, float]:
+    costs = {}
+    _do(run, "cy", "read")
+    for requests in ([("write", price) for price in (40, 25, 55, 30)], [("read",)] * 4):
+        run.sleep(0.3)
+        sent, kind = run.messages_sent, requests[0][0]
+        costs[f"Time per {kind} (s)"] = sum(_do(run, "bob", *request) for request in requests) / len(requests)
+        run.sleep(0.3)
+        costs[f"Messages per {kind}"] = (run.messages_sent - sent) / len(requests)
+    return costs
 
 
-async def late_write(history: History) -> None:
-    """Deliver the requests of a finished write again, after a later one."""
-    network = history.network
-    await history.do("ann", None, "write", 40)
-    old = [message for message in network.sent if message.source == "ann"]
-    await history.do("bob", None, "write", 25)
-    network.note("Copies of the requests from ann arrive.")
-    network.forget_repeats()
-    for message in old:
-        network.deliver(message)
-    await asyncio.sleep(0.1)
-    await history.do("cy", None, "read")
+def _in_turn(run: NetworkRun, writes: Sequence[tuple[str, int]]) -> None:
+    for client, price in writes:
+        _do(run, client, "write", price)
+        _do(run, "cy", "read")
 
 
-async def tie(history: History, prices: tuple[int, int]) -> None:
-    """Let two writers see the same state, and then write to different majorities."""
-    writes = []
-    for client, price in zip(("ann", "bob"), prices, strict=True):
-        history.routes.reach(client, (), once=NODES)
-        writes.append(history.start(client, "write", price))
-    await asyncio.sleep(0.15)
-    for client, replicas, write in zip(("ann", "bob"), (LEFT, RIGHT), writes, strict=True):
-        history.routes.reach(client, replicas)
-        history.routes.release(client)
-        await history.finish(write)
-    history.routes.slow = {"gamma": 0.02}
-    for replicas in (LEFT, RIGHT, LEFT):
-        await history.do("cy", replicas, "read")
-
-
-async def half_written(history: History, reached: Collection[str], *, hurried: bool = False) -> None:
-    """Stall a write after it has reached a minority; read with those replicas, and then without them.
-
-    If `hurried`, the first reader's later requests are held for a while too.
-    """
-    routes = history.routes
-    await history.do("ann", None, "write", 40)
-    await asyncio.sleep(0.1)
-    routes.reach("ann", reached, once=NODES)
-    history.start("ann", "write", 25)
-    await asyncio.sleep(0.25)
-    routes.reach("bob", reached if hurried else LEFT, once=LEFT)
-    read = history.start("bob", "read")
-    await asyncio.wait([read], timeout=0.3)
-    if not read.done():
-        routes.reach("bob", LEFT)
-        routes.release("bob")
-    await history.finish(read)
-    await history.do("cy", RIGHT, "read")
-
-
-async def rivals(history: History, first: str, second: str, reached: Collection[str]) -> None:
-    """Let two writers see the same state; `first` then reaches only some replicas, and `second` only epsilon.
-
-    The first read changes its majority after one round, and later reads alternate between both majorities.
-    """
-    routes = history.routes
-    for client, price in ((first, 40), (second, 25)):
-        routes.reach(client, (), once=NODES)
-        history.start(client, "write", price)
-    await asyncio.sleep(0.15)
-    for client, replicas in ((first, reached), (second, NODES[4:])):
-        routes.reach(client, replicas)
-        routes.release(client)
-    await asyncio.sleep(0.15)
-    routes.reach("cy", (), once=LEFT)
-    read = history.start("cy", "read")
-    await asyncio.sleep(0.15)
-    routes.reach("cy", RIGHT)
-    routes.release("cy")
-    await history.finish(read)
-    for replicas in (LEFT, RIGHT, LEFT):
-        await history.do("cy", replicas, "read")
-
-
-async def slow_reader(history: History, reader: str, writer: str) -> None:
-    """Stall a read after its first round, while a write runs from start to end."""
-    await history.do(writer, None, "write", 40)
-    history.routes.reach(reader, (), once=NODES)
-    read = history.start(reader, "read")
-    await asyncio.sleep(0.15)
-    await history.do(writer, None, "write", 25)
-    history.routes.reach(reader, NODES)
-    history.routes.release(reader)
-    await history.finish(read)
-    await history.do(writer, None, "read")
-
-
-async def shifting(history: History) -> None:
-    """Run random operations on random majorities, and leave one client's write half done."""
-    chance, routes = history.network.random, history.routes
-    stalled, *clients = chance.sample(list(CLIENTS), 3)
-    for number, price in enumerate(chance.sample(range(10, 100), 14)):
-        client = chance.choice(clients)
-        routes.slow = {name: chance.choice((0, 0.02)) for name in NODES}
-        if number == 4:
-            routes.reach(stalled, chance.sample(NODES, chance.choice((1, 2))), once=NODES)
-            history.start(stalled, "write", price)
-            await asyncio.sleep(0.25)
-            continue
-        request = ("write", price) if chance.random() < 0.35 else ("read",)
-        await history.do(client, chance.sample(NODES, MAJORITY), *request)
-        if chance.random() < 0.3:
-            routes.release(client)
-
-
-async def storm(history: History) -> None:
-    """Run all clients concurrently on an unreliable network."""
-    network = history.network
-    network.note("Messages are lost, duplicated and reordered at random.")
-    network.rule, network.traces_messages = network.unreliable, False
-    prices = network.random.sample(range(10, 100), 6 * len(CLIENTS))
-
-    async def work(client: str) -> None:
-        for _ in range(6):
-            request = ("write", prices.pop()) if network.random.random() < 0.4 else ("read",)
-            await history.finish(history.start(client, *request), 20 * DEADLINE)
-
-    await asyncio.gather(*map(work, CLIENTS))
-
-
-async def _shown(history: History) -> None:
-    history.network.traces_messages = False
-    await history.do("ann", LEFT, "write", 40)
-    await history.do("bob", RIGHT, "read")
-
-
-async def _script(scenario: Any, network: Network, *, atomic: bool, **options: Any) -> None:
-    await scenario(History(network, atomic=atomic), **options)
+def _features(run: NetworkRun) -> set[str]:
+    """Tell the causes of one violation apart."""
+    trace, writes = run.trace, [one for one in run.history if one.kind == "write"]
+    sent = {
+        message.id: (index, message.source)
+        for index, frame in enumerate(trace.frames)
+        for message in frame.sent
+    }
+    # The kind of operation for which a request was sent, by the step that delivers it.
+    late = set()
+    for index, frame in enumerate(trace.frames):
+        when, source = sent.get(frame.message, (0, "")) if frame.kind == "deliver" else (0, "")
+        own = [one for one in trace.operations if one.client == source and one.began <= when]
+        later = (one for one in trace.operations if own and one.call.startswith("write") and one.began > when)
+        if any(one.ended is not None and one.ended < index for one in later):
+            late.add(f"late {own[-1].call.partition('(')[0]}")
+    found = {
+        "many writes": len(writes) >= 10,
+        "several reads": sum(one.kind == "read" for one in run.history) > 1,
+        "same price": len({one.argument for one in writes}) < len(writes),
+        "two writers": len({one.client for one in writes}) > 1,
+        "unfinished write-back": any(
+            one.call == "read()" and source == one.client and when == one.ended
+            for when, source in sent.values()
+            for one in trace.operations
+        ),
+    }
+    return late | {feature for feature, present in found.items() if present}
 
 
 def _suite(*, atomic: bool) -> Suite:
-    def run(title: str, scenario: Any, **options: Any) -> Scenario:
-        return Scenario(title, partial(_script, scenario, atomic=atomic, **options))
-
-    pairs = (("ann", "bob"), ("bob", "ann"))
+    countdown = [("bob", price) for price in range(12, 0, -1)]
+    repeated = [("ann", 40), ("bob", 25), ("ann", 40), ("bob", 55), ("cy", 40)]
     scenarios = (
-        replace(run("nothing fails", calm), measures=True),
-        run("some replicas miss each write", stale_replicas),
-        *(run("two writers take turns", take_turns, first=a, second=b) for a, b in pairs),
-        run("old requests arrive again", late_write),
-        *(run("two clients write at the same time", tie, prices=prices) for prices in ((40, 25), (25, 40))),
-        *(run("a write stalls halfway", half_written, reached=NODES[:n]) for n in (1, 2)),
-        *(
-            run("a write and a read stall halfway", half_written, reached=NODES[:n], hurried=True)
-            for n in (1, 2)
-        ),
-        *(run("a write overtakes a read", slow_reader, reader=a, writer=b) for a, b in pairs),
-        *[run("each operation reaches a random majority", shifting)] * 4,
-        *[run("three clients work on an unreliable network", storm)] * 3,
-        run("one client writes many times", many_writes),
-        *(
-            run("two writes compete, and one or both stall", rivals, first=a, second=b, reached=NODES[:n])
-            for a, b in pairs
-            for n in (1, 4)
-        ),
-        run("the same price is written again", same_price),
+        Scenario("nothing fails", _calm, measures=True),
+        Scenario("two writers take turns", partial(_in_turn, writes=repeated)),
+        Scenario("one client writes many times", partial(_in_turn, writes=countdown)),
     )
-    return Suite(members, scenarios, run("a writer and a reader share only one replica", _shown))
+    return Suite(partial(network, atomic=atomic), scenarios, runs=120, features=_features)
 
 
-async def _timed(history: History, slow: int, delay: float) -> None:
-    network = history.network
-    await history.do("bob", None, "read")  # opens the connections
-    history.routes.slow = dict.fromkeys(NODES[:slow], delay)
-    for kind, arguments in (("write", [40]), ("read", [])):
-        began = network.now
-        await history.do("bob", None, kind, *arguments)
-        network.measured[kind] = network.now - began
+REGULAR_REGISTER, ATOMIC_REGISTER = _suite(atomic=False), _suite(atomic=True)
 
 
-def time_operations(cluster: Any, client: type, *, slow: int, delay: float) -> dict[str, float]:
+def latencies(client: type, *, slow: int, delay: float) -> dict[str, float]:
     """Return the seconds that a write and a read take when `slow` replicas reply `delay` seconds late.
 
     Raises `AssertionError` if an operation does not return, or returns a wrong value.
     """
-    result = play(cluster, members(client), partial(_script, _timed, atomic=True, slow=slow, delay=delay))
-    if result.broken:
-        raise AssertionError(result.why)
-    return result.measured
+    run = network(client, link=lambda source, *_: delay * (source in NODES[:slow])).run()
+    took = {
+        kind: _do(run, "bob", kind, *price)
+        for kind, *price in (("write", 40), ("read",))
+        if not run.violation
+    }
+    assert run.violation is None, run.violation.message
+    return took
 
 
-ASK_MAJORITY = Suite(
-    _askers,
-    (
-        Scenario("two replicas are down", two_down),
-        Scenario(
-            "every message is lost at first",
-            partial(outage, reachable=(), later=NODES, seconds=0.5),
-            measures=True,
-        ),
-        Scenario(
-            "only two replicas answer at first",
-            partial(outage, reachable=NODES[:2], later=LEFT, seconds=1.6),
-            measures=True,
-        ),
-        Scenario(
-            "only one replica answers at first",
-            partial(outage, reachable=NODES[4:], later=LEFT, seconds=2.7),
-            measures=True,
-        ),
-        *[Scenario("the network is unreliable", lossy)] * 2,
-        Scenario("all replies are equal", equal_replies),
-        # A timeout that keeps doubling cannot expire soon after both of these.
-        *(
-            Scenario("an outage is long", partial(outage, reachable=(), later=RIGHT, seconds=seconds))
-            for seconds in (17, 26)
-        ),
-    ),
-    Scenario("two replicas are down", _shown_ask),
-)
-REGULAR_REGISTER, ATOMIC_REGISTER = _suite(atomic=False), _suite(atomic=True)
+def time_operations(cluster: Any, client: type, *, slow: int, delay: float) -> dict[str, float]:
+    """Call `latencies`, as the notebooks of release 0.2.0 do. The cluster is not used."""
+    return latencies(client, slow=slow, delay=delay)

@@ -1,38 +1,61 @@
-"""Plays scenarios against a learner's protocol, and turns their results into the parts of an `Exercise`."""
+"""Checks a learner's protocol with a few scenarios and a search, as the script of an `Exercise`."""
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Collection, Iterator, Mapping
+from contextlib import closing
+from dataclasses import dataclass, field, replace
+from math import inf
 from statistics import fmean
 from typing import Any
 
 from superlearner._util.immutable import immutable
-from superlearner.core.spec import Checkpoint
-from superlearner.errors import SuperlearnerError
-from superlearner.otp import child
+from superlearner.core.checking.protocol_trace import ProtocolTrace
+from superlearner.errors import InvalidSpec
 from superlearner.teaching.check import Evidence, Exercise, Finder, Mistake, Observation, Raised, Trace
-from superlearner.teaching.grading.learner_traceback import functions, line_of_event
-from superlearner.teaching.grading.trial import STEP_TIMEOUT, BrokenOff, Trial
-from superlearner.teaching.protocols.network import NODES, Network, NetworkServer, Result
-from superlearner.teaching.protocols.station import Member, application
-from superlearner.testing.exploration.progress import with_progress
-from superlearner.testing.virtual.cluster import VirtualCluster
-from superlearner.testing.virtual.runaway_handlers import ending_endless_handlers
+from superlearner.teaching.grading.learner_traceback import functions
+from superlearner.teaching.grading.trial import BrokenOff, Trial
+from superlearner.testing.exploration.network_search import NetworkCounterexample, NetworkSearch
+from superlearner.testing.exploration.progress import ProgressLine
+from superlearner.testing.exploration.report import Exploration
+from superlearner.testing.network.run import NetworkRun
+from superlearner.testing.network.spec import Network, newest
 
-#: Seconds after which a scenario has certainly ended.
-_LONGEST = 600.0
-#: How many of the lines that each member has printed are shown.
-_PRINTED = 4
+NODES = ("alpha", "beta", "gamma", "delta", "epsilon")
+MAJORITY = 3
+#: Seconds that a message takes.
+LATENCY = 0.03
+#: The most messages that a member may send in a second.
+MAX_RATE = 500
+#: The seed of every check.
+SEED = 0
+
+
+@dataclass(frozen=True, eq=False, repr=False)
+class LessonNetwork(Network):
+    """A network whose classes wrap a learner's solution."""
+
+    #: The function that has made it, and from what.
+    made: tuple[Callable[[Any], Network], Any] | None = field(default=None, kw_only=True)
+
+    def redefined(self) -> Network:
+        """Return this network with the newest definition of the solution."""
+        assert self.made is not None
+        build, given = self.made
+        other = build(newest(given))
+        return replace(self, members=other.members, clients=other.clients)
 
 
 @immutable
 class Scenario:
-    """One run of a protocol."""
+    """A directed run: it measures costs, or reaches a situation that the search would miss."""
 
     #: What happens in it, such as ``the leader crashes``.
     title: str
-    script: Callable[[Network], Awaitable[None]]
+    #: Plays the network, and returns its measurements if it has any.
+    script: Callable[[NetworkRun], Mapping[str, float] | None]
+    #: Options of the network that differ in this run.
+    options: Mapping[str, Any] = field(default_factory=dict)
     #: Whether it measures costs.
     measures: bool = False
 
@@ -41,119 +64,124 @@ class Scenario:
 class Suite:
     """Everything that one exercise is tested with."""
 
-    #: Returns the members, given the learner's solution.
-    members: Callable[[Any], list[Member]]
-    #: These are simulated, and decide the verdict.
+    #: Returns the network, given the learner's solution.
+    network: Callable[[Any], Network]
     scenarios: tuple[Scenario, ...]
-    #: This one runs on the learner's cluster after a pass. It is only shown, since its timing depends on the machine.
-    shown: Scenario
+    #: The budget of the search.
+    runs: int
+    #: Names what is special about a failing run, such as ``"restart"``, for the choice of a hint.
+    features: Callable[[NetworkRun], Collection[str]] = lambda _run: ()
 
 
-def play(
-    cluster: Any,
-    members: Sequence[Member],
-    script: Callable[[Network], Awaitable[None]],
-    seed: int = 0,
-    start: Callable[..., Any] | None = None,
-) -> Result:
-    """Run a scenario with each member in its own sandbox, pinned to the nodes in turn.
+def names(members: Collection[str]) -> str:
+    """Return names as a list in prose, nodes in their usual order.
 
-    `start` creates a sandbox, as `Trial.start` does.
+    >>> names({"gamma", "alpha", "delta"}), names([])
+    ('alpha, gamma and delta', 'nobody')
     """
-    create = start or (lambda app, name, **options: cluster.create_sandbox(name, app, **options))
-    nodes = [node.name for node in cluster.nodes() if node.status == "up"]
-    never = Checkpoint(every=None, copies=0)
-    network = create(child(NetworkServer, name="network"), "network", node=nodes[0], checkpoint=never)
-    stations = {}
-    for number, member in enumerate(members):
-        peers = [other.name for other in members if other is not member]
-        app = application(member, peers, f"{network.id}/network", seed)
-        sandbox = create(app, member.name, node=nodes[number % len(nodes)], checkpoint=never)
-        stations[member.name] = f"{sandbox.id}/station"
-    result: Result = network.call("network", (script, stations, seed), timeout=_LONGEST)
-    return result
+    *first, last = sorted(members, key=lambda name: ((*NODES, name).index(name), name)) or ["nobody"]
+    return f"{', '.join(first)} and {last}" if first else last
+
+
+def _play(network: Network, scenario: Scenario, number: int) -> tuple[NetworkRun, Mapping[str, float]]:
+    run = NetworkRun(replace(network, **scenario.options), 1000 * SEED + number)
+    try:
+        return run, scenario.script(run) or {}
+    except InvalidSpec:  # it took an action after the run had failed
+        if run.violation is None:
+            raise
+        return run, {}
+
+
+def _reports(
+    suite: Suite, network: Network, measured: list[Any], line: ProgressLine
+) -> Iterator[tuple[str, Exploration]]:
+    """Yield the report of each scenario that fails, and then that of the search, each with its title."""
+    for number, scenario in enumerate(suite.scenarios):
+        line.update(f"Simulating run {number + 1} of {len(suite.scenarios) + suite.runs}")
+        run, costs = _play(network, scenario, number)
+        measured.append(costs)
+        if run.violation is not None:
+            yield scenario.title, NetworkSearch(run.network, run.seed, inf, 1, line).shrink(run)
+    yield "", NetworkSearch(network, SEED, inf, suite.runs, line).explore()
 
 
 def _check(suite: Suite, trial: Trial) -> None:
-    """Simulate scenarios until one fails. If none does, show a run on the real cluster."""
     if any("datetime" in function.__code__.co_names for function in _functions(trial.given)):
         raise BrokenOff("The simulation cannot control datetime. If you need a clock, use the time module.")
-    members = suite.members(trial.given)
-    results: list[Result] = []
-    traces: list[Trace] = []
-    measured: list[dict[str, Any]] = []
-    trial.answers.update(results=results, traces=traces, measured=measured)
-    for seed, scenario in enumerate(with_progress(suite.scenarios)):
-        # Closing the cluster runs the learner's remaining tasks, so it needs the guard too.
-        with ending_endless_handlers(STEP_TIMEOUT), VirtualCluster(NODES, seed=seed) as cluster:
-            result = play(cluster, members, scenario.script, seed)
-            results.append(result)
-            if scenario.measures:
-                measured.append(result.measured)
-            if result.broken:
-                traces.append(Trace(f"Simulated run {seed + 1}, in which {scenario.title}", result.steps))
-                traces += _printed(cluster, members)
-                if result.broken == "died":
-                    trial.line = _failing_line(cluster, trial.given)
-                    trial.answers["Your code raised"] = Raised(result.why)
-                else:
-                    trial.answers["failed"] = result.broken, scenario.title
-                return
-    if trial.cluster.real:
-        with suppress(SuperlearnerError):  # the verdict does not depend on this cluster's health
-            steps = play(trial.cluster, members, suite.shown.script, start=trial.start).steps
-            traces.append(Trace(f"One more run, on your real cluster, in which {suite.shown.title}", steps))
+    answers = trial.answers
+    answers.update(traces=[], measured=[], passed=False)
+    try:
+        network = suite.network(trial.given)
+    except InvalidSpec as error:
+        raise BrokenOff(
+            str(error).removeprefix("Invalid Network: ").removesuffix(" Nothing was run.")
+        ) from None
+    with closing(ProgressLine()) as line:
+        title, report = next(_reports(suite, network, answers["measured"], line))
+    found = report.counterexample
+    answers["passed"], answers["reached"] = report.ok, report.coverage.reached
+    if not isinstance(found, NetworkCounterexample):
+        if not report.ok:
+            raise BrokenOff(f"The check could not repeat a run of your code. {report.note}")
+        return
+    run = found.run
+    assert run.violation is not None
+    heading = (
+        f"A simulated run in which {title}" if title else "The shortest failing run that the search found"
+    )
+    answers["traces"].append(Trace(heading, (), run))
+    if run.violation.property in ("crash", "endless_loop"):
+        trial.line = found.line
+        answers["Your code raised"] = Raised(run.violation.message)
+        if run.violation.property == "endless_loop":
+            raise BrokenOff(f"{run.violation.message}. Does a loop in your code never end?")
+    else:
+        features = {title, *_faults_in(run.trace), *suite.features(run)}
+        answers["failed"] = run.violation.property, features
+
+
+def _faults_in(trace: ProtocolTrace) -> Iterator[str]:
+    """Name the kinds of step in a run, and repetitions of them."""
+    delivered, restarted = set(), set()
+    for frame in trace.frames:
+        yield frame.kind
+        yield from (effect.kind for effect in frame.effects if effect.kind == "power_failure")
+        if frame.kind == "deliver" and frame.message in delivered:
+            yield "duplicate"
+        if frame.kind == "restart" and frame.member in restarted:
+            yield "second restart"
+        delivered.add(frame.message)
+        restarted.add(frame.member if frame.kind == "restart" else "")
 
 
 def _benchmark(suite: Suite, trial: Trial) -> None:
-    """Simulate only the scenarios that measure costs, with the same seeds as in a check."""
-    members = suite.members(trial.given)
-    measured = trial.answers["measured"] = []
-    for seed, scenario in enumerate(suite.scenarios):
-        if scenario.measures:
-            with VirtualCluster(NODES, seed=seed) as cluster:
-                measured.append(play(cluster, members, scenario.script, seed).measured)
-
-
-def _lineage(given: Any) -> list[Any]:
-    """Return a solution, and the base classes that were defined with it."""
-    return [part for part in getattr(given, "__mro__", [given]) if part.__module__ == given.__module__]
+    """Play only the scenarios that measure costs, with the same seeds as in a check."""
+    network = suite.network(trial.given)
+    scenarios = enumerate(suite.scenarios)
+    trial.answers["measured"] = [_play(network, one, number)[1] for number, one in scenarios if one.measures]
 
 
 def _functions(given: Any) -> list[Any]:
-    return [function for part in _lineage(given) for function in functions(part)]
+    """Return the functions of a solution, and of the base classes that were defined with it."""
+    parts = [part for part in getattr(given, "__mro__", [given]) if part.__module__ == given.__module__]
+    return [function for part in parts for function in functions(part)]
 
 
-def _failing_line(cluster: Any, given: Any) -> str:
-    cluster.sleep(1)  # events are recorded in batches
-    lines = (line_of_event(event, part) for event in cluster.events() for part in _lineage(given))
-    return next(filter(None, lines), "")
-
-
-def _printed(cluster: Any, members: Sequence[Member]) -> list[Trace]:
-    lines = [
-        (None, member.name, line)
-        for member in members
-        for line in cluster.sandbox(member.name).logs().splitlines()[-_PRINTED:]
-        if not line.startswith("--- OS process ")
-    ]
-    return [Trace("The last lines that each process printed in that run", lines)] if lines else []
-
-
-def broke(*requirements: str, during: str = "") -> Finder:
-    """Return a finder for one of these requirements, or any, broken in a scenario whose title contains `during`."""
+def broke(*properties: str, during: str = "") -> Finder:
+    """Return a finder for a violation of one of these properties, or of any, in a run with the feature `during`."""
 
     def found(seen: Observation) -> Evidence | None:
         if "failed" not in seen.answers:
             return None
-        broken, title = seen.answers["failed"]
-        return () if (broken in requirements or not requirements) and during in title else None
+        broken, features = seen.answers["failed"]
+        return () if (broken in properties or not properties) and (not during or during in features) else None
 
     return found
 
 
 def _costs(seen: Observation) -> dict[str, float]:
-    """Return the mean of each measurement over the scenarios that measure costs."""
+    """Return the mean of each measurement over the scenarios."""
     values: dict[str, list[float]] = {}
     for measured in seen.answers["measured"]:
         for label, value in measured.items():
@@ -162,15 +190,14 @@ def _costs(seen: Observation) -> dict[str, float]:
 
 
 def exercise(suite: Suite, *, praise: str, mistakes: tuple[Mistake, ...], **options: Any) -> Exercise:
-    """Return an exercise that passes if no scenario of `suite` finds a violation."""
+    """Return an exercise that passes if no run of `suite` violates a property."""
     return Exercise(
         script=lambda trial: _check(suite, trial),
-        passed=lambda seen: None if seen.answers["results"][-1].broken else (),
-        praise=f"{praise} That held in all {len(suite.scenarios)} simulated runs.",
+        passed=lambda seen: () if seen.answers["passed"] else None,
+        praise=f"{praise} That held in all {len(suite.scenarios) + suite.runs} simulated runs.",
         mistakes=mistakes,
         costs=_costs,
         benchmark=lambda trial: _benchmark(suite, trial),
         traces=lambda seen: seen.answers["traces"],
-        needs_cluster=True,
         **options,
     )

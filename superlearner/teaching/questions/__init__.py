@@ -123,6 +123,10 @@ class Questions:
         """
         return self._sandboxes.start(app, name, **options)
 
+    def deploy(self, network: Any) -> Any:
+        """Run a `superlearner.testing.Network` in this notebook's sandboxes, replacing any earlier ones."""
+        return network.deploy(self._context.connect(), _create=self._sandboxes.start)
+
     def clean_up(self, cluster: Any = None) -> None:
         """Destroy this notebook's sandboxes, including any from an earlier run."""
         self._sandboxes.clean_up(cluster)

@@ -23,10 +23,8 @@ from superlearner.teaching.ui.feedback import (
     Shown,
     show_note,
     show_verdict,
-    still_picture,
 )
-from superlearner.teaching.ui.replay import Replay, replace_widget, replay_widget
-from superlearner.views.replay.storyboard import transcript
+from superlearner.teaching.ui.replay import ProtocolReplay, Replay, replace_widget
 from superlearner.views.stage.predictions import MARKS
 
 HINT = "q.hint() gives a hint."
@@ -64,6 +62,10 @@ class Results:
     def keep_run(self, seen: Observation, verdict: Verdict) -> str | None:
         """Keep a run that shows the evidence for `replay`, and say so."""
         self._context.memory.replays.pop(verdict.about, None)
+        for trace in verdict.traces:
+            if trace.run is not None:
+                self._context.memory.replays[verdict.about] = ProtocolReplay(trace.run)
+                return _REPLAY
         if seen.run is None or not verdict.evidence:
             return None
         tried = isinstance(self._context.question(verdict.about), Exercise)
@@ -87,8 +89,7 @@ class Results:
         picture, stage = "", None
         if isinstance(question, Exercise) and verdict.outcome != "passed" and _REPLAY in remarks:
             del actions["Replay"]
-            view = self._context.memory.replays[question.id].view()
-            picture, stage = still_picture(view), replay_widget(view)
+            picture, stage = self._context.memory.replays[question.id].drawn()
         clicked = show_verdict(verdict, question, notes=others, real=real)
         shown = show_verdict(verdict, question, notes=remarks, real=real, picture=picture)
         widget = with_actions(clicked.html, actions)
@@ -104,5 +105,4 @@ class Results:
         last = replays.get(about) if about else next(reversed(replays.values()), None)
         if last is None:
             return show_note("Replay", "There is nothing to show yet: run a check or an experiment first.")
-        view = last.view()
-        return replace_widget(f"replay {about}", replay_widget(view)) or show_note("Replay", transcript(view))
+        return replace_widget(f"replay {about}", last.drawn()[1]) or show_note("Replay", last.text())

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from html import escape
 from operator import itemgetter
+from textwrap import indent
 from typing import Any
 
 from superlearner.core.checking.operations import Operation
@@ -29,6 +30,7 @@ from superlearner.teaching.check import (
 from superlearner.teaching.grading.comparable import short
 from superlearner.teaching.ui.choices import arranged
 from superlearner.views.display import exportable
+from superlearner.views.protocol.text import transcript
 from superlearner.views.replay.storyboard import opened_state
 from superlearner.views.stage.layout import text
 from superlearner.views.stage.predictions import WORDS
@@ -130,7 +132,10 @@ def show_verdict(
     printed = verdict.output.splitlines()
     if recorded:
         lines += [f"  {heading}", *(f"    {'  '.join(line)}" for line in recorded)]
-    traces = {f"{trace.heading}:": _trace_lines(trace) for trace in verdict.traces}
+    traces = {f"{trace.heading}:": _trace_lines(trace) for trace in verdict.traces if trace.run is None}
+    debugged = [trace for trace in verdict.traces if trace.run is not None]
+    for trace in debugged:
+        lines += [f"  {trace.heading}:", indent(transcript(trace.run.trace), "    ")]
     for about, steps in traces.items():
         lines += [f"  {about}", *(f"    {'  '.join(step)}" for step in steps)]
     if printed:
@@ -143,7 +148,10 @@ def show_verdict(
         body += f"<div style='opacity:.85'>{_LINE}</div><pre>{escape(verdict.line)}</pre>"
     if costs:
         body += _html_lines(f"{_COSTS} ({origin(real)}):", [("", "yours", "worked solution"), *costs])
-    body += _html_lines(heading, recorded) + picture
+    body += _html_lines(heading, recorded)
+    body += (
+        "".join(f"<div style='opacity:.85'>{escape(trace.heading)}:</div>" for trace in debugged) + picture
+    )
     body += "".join(_html_lines(escape(about), steps) for about, steps in traces.items())
     if printed:
         body += f"<div style='opacity:.85'>{_PRINTED}</div><pre>{escape(verdict.output)}</pre>"

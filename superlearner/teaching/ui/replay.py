@@ -10,7 +10,10 @@ from superlearner._util.immutable import immutable
 from superlearner.core.checking.operations import Operation
 from superlearner.core.history import Event
 from superlearner.teaching.grading.recorder import MAIN, Run
-from superlearner.views.replay.storyboard import Storyboard
+from superlearner.teaching.ui.feedback import still_picture
+from superlearner.views.protocol import text as protocol_text
+from superlearner.views.protocol.display import saved
+from superlearner.views.replay.storyboard import Storyboard, transcript
 from superlearner.views.threads import live
 
 #: The share of the kernel's time that updating a live stage may take.
@@ -37,6 +40,34 @@ class Replay:
         """Return the view of a `ReplayWidget`."""
         view = storyboard(self.run, self.caller).view(self.focus)
         return view | {"predicted": self.predicted, "violation": self.violation}
+
+    def drawn(self) -> tuple[str, Any | None]:
+        """Return HTML for pages without widgets, and the widget."""
+        view = self.view()
+        return still_picture(view), replay_widget(view)
+
+    def text(self) -> str:
+        """Return all steps as text."""
+        return transcript(self.view())
+
+
+@immutable
+class ProtocolReplay:
+    """A run of a `superlearner.testing.Network`."""
+
+    run: Any
+
+    def drawn(self) -> tuple[str, Any | None]:
+        """Return HTML for pages without widgets, and a debugger on a copy of the run."""
+        try:
+            from superlearner.views.widgets.debugger import DebuggerWidget
+        except ImportError:
+            return saved(self.run.trace), None
+        return saved(self.run.trace), DebuggerWidget(self.run.branch())
+
+    def text(self) -> str:
+        """Return all steps as text."""
+        return protocol_text.transcript(self.run.trace)
 
 
 def storyboard(run: Run, caller: str) -> Storyboard:

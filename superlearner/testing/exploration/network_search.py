@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import linecache
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing, contextmanager
@@ -14,18 +15,21 @@ from superlearner.cluster.client.observer import current_observer
 from superlearner.core.checking.network_steps import NetworkStep, to_token
 from superlearner.testing.exploration.report import Counterexample, Coverage, Exploration, Outcome
 from superlearner.testing.network.episodes import NEEDED, Episodes
-from superlearner.testing.network.timeline import Timeline
 from superlearner.testing.network.isolation import ProcessGlobals
+from superlearner.testing.network.probes import Probes
 from superlearner.testing.network.run import NetworkRun, replay_note
 from superlearner.testing.network.scheduler import Habits, Scheduler
 from superlearner.testing.network.spec import Network
+from superlearner.testing.network.timeline import Timeline
 from superlearner.testing.network.variables import text_of
 from superlearner.testing.network.violations import name_of
 from superlearner.testing.network.world import World
 
 Script = tuple[NetworkStep, ...]
 #: The most steps that shrinking may execute.
-_SHRINK_STEPS = 120_000
+_SHRINK_STEPS = 60_000
+#: A longer run, such as a flood, keeps its automatic steps.
+_LONGEST_CHOSEN = 1500
 _MAKE_DETERMINISTIC = (
     "Keep nothing in files between runs, and use time, random and uuid4, which are simulated, instead of "
     "datetime.now(), secrets or os.urandom."
@@ -41,6 +45,8 @@ class NetworkCounterexample(Counterexample):
         self._network, self._seed, self._script = failed.network, failed.seed, failed.script
         self._violation, self._steps = failed.violation, len(failed.steps)
         self.error, self.summary = failed.failure.error, failed.violation.message
+        #: The source of the user's line that raised, if there is one.
+        self.line = linecache.getline(failed.failure.signature[1], failed.failure.signature[2] or 0).strip()
         self.token, self.faults = to_token(failed.seed, failed.script), ()
 
     @cached_property
@@ -115,14 +121,14 @@ class NetworkSearch:
     def _scheduler(self, world: World, habits: Habits) -> Scheduler:
         faults = self._network.allowed if self._runs or self._most_runs == 1 else frozenset()
         # Episodes find deep bugs several times as often; a timeline has realistic timing.
-        return (Episodes if faults >= NEEDED and self._runs % 5 else Timeline)(world, habits, faults)
+        if faults >= NEEDED and self._runs % 6 != 5:
+            return (Probes if self._network.clients else Episodes)(world, habits, faults)
+        return Timeline(world, habits, faults)
 
-    def replay(self, script: Script, *, shrink: bool = False) -> Exploration:
+    def replay(self, script: Script) -> Exploration:
         """Play one run; the steps that no longer apply are skipped."""
         world = self._play(self._seed, script)
         self._count(world)
-        if world.violation is not None and shrink:
-            return self._shrink(world)
         note = replay_note(world, len(script))
         if world.violation is None:
             return self.report("not_reproduced", note, skipped=world.skipped)
@@ -167,33 +173,39 @@ class NetworkSearch:
         """Return whether a run's steps send the same messages again."""
         again = self._play(world.seed, world.script)
         first, second = (
-            [(key, text_of(message.value)) for key, message in one.messages.items()] for one in (world, again)
+            {key: text_of(message.value) for key, message in one.messages.items()} for one in (world, again)
         )
-        return first == second and again.steps == world.steps and _signature(again) == _signature(world)
+        return first.items() <= second.items() and again.steps[: len(world.steps)] == world.steps
 
     # -- Shrinking
+
+    def shrink(self, run: NetworkRun) -> Exploration:
+        """Shrink a failed run whose steps someone else has chosen."""
+        world = self._play(run.seed, run.script)
+        if world.violation is None:
+            return self.report("nondeterministic", _MAKE_DETERMINISTIC)
+        return self._shrink(world)
 
     def _shrink(self, found: World) -> Exploration:
         """Remove steps for as long as the same property fails in the same way."""
         self._failed, self._spent = found, 0
         assert found.violation is not None
-        if found.violation.property == "endless_loop":  # each further run would take as long again
+        if found.violation.property == "endless_loop" or (
+            found.violation.property == "flood" and len(found.steps) > _LONGEST_CHOSEN
+        ):  # each further run would take as long again
             return self.report()
         effective: set[object] = set()
         again = self._play(
-            found.seed, found.script, lambda w: effective.add(w.steps[-1].id if w.had_effect else None)
+            found.seed, found.script, lambda world: effective.add(world.had_effect and world.steps[-1].id)
         )
         if _signature(again) != _signature(found):
             if not self._check_determinism:
                 return self.report()
             note = f"A run failed with: {found.violation.message}. The same steps did not cause that again."
             return self.report("nondeterministic", f"{note} {_MAKE_DETERMINISTIC}")
-        if not self._try([step for step in found.script[-1:] if step.kind == "stabilize"]):
-            self._try(  # most timers are out of date, and do nothing
-                step._replace(detail="message") if step.kind == "timer" else step
-                for step in found.script
-                if step.kind != "timer" or step.id in effective or step is found.script[-1]
-            )
+        liveness = found.violation.property in map(name_of, self._network.eventually)
+        if not (liveness and self._try(found.script[-1:])):
+            self._drop_idle_steps(found, effective, liveness=liveness)
             self._remove_steps()
         self._simplify_steps()
         return self.report()
@@ -214,6 +226,20 @@ class NetworkSearch:
         self._notify()
         return same
 
+    def _drop_idle_steps(self, found: World, effective: set[object], *, liveness: bool) -> None:
+        """Remove the timers that did nothing. Where anything may be late, make automatic steps removable too."""
+        steps = found.script
+        if not liveness and self._network.allowed >= NEEDED and len(found.steps) <= _LONGEST_CHOSEN:
+            waits = ("wait", "stabilize")
+            steps = tuple(step._replace(automatic=False) for step in found.steps if step.kind not in waits)
+        lean = (
+            step._replace(detail="message") if step.kind == "timer" else step
+            for step in steps
+            if step.kind != "timer" or step.id in effective or step is steps[-1]
+        )
+        if not self._try(lean):
+            self._try(steps)
+
     def _remove_steps(self) -> None:
         """Remove ranges of steps, the last first, since a step's consequences go with it."""
         size = max(1, len(self._script) // 2)
@@ -221,7 +247,7 @@ class NetworkSearch:
             before = end = len(self._script)
             while end > 0:
                 script, start = self._script, max(0, end - size)
-                kept = [step for step in script[start:end] if step.kind == "stabilize"]
+                kept = [step for step in script[start:end] if step.kind == "stabilize" and step is script[-1]]
                 if len(kept) < end - start:
                     self._try([*script[:start], *kept, *script[end:]])
                 end = min(start, len(self._script))

@@ -3,12 +3,18 @@
 An episode begins with one stimulus, such as a timer or a request, and delivers its consequences to a random audience.
 All other messages stay in flight, and all other timers are late. Consensus protocols break at the edges between such
 rounds (Drăgoi et al., *Testing Consensus Implementations Using Communication Closure*, 2020).
+
+The one guess about a protocol is that a member which answers a message with a broadcast is in charge: the *hub*. A
+wrong guess makes the search less efficient, and never changes a verdict.
 """
 
 from __future__ import annotations
 
+from math import inf
+
+from superlearner.testing.network.message import Message
 from superlearner.testing.network.scheduler import Habits, Scheduler
-from superlearner.testing.network.world import Message, World
+from superlearner.testing.network.world import World
 
 #: The faults without which episodes are impossible.
 NEEDED = frozenset({"delay_message", "clock_jump"})
@@ -16,7 +22,7 @@ NEEDED = frozenset({"delay_message", "clock_jump"})
 _ECHOES, _REPEATS = 6, 5
 #: Weights of the sizes of an audience: nobody, a minority, a bare majority, and everybody.
 _Sizes = tuple[float, float, float, float]
-_QUORUM: _Sizes = (0.3, 0.7, 8, 1)
+QUORUM: _Sizes = (0.3, 0.7, 8, 1)
 
 
 class Episodes(Scheduler):
@@ -24,31 +30,35 @@ class Episodes(Scheduler):
 
     def __init__(self, world: World, habits: Habits, faults: frozenset[str]) -> None:
         super().__init__(world, habits, faults)
-        rng = self.rng
-        #: The probabilities that a broadcast gets a new audience, and that a message arrives twice.
-        self._churn = rng.choice((0.4, 0.8))
+        rng, has_load = self.rng, self.network.workload is not None
+        #: The probabilities that a broadcast gets a new audience, that a message arrives twice, that a challenger has
+        #: heard of the one before it, and that two challengers race.
+        self.churn = rng.choice((0.4, 0.8))
         self._duplication = self.pick("duplicate_message", 0, 0, 0, 0, 0.2)
-        #: The probability that a challenger first receives the message of the challenger before it.
         self._informed = rng.choice((0.3, 0.95, 0.95))
-        self._bursts = rng.choice(((1,), (1, 2), (1, 3)))
-        #: The weights of the stimuli.
-        self._weights = {
-            "request": rng.choice((2, 4)) * (self.network.workload is not None),
-            "heartbeat": rng.choice((1, 2)),
-            "timeout": rng.choice((2, 4)),
-            "resume": rng.choice((0, 0, 1.5)),
-            "echo": rng.choice((0, 0, 2)),
-        }
+        self._racing = rng.choice((0, 0, 0.5) if has_load else (0, 0.4, 0.9))
         self._sizes: _Sizes = rng.choice(((3, 3, 4, 0), (5, 2, 2, 0), (2, 5, 2, 0.5)))
+        self._bursts = rng.choice(((1,), (1, 2), (1, 3)))
+        self.stimuli = {
+            self.make_requests: rng.choice((2, 4)) * has_load,
+            self._heartbeats: rng.choice((1, 2)),
+            self._challenge: rng.choice((2, 4)),
+            self._resume: rng.choice((0, 0, 1.5)),
+            self._echo: rng.choice((0, 0, 2)),
+        }
         #: Those whose timers fire first. With few of them, the same member is often in charge again.
         self._rivals = rng.sample(self.members, min(len(self.members), rng.choice((2, 3))))
-        #: The member that has last answered a message with a broadcast, and so is probably in charge.
         self._hub: str | None = None
-        self._is_new = False
-        #: Those that have failed to take over from it, and the last message of a challenger to each member.
+        self._hub_is_new = False
+        #: The latest hub, and where its messages begin in `_addressed`; for earlier hubs, also where they end.
+        self._reign: tuple[str, int] | None = None
+        self._reigns: dict[str, tuple[int, int]] = {}
+        #: Those that have failed to take over from the hub, and the last message of a challenger to each member.
         self._failed: set[str] = set()
         self._challenges: dict[str, Message] = {}
-        self._audience: set[str] = set()
+        self.audience: set[str] = set()
+        #: Whether the next broadcast stays in flight.
+        self.holding = False
         #: The step in which each member last received a message.
         self._served = dict.fromkeys(world.members, 0)
         #: What this episode has yet to deliver, what earlier ones left in flight, and what each member was ever sent.
@@ -65,126 +75,182 @@ class Episodes(Scheduler):
 
     def proceed(self) -> bool:
         """Play one episode."""
-        rng, waiting = self.rng, list(self.world.pending)
+        rng = self.rng
         if self._queue:  # from `init`
-            self._gather(self._sizes, self._queue[0].source)
-            self._deliver_queue()
-        stimulus = rng.choices(list(self._weights), list(self._weights.values()))[0]
-        if self._hub is None and not self.clients and rng.random() < 0.8:
-            stimulus = "timeout"
-        elif self._is_new and self._weights["request"] and rng.random() < 0.6:
-            stimulus = "request"
-        self._is_new = False
-        match stimulus:
-            case "request":
-                self._make_requests()
-            case "heartbeat" if waiting or self._hub:
-                self._repeat(rng.choice(waiting or [str(self._hub)]))
-            case "timeout" if waiting:
-                self._gather(_QUORUM, name := rng.choice(waiting))
-                self._time_out(name)
-            case "timeout":
-                self._challenge()
-            case "resume" if self._backlog:
-                late = self._backlog[-1 - min(int(rng.expovariate(0.2)), len(self._backlog) - 1)]
-                self._queue += [one for one in self._backlog if one.id[0] == late.id[0]]
-                self._backlog = [one for one in self._backlog if one.id[0] != late.id[0]]
-                self._gather(_QUORUM, late.source, late.target)
-                self._deliver_queue()
-            case "echo":
-                self._echo(self._hub if self._hub and rng.random() < 0.7 else rng.choice(list(self._addressed)))
+            self.gather(self._sizes, self._queue[0].source)
+            self.deliver()
+        is_new, self._hub_is_new = self._hub_is_new, False
+        if (
+            is_new and self._hub in self._reigns and rng.random() < 0.7
+        ):  # replies from its last time in charge
+            old = self._addressed[self._hub][slice(*self._reigns[self._hub])]
+            self.audience = {self._hub}
+            self.deliver([*{message.payload.data: message for message in old}.values()][-_ECHOES:])
+        if self._hub is None and rng.random() < 0.8 and any(map(self._has_timer, self.members)):
+            self._challenge()
+        elif is_new and self.network.workload is not None and rng.random() < 0.6:
+            self.make_requests()
+        else:
+            rng.choices(list(self.stimuli), list(self.stimuli.values()))[0]()
         return True
 
-    def _make_requests(self) -> None:
+    # -- Stimuli
+
+    def make_requests(self) -> None:
+        """Cast a few requests to the hub."""
         rng = self.rng
-        idle = [name for name in self.clients if name not in self.world.pending]
-        name = rng.choice(idle or self.clients or ([self._hub] if self._hub else self.members))
-        if self.clients or rng.random() < self._churn:
-            self._gather(_QUORUM if self.clients else self._sizes, name)
-        for _ in range(1 if self.clients else self.rng.choice(self._bursts)):
-            if not self.request(name) or not self._after_step(name):
+        name = self._hub or rng.choice(self.members)
+        if rng.random() < self.churn:
+            self.gather(self._sizes, name)
+        for _ in range(rng.choice(self._bursts)):
+            if not self.request(name) or not self.after_step(name):
                 break
-        self._audience.add(name)
-        self._deliver_queue()
+        self.audience.add(name)
+        self.deliver()
+
+    def _heartbeats(self) -> None:
+        """Fire the hub's timer again and again, for as long as that gets it anywhere."""
+        if (name := self._hub) is not None:
+            self.gather(self._sizes if self.rng.random() < 0.3 else QUORUM, name)
+            self.has_changed(name)
+            for _ in range(self.rng.choice((1, _REPEATS))):
+                self.time_out(name)
+                if not self.has_changed(name):
+                    return
 
     def _challenge(self) -> None:
-        """Fire the timer of a member that is not in charge, and pass over one that has just failed to take over."""
+        """Fire the timer of a member other than the hub, and pass over one that has just failed to take over."""
         rng = self.rng
-        passed_over = {self._hub, *self._failed}
-        among = [one for one in self._rivals if one not in passed_over]
-        name = rng.choice(among or [one for one in self.members if one not in passed_over] or self.members)
-        if rng.random() < self._informed and (news := self._challenges.pop(name, None)) in self._backlog:
-            self._backlog.remove(news)  # otherwise it may be too far behind to get a response
-            self._audience, self._queue[:] = {name}, [news]
-            self._deliver_queue()
-        neglected = rng.random() < 0.6
-        for _ in range(2):
-            served = dict(self._served)
-            self._gather(_QUORUM, name, neglected=neglected)
-            self._time_out(name, challenges=True)
-            if self._hub == name:
-                return
-            self._served, neglected = served, False
-        self._failed = {name} if len(self._failed) > self.minority else {name, *self._failed}
+        able = [name for name in self.members if name != self._hub and self._has_timer(name)]
+        if len(able) > 1 and rng.random() < self._racing:
+            self._race(rng.sample(able, 2))
+        elif able:
+            fresh = [name for name in able if name not in self._failed]
+            name = rng.choice([one for one in fresh if one in self._rivals] or fresh or able)
+            self._inform(name)
+            for neglected in (rng.random() < 0.6, False):
+                served = dict(self._served)
+                self.gather(QUORUM, name, neglected=neglected)
+                self.time_out(name, challenges=True)
+                if self._hub == name:
+                    return
+                self._served = served
+            self._failed = {name} if len(self._failed) > self.minority else {name, *self._failed}
 
-    def _repeat(self, name: str) -> None:
-        """Fire a member's timer again and again, for as long as that gets it anywhere."""
-        self._gather(self._sizes if self.rng.random() < 0.3 else _QUORUM, name)
-        self.has_changed(name)
-        for _ in range(self.rng.choice((1, _REPEATS))):
-            self._time_out(name)
-            if not self.has_changed(name):
-                return
+    def _race(self, rivals: list[str]) -> None:
+        """Let two members time out together, and their broadcasts reach two majorities in turn."""
+        world, rng = self.world, self.rng
+        first, second = rivals
+        # A protocol may poll its members before the round that counts.
+        self.holding, held = rng.random() < 0.3, []
+        for name in rivals:
+            self._inform(name)
+        for name in rivals:
+            self.audience = {name}
+            if self.holding:
+                self.gather(QUORUM, name)
+            self.time_out(name, challenges=True)
+            held.append(self.take_backlog(name))
+        self.holding, began, usual = False, len(world.steps), world.power_fails
+        if "restart" in self.faults and rng.random() < 0.3:
+            world.power_fails = lambda: world.steps[-1].member != first and rng.random() < 0.7
+        self.gather(QUORUM, first, without=second)
+        self.deliver(held[0])
+        world.power_fails = usual
+        if "restart" in self.faults and rng.random() < 0.6:
+            for name in [one for one in self.members if self._served[one] > began]:
+                self._restart(name)
+        self.gather(QUORUM, second, neglected=rng.random() < 0.6)
+        self.deliver(held[1])
 
-    def _time_out(self, name: str, *, challenges: bool = False) -> None:
+    def _resume(self) -> None:
+        """Deliver what a recent step has left in flight."""
+        if backlog := self._backlog:
+            late = backlog[-1 - min(int(self.rng.expovariate(0.2)), len(backlog) - 1)]
+            self._backlog = [one for one in backlog if one.id[0] != late.id[0]]
+            self.gather(QUORUM, late.source, late.target)
+            self.deliver([one for one in backlog if one.id[0] == late.id[0]])
+
+    def _echo(self) -> None:
+        """Deliver old messages, which may have arrived before: some to one member, or all that one step has sent."""
+        rng = self.rng
+        name = self._hub if self._hub and rng.random() < 0.7 else rng.choice(list(self._addressed))
+        old, self.audience = self._addressed[name], {name}
+        if old and name != self._hub and rng.random() < 0.5:
+            step, self.audience = rng.choice(old).id[0], set(self.members)
+            self.deliver([one for sent in self._addressed.values() for one in sent if one.id[0] == step])
+        else:
+            self.deliver(rng.sample(old, min(len(old), _ECHOES)))
+
+    # -- The parts of an episode
+
+    def _has_timer(self, name: str) -> bool:
+        instance = self.world.instance_of(name)
+        return instance is not None and instance.due() < inf
+
+    def _inform(self, name: str) -> None:
+        """Deliver the last challenger's message, without which a member may be too far behind to get a response."""
+        if self.rng.random() < self._informed and (news := self._challenges.pop(name, None)):
+            self.audience = {name}
+            self.deliver([] if news.deliveries else [news])
+
+    def time_out(self, name: str, *, challenges: bool = False) -> None:
         """Fire a member's timers until it sends something."""
         world, gap = self.world, self.rng.choice((0, 30)) * self.network.latency
         if not self.done and world.choose("timer", name, "message", world.time + gap):
             if challenges:
                 self._challenges |= {message.target: message for message in world.sent}
-            self._after_step(name)
-            self._deliver_queue()
+            self.after_step(name)
+            self.deliver()
 
-    def _echo(self, name: str) -> None:
-        """Deliver some old messages to a member, which may have received them before."""
-        self._audience = {name}
-        old = self._addressed[name]
-        self._queue += self.rng.sample(old, min(len(old), _ECHOES))
-        self._deliver_queue()
+    def take_backlog(self, source: str) -> list[Message]:
+        """Remove from the backlog what a member has sent last."""
+        own = [message for message in self._backlog if message.source == source]
+        last = max((message.id[0] for message in own), default=None)
+        self._backlog = [message for message in self._backlog if message.id[0] != last]
+        return [message for message in own if message.id[0] == last]
 
-    def _gather(self, sizes: _Sizes, *present: str, neglected: bool = False) -> None:
+    def gather(self, sizes: _Sizes, *present: str, neglected: bool = False, without: str = "") -> None:
         """Draw an audience; if `neglected`, of those that have gone longest without a message."""
         rng, count = self.rng, len(self.members)
         others = [name for name in self.members if name not in present]
         size = rng.choices((0, self.minority, count - self.minority, count), sizes)[0]
         rng.shuffle(others)
-        if neglected:
-            others.sort(key=self._served.__getitem__)
-        self._audience = {*present, *others[: max(0, size - count + len(others))]}
+        others.sort(key=lambda name: (name == without, neglected and self._served[name]))
+        self.audience = {*present, *others[: max(0, size - count + len(others))]}
 
-    def _deliver_queue(self) -> None:
-        """Deliver breadth first, as a real network would, or depth first, or in any order."""
+    def deliver(self, messages: list[Message] | None = None) -> None:
+        """Deliver the queue breadth first, as a real network would, or depth first, or in any order."""
         world, rng, queue = self.world, self.rng, self._queue
+        queue += messages or ()
         order, hears_replies = rng.choice((0, -1, None)), rng.random() < 0.93
         while queue and not self.done:
             message = queue.pop(rng.randrange(len(queue)) if order is None else order)
             name = message.target
-            if name not in self._audience or world.instance_of(name) is None:
+            if name not in self.audience or world.instance_of(name) is None:
                 self._backlog.append(message)
             elif world.choose("deliver", name, message.id, world.time + 0.1 * self.network.latency):
                 self._served[name] = len(world.steps)
                 if rng.random() < self._duplication:
                     queue.append(message)
                 if self.is_broadcast():
-                    if name not in self.clients:
-                        self._hub, self._is_new, self._failed = name, True, set()
-                    if rng.random() < self._churn:
-                        self._gather(self._sizes, name)
+                    self._broadcast_by(name)
                 if not hears_replies:
-                    self._audience.discard(message.source)
-                self._after_step(name)
+                    self.audience.discard(message.source)
+                self.after_step(name)
 
-    def _after_step(self, name: str) -> bool:
+    def _broadcast_by(self, name: str) -> None:
+        if name not in self.clients:
+            if self._reign is not None and (last := self._reign[0]) != name:
+                self._reigns[last] = self._reign[1], len(self._addressed[last])
+            self._reign = name, len(self._addressed[name])
+            self._hub, self._hub_is_new, self._failed = name, True, set()
+        if self.holding:
+            self.audience = {name}
+        elif self.rng.random() < self.churn:
+            self.gather(self._sizes, name)
+
+    def after_step(self, name: str) -> bool:
         """Queue what a member has sent, and perhaps crash it; return whether the step had an effect."""
         world, step = self.world, self.world.steps[-1]
         had_effect = world.had_effect
@@ -192,11 +258,14 @@ class Episodes(Scheduler):
         if step.kind == "request" and not had_effect and not self.has_changed(name):
             self._hub = None
         elif step.failing_write or (had_effect and self.crashes(name)):
-            self._hub = None if name == self._hub else self._hub
             if self.stays_down():
                 world.choose("kill", name)
-                return False
-            for _ in range(self.rng.choice((1, 1, 1, 2)) if "restart" in self.faults else 0):
-                if world.choose("restart", name):
-                    self.sent(self.new_messages())
+            elif "restart" in self.faults:
+                self._restart(name)
+            self._hub = None if name == self._hub else self._hub
         return had_effect
+
+    def _restart(self, name: str) -> None:
+        for _ in range(self.rng.choice((1, 1, 2))):
+            if self.world.choose("restart", name):
+                self.sent(self.new_messages())

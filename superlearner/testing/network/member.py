@@ -15,9 +15,9 @@ from math import inf
 from types import FrameType
 from typing import TYPE_CHECKING, Any, Literal, NoReturn, TypeVarTuple
 
+from superlearner.core.childspec import ChildSpec
 from superlearner.core.history import EventLog
 from superlearner.errors import NoProcess, SuperlearnerError, Unsupported
-from superlearner.core.childspec import ChildSpec
 from superlearner.otp._gateway import OnDown, SandboxAddress
 from superlearner.otp._kernel import Kernel
 from superlearner.otp._pid import Pid
@@ -84,6 +84,8 @@ class Member:
         self.offset = offset
         self.disk = Disk(self)
         self.instance: Instance | None = None
+        #: Whether its last start has stopped of its own accord.
+        self.finished = False
         self.starts = self.readings = 0
         self.next_serial = 1
         #: When it sent its latest messages, by its own clock.
@@ -126,7 +128,9 @@ class _Loop(HostedLoop):
         self._calls.append(call := _Call(callback, args, copy_context() if context is None else context))
         return call
 
-    def call_at(self, when: float, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None) -> Any:
+    def call_at(
+        self, when: float, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None
+    ) -> Any:
         call = _Call(callback, args, copy_context() if context is None else context, when)
         heappush(self._timers, (when + _TIMER_DELAY, next(self._numbers), call))
         return call
@@ -150,7 +154,7 @@ class Instance(_Loop):
     def __init__(self, member: Member) -> None:
         super().__init__(member)
         self.world = world = member.world
-        member.starts += 1
+        member.starts, member.finished = member.starts + 1, False
         output: Any = _Output(partial(world.printed, member.name))
         self.environment = SimulatedEnvironment(
             output, member, _BEGAN, f"{world.seed} {member.name} {member.starts}"
@@ -246,7 +250,9 @@ class Instance(_Loop):
         self.run(int)
         self._spins = (self._spins + 1) * self._spun
 
-    def call_at(self, when: float, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None) -> Any:
+    def call_at(
+        self, when: float, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None
+    ) -> Any:
         """Set a timer."""
         if when - self.time() < _IMMEDIATE:
             self._spun = True
@@ -356,7 +362,9 @@ class Instance(_Loop):
             if other is not None:
                 other._watchers.pop(notify, None)  # noqa: SLF001
             _Loop.call_at(
-                self, self.time() + self.world.network.latency, lambda: None if cancelled else on_down(pid, reason)
+                self,
+                self.time() + self.world.network.latency,
+                lambda: None if cancelled else on_down(pid, reason),
             )
 
         other = self.world.instance_of(to.sandbox)

@@ -18,7 +18,8 @@ from superlearner.core.checking.protocol_trace import (
 from superlearner.testing.network.variables import text_of, timer_text, variables_of
 
 if TYPE_CHECKING:
-    from superlearner.testing.network.world import Message, World
+    from superlearner.testing.network.message import Message
+    from superlearner.testing.network.world import World
 
 #: The most effects of one step, and the most characters of one.
 _MAX_EFFECTS, _MAX_TEXT = 200, 2000
@@ -93,7 +94,9 @@ class Recorder:
             return
         for name, member in world.members.items():
             if name in self.touched:
-                frame.variables[name] = member.instance and variables_of(member.instance.server)
+                frame.variables[name] = (
+                    None if member.instance is None else variables_of(member.instance.server)
+                )
                 frame.timers[name] = member.instance is not None and member.instance.due() < inf
         if frame.kind == "timer":
             frame.clock_jump = round(world.members[frame.member].offset - self._offset, 4)

@@ -8,13 +8,15 @@ from math import inf
 from typing import Any
 
 from superlearner._util.durations import in_seconds
+from superlearner.cluster.client.observer import current_observer
 from superlearner.core.checking.network_steps import NetworkStep
 from superlearner.core.checking.operations import Operation
 from superlearner.core.checking.protocol_trace import ProtocolTrace, StepKind, TracedViolation
 from superlearner.errors import InvalidSpec
+from superlearner.testing.network.message import Message
 from superlearner.testing.network.recorder import Recorder, message_key, truncated
 from superlearner.testing.network.spec import Network
-from superlearner.testing.network.world import Message, World
+from superlearner.testing.network.world import World
 from superlearner.testing.virtual.runaway_handlers import running_turns
 
 _abandoned: list[World] = []
@@ -38,6 +40,7 @@ class NetworkRun:
             self._world.replay(script)
         #: How many steps of a replay no longer applied.
         self.skipped = self._world.skipped
+        self._script = self._world.script
 
     def _restart(self, steps: Sequence[NetworkStep], trace: ProtocolTrace | None) -> None:
         """Execute steps from the start. A coroutine cannot be copied, so this is the only way back."""
@@ -56,6 +59,11 @@ class NetworkRun:
     def steps(self) -> list[NetworkStep]:
         """The steps so far."""
         return list(self._world.steps)
+
+    @property
+    def script(self) -> tuple[NetworkStep, ...]:
+        """The steps that a replay is given; the others follow from the passing of time."""
+        return self._script
 
     @property
     def time(self) -> float:
@@ -219,12 +227,14 @@ class NetworkRun:
     def _adopt(self, other: NetworkRun, steps: Sequence[NetworkStep]) -> None:
         """Execute the first steps of a run, and keep what it has recorded of them."""
         recorder = other._world.recorder
+        script = other.script if len(steps) == len(other.steps) else None
         self._restart(steps, None if recorder is None else truncated(recorder.trace, len(steps)))
+        self._script = script or self._world.script
 
     def retry(self, network: Network | None = None) -> NetworkRun:
         """Return a run of the same steps on another network; by default, on the newest definitions of the classes."""
-        other = NetworkRun(network or self.network.redefined(), self.seed, self._world.script)
-        other._note = replay_note(other, len(self._world.script))
+        other = NetworkRun(network or self.network.redefined(), self.seed, self.script)
+        other._note = replay_note(other, len(self.script))
         return other
 
     def _act(self, kind: StepKind, member: str = "", detail: Any = None, at: float = 0.0) -> None:
@@ -233,12 +243,15 @@ class NetworkRun:
             raise InvalidSpec(
                 f"The run has failed ({world.violation.message}); nothing was done. Go back first."
             )
+        if (observer := current_observer.get()) is not None:
+            observer.waiting()
         try:
             with world.active():
                 world.choose(kind, member, detail, at)
         except BaseException:
             self._adopt(self, world.steps[:before])  # a step may be half done
             raise
+        self._script = world.script
 
     def _known(self, name: str) -> str:
         if not isinstance(name, str) or name not in self._world.members:

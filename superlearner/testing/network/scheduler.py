@@ -7,7 +7,6 @@ There are two kinds of run, `superlearner.testing.network.timeline` and `superle
 
 from __future__ import annotations
 
-import itertools
 import random
 from abc import ABC, abstractmethod
 from collections import Counter
@@ -16,8 +15,9 @@ from operator import attrgetter
 from typing import Any
 
 from superlearner.testing.network.member import Disk
+from superlearner.testing.network.message import Message
 from superlearner.testing.network.variables import fields_of
-from superlearner.testing.network.world import Message, World
+from superlearner.testing.network.world import World
 
 #: The steps of a run of up to five members, before its faults end.
 STEPS = 500
@@ -70,13 +70,16 @@ class Scheduler(ABC):
         self.minority = (len(self.members) - 1) // 2
         #: The probabilities that a member crashes after an unusual change, and during a write.
         self._crash = self.pick("restart" if "restart" in faults else "kill", 0, 0, 0, 0, 0.1, 0.35)
-        power_failure = self.pick("restart", 0, 0, 0, 0, 0, 0, 0, 0.15)
+        power_failure = self.pick("restart", 0, 0, 0, 0, 0, 0.1, 0.3)
         world.power_fails = (lambda: self.rng.random() < power_failure) if power_failure else None
         self._habits = habits
         self._states: dict[str, dict[str, Any]] = {}
-        self._requests = itertools.count(1)
+        #: The number of the last request from the workload.
+        self.requests = 0
         # Short runs check liveness early, when less has been settled.
-        short = self.rng.choice((10, 5, 3, 2)) if self.network.eventually else 1
+        short = (
+            self.rng.choice((3, 2, 1, 1) if self.clients else (10, 5, 3, 2)) if self.network.eventually else 1
+        )
         self._length = STEPS * max(1, len(self.members) // 5) // short
 
     def play(self) -> None:
@@ -89,6 +92,9 @@ class Scheduler(ABC):
                 break
         world.power_fails = world.on_step = None
         if self.network.eventually:
+            if "restart" in self.faults and self.rng.random() < 0.1:  # a blackout
+                for name in self.members:
+                    world.choose("restart", name)
             world.choose("stabilize")
 
     @abstractmethod
@@ -127,12 +133,15 @@ class Scheduler(ABC):
 
     def crashes(self, name: str) -> bool:
         """Decide whether a member crashes after its step."""
-        return bool(self._crash) and self.has_changed(name) and self.rng.random() < self._crash
+        if not self._crash or name in self.network.clients:
+            return False
+        return self.rng.random() < self._crash * (1 if self.has_changed(name) else 0.02)
 
     def request(self, name: str, at: float = 0.0) -> bool:
         """Make the workload's next request, if its target is ready for one."""
         ready = name not in self.world.pending and self.world.instance_of(name) is not None
-        return ready and self.world.choose("request", name, next(self._requests), at)
+        self.requests += ready
+        return ready and self.world.choose("request", name, self.requests, at)
 
     def stays_down(self) -> bool:
         """Decide whether a member that crashes now is killed for good, rather than restarted."""

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from superlearner._util.durations import in_seconds
 from superlearner._util.node_names import GREEK
+from superlearner.cluster.client.observer import current_observer
 from superlearner.cluster.wire.names import node_names
 from superlearner.core.checking.linearizability import Model
 from superlearner.core.checking.network_steps import select_faults
@@ -73,7 +74,7 @@ class Network:
         methods are the operations, which are recorded in ``run.history``.
     workload
         ``workload(random, number)`` returns a request: ``(method, *arguments)`` for a client, or without clients a
-        message that is cast to a member. The numbers count up from 1.
+        message that is cast to a member. Each request has a higher number.
     model
         The history must be linearizable with respect to this model, such as `Register`.
     faults
@@ -82,6 +83,9 @@ class Network:
         ``kill`` with a disk and ``restart`` without.
     latency
         Seconds that a message takes unless it is delayed.
+    link
+        ``link(source, target, random, time)`` returns the seconds that a message takes on top of that; ``math.inf``
+        loses it.
     max_rate
         A member that sends more messages than this within a second floods the network, which fails the run.
     """
@@ -99,6 +103,7 @@ class Network:
     model: Model | None = None
     faults: Iterable[str] | None = None
     latency: float = 0.02
+    link: Callable[[str, str, random.Random, float], float] | None = None
     max_rate: int = 2000
     #: The class of each member, by name.
     classes: Mapping[str, type[GenServer]] = field(init=False, repr=False)
@@ -164,7 +169,10 @@ class Network:
         """Start the members, and return the run, paused before its first step. A notebook shows it as the debugger."""
         from superlearner.testing.network.run import NetworkRun
 
-        return NetworkRun(self, seed)
+        run = NetworkRun(self, seed)
+        if (observer := current_observer.get()) is not None:
+            observer.simulating(run)
+        return run
 
     def deploy(
         self, cluster: Manager[Any], prefix: str = "", *, _create: Callable[..., Any] | None = None

@@ -7,8 +7,9 @@ from heapq import heappop, heappush
 from math import inf
 from typing import Any
 
+from superlearner.testing.network.message import Message
 from superlearner.testing.network.scheduler import Habits, Scheduler
-from superlearner.testing.network.world import Message, World
+from superlearner.testing.network.world import World
 
 
 class Timeline(Scheduler):

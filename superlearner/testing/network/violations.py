@@ -30,6 +30,14 @@ class Unordered(AssertionError):
         self.operations = operations
 
 
+class Contradiction(AssertionError):
+    """A step contradicts an earlier one, for properties that do not keep that in the run's memo."""
+
+    def __init__(self, message: str, step: int) -> None:
+        super().__init__(message)
+        self.step = step
+
+
 def name_of(one: Any) -> str:
     """Return the name of a property."""
     return str(getattr(getattr(one, "func", one), "__name__", type(one).__name__))
@@ -44,7 +52,7 @@ def require(one: Property, world: World) -> None:
         raise AssertionError(f"{name_of(one)} returned {result!r}")
 
 
-def linearizable(history: Sequence[Operation], model: linearizability.Model) -> None:
+def linearizable(history: Sequence[Operation], model: linearizability.Model, message: str = "") -> None:
     """Raise `Unordered`, with a minimal set of operations, unless a history is linearizable."""
 
     def fails(operations: Sequence[Operation]) -> bool:
@@ -58,7 +66,7 @@ def linearizable(history: Sequence[Operation], model: linearizability.Model) -> 
     if fails(history):
         culprits = shrink(tuple(history), still_fails)
         calls = "; ".join(map(describe_operation, culprits))
-        raise Unordered(f"No order of these operations explains their results: {calls}", culprits)
+        raise Unordered(message or f"No order of these operations explains their results: {calls}", culprits)
 
 
 def describe_operation(operation: Operation) -> str:
@@ -100,22 +108,23 @@ def violation_of(
 ) -> tuple[TracedViolation, Failure]:
     """Describe the exception of a property, or of the member `crashed`."""
     failure = Failure.of(error)
-    message = (
-        f"{crashed} crashed: {failure.summary}"
-        if crashed
-        else failure.summary.removeprefix("AssertionError: ")
-    )
+    message = f"{crashed} crashed: {failure.summary}" if crashed else failure.summary
+    if isinstance(error, AssertionError) and not crashed:
+        message = message.partition(": ")[2] or message
     if name == "endless_loop" and crashed:
         message = f"{crashed} was stopped: a handler keeps running, and never waits or returns"
     # The last line of the details repeats the message.
     details = failure.details.removesuffix(failure.summary).rstrip()
+    earlier = error.step if isinstance(error, Contradiction) else None
+    if not isinstance(error, Contradiction) and world.recorder is not None and not crashed:
+        earlier = world.recorder.earlier
     words = set(re.findall(r"[\w-]+", message))
     violation = TracedViolation(
         name,
         message,
         "\n".join(filter(None, (details, note))),
         tuple(name for name in world.members if name in words),
-        None if world.recorder is None or crashed else world.recorder.earlier,
+        earlier if earlier and earlier < len(world.steps) else None,
         tuple(
             operation.number for operation in getattr(error, "operations", ()) if isinstance(error, Unordered)
         ),

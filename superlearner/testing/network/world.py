@@ -7,9 +7,10 @@ import random
 import sys
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 from math import inf
+from operator import attrgetter
 from time import monotonic as wall_clock
 from typing import TYPE_CHECKING, Any, Literal
 
@@ -25,6 +26,7 @@ from superlearner.testing.failure import Failure
 from superlearner.testing.network import violations
 from superlearner.testing.network.isolation import Frozen, ProcessGlobals
 from superlearner.testing.network.member import Halt, Instance, Member
+from superlearner.testing.network.message import Message
 from superlearner.testing.network.spec import Network, Property
 from superlearner.testing.network.variables import text_of, variables_of
 from superlearner.testing.virtual.environment import current, installed
@@ -37,34 +39,9 @@ if TYPE_CHECKING:
 
 #: One step fires at most so many timers in search of one that has an effect.
 _MAX_SKIPPED = 60
+_DUE = attrgetter("due")
 #: After such a step the faults have not ended, even if they had before.
 _DISTURBING = frozenset({"kill", "restart", "drop", "partition", "request"})
-
-
-@dataclass(slots=True, eq=False, repr=False)
-class Message:
-    """A message between two members."""
-
-    id: MessageId
-    source: str
-    target: str
-    kind: Literal["cast", "send", "call", "reply"]
-    payload: Frozen
-    sent_at: float
-    #: The process that it is for, within the target; for a call and its reply, also the caller.
-    process: Any = None
-    caller: Sender | None = None
-    #: The call that it replies to, or the message that it duplicates.
-    related: Message | None = None
-    deliveries: int = 0
-
-    @property
-    def value(self) -> Any:
-        """A copy of what was sent."""
-        return self.payload.thaw()
-
-    def __repr__(self) -> str:
-        return f"<{self.kind} {self.source} → {self.target}: {text_of(self.value)}>"
 
 
 class World:
@@ -90,6 +67,8 @@ class World:
         #: The message that the last step delivered, and those that it sent.
         self.received: Message | None = None
         self.sent: list[Message] = []
+        #: The operation that the last step finished.
+        self.returned: Operation | None = None
         #: How often members have sent a message, and written to their disks.
         self.messages_sent = self.writes = 0
         #: Why the run has failed; None if it has not.
@@ -118,8 +97,8 @@ class World:
         self._id: StepId = (0, 0)
         self._positions: dict[str, int] = {}
         self._writes_before = self._failing_write = 0
-        self._returned = False
         self._printed_in: StepId | None = None
+        self._sleeping = False
         self._background_error = ""
         self._turns: list[float] | None = None
         self._let_through: Callable[[], None] = _nothing
@@ -196,7 +175,18 @@ class World:
     @property
     def script(self) -> tuple[NetworkStep, ...]:
         """The steps from which `play` makes this run again."""
-        return tuple(step for step in self.steps if not step.automatic)
+        chosen = tuple(step for step in self.steps if not step.automatic)
+        if (
+            not self.steps
+            or not self.steps[-1].automatic
+            or (self.stable_since is not None and not self._sleeping)
+        ):
+            return chosen
+        # The run has ended on the way to a chosen step.
+        return (
+            *chosen,
+            NetworkStep((self._id[0] + 1, 0), self.time, "wait", "", None if self._sleeping else "due"),
+        )
 
     def choose(self, kind: StepKind, member: str = "", detail: Any = None, at: float = 0.0) -> bool:
         """Play a new step, not before the time `at`."""
@@ -210,12 +200,16 @@ class World:
 
     def play(self, step: NetworkStep) -> bool:
         """Take a step, after those that must happen first because no allowed fault could delay them."""
-        allowed, waits = self.network.allowed, step.kind == "wait"
+        if self.violation is not None:
+            return False
+        allowed = self.network.allowed
+        self._sleeping = waits = step.kind == "wait" and step.detail is None
         timers, messages = waits or "clock_jump" not in allowed, waits or "delay_message" not in allowed
         while (timers or messages) and self.advance(step.at, timers=timers, messages=messages):
             pass
         if not self.execute(step):
             return False
+        self._sleeping = False
         if step.kind == "stabilize":
             self._await_liveness()
         return True
@@ -231,9 +225,11 @@ class World:
     def advance(self, until: float, *, timers: bool = True, messages: bool = True) -> bool:
         """Fire the next timer or deliver the next message, if it is due by then."""
         due, name = self.next_timer() if timers else (inf, "")
-        message = next(iter(self.flying.values()), None) if messages else None
-        if message is not None and (arrives := message.sent_at + self.network.latency) <= due:
-            return arrives <= until and self._automatic("deliver", arrives, message.target, message.id)
+        if messages and self.flying:
+            flying = self.flying.values()
+            first = min(flying, key=_DUE) if self.network.link else next(iter(flying))
+            if first.due <= due:
+                return first.due <= until and self._automatic("deliver", first.due, first.target, first.id)
         return due <= until and due < inf and self._automatic("timer", due, name, "next")
 
     def _automatic(self, kind: StepKind, at: float, member: str = "", detail: Any = None) -> bool:
@@ -285,7 +281,7 @@ class World:
         assert self._turns is not None
         self._id, self._failing_write, self._writes_before = step.id, step.failing_write, self.writes
         self.time = max(self.time, step.at)
-        self.received, self.sent, self._returned = None, [], False
+        self.received, self.sent, self.returned = None, [], None
         self._positions.clear()
         if step.kind in _DISTURBING:
             self.stable_since, self.live = None, False
@@ -320,6 +316,7 @@ class World:
             if self.violation is None:
                 self._stop(instance)
         elif server.dead and is_normal(normalize_reason(server.reason)):
+            instance.member.finished = True
             self._stop(instance)
         elif server.dead:
             self.crashed(name, instance.error or RuntimeError(f"it exited with {one_line(server.reason)}"))
@@ -379,16 +376,18 @@ class World:
     @property
     def had_effect(self) -> bool:
         """Whether the last step sent a message, wrote to a disk or finished an operation."""
-        return bool(self.sent) or self.writes > self._writes_before or self._returned
+        return bool(self.sent) or self.writes > self._writes_before or self.returned is not None
+
+    def drawn(self, number: int) -> tuple[Any, ...]:
+        """Return a request of the workload: a method with its arguments, or one message."""
+        assert self.network.workload is not None
+        request = self.network.workload(random.Random(self.seed * 1_000_003 + number), number)
+        return request if isinstance(request, tuple) and self.network.clients else (request,)
 
     def _request(self, step: NetworkStep) -> None:
         instance, request = self.instance_of(step.member), step.detail
         assert instance is not None
-        if isinstance(request, int):
-            assert self.network.workload is not None
-            request = self.network.workload(random.Random(f"{self.seed} {step.id}"), request)
-            request = request if isinstance(request, tuple) and self.network.clients else (request,)
-        request = Frozen(request, "the request").thaw()
+        request = Frozen(self.drawn(request) if isinstance(request, int) else request, "the request").thaw()
         if step.member in self.network.clients:
             instance.run(self._begin_operation, instance, request)
         else:
@@ -410,12 +409,13 @@ class World:
     def _end_operation(self, client: str, reply: asyncio.Future[Any]) -> None:
         if reply.exception() is None:
             value, error = reply.result()
-            index, self._returned = self.pending.pop(client), True
+            index = self.pending.pop(client)
             value = Frozen(value, "the result").thaw()
             ended = {"completed": self._instant, "outcome": "ok", "value": value}
             self.history[index] = replace(
                 self.history[index], **({"reason": one_line(error)} if error else ended)
             )
+            self.returned = self.history[index]
             self.note(client, "return", one_line(error) if error else text_of(value))
 
     @property
@@ -444,7 +444,9 @@ class World:
     def _duplicate(self, step: NetworkStep) -> None:
         original = self.messages[step.detail]
         key = (step.id, original.target, 0)
-        self._launch(replace(original, id=key, sent_at=self.time, related=original, deliveries=0))
+        self._launch(
+            replace(original, id=key, due=self.time + self.network.latency, related=original, deliveries=0)
+        )
 
     def _partition(self, step: NetworkStep) -> None:
         self.groups = step.detail
@@ -463,12 +465,12 @@ class World:
         self.groups, network = (), self.network
         if "lose_message" in network.allowed:
             for message in self.in_flight:
-                if message.sent_at + network.latency < self.time:
+                if message.due < self.time:
                     self._lose(message)
-        down = [self.members[name] for name in network.classes if self.members[name].instance is None]
-        if "restart" in network.allowed:
-            for member in down[(len(network.classes) - 1) // 2 if "kill" in network.allowed else 0 :]:
-                self._boot(member)
+        members = (self.members[name] for name in network.classes)
+        down = [member for member in members if member.instance is None and not member.finished]
+        for member in down[(len(network.classes) - 1) // 2 * ("kill" in network.allowed) :]:
+            self._boot(member)
         self.stable_since, self.live = self.time, False
 
     # -- What members do
@@ -495,8 +497,10 @@ class World:
             return
         position = self._positions[target] = self._positions.get(target, -1) + 1
         self.messages_sent += 1
-        key = (self._id, target, position)
-        message = Message(key, member.name, target, kind, payload, self.time, to.target, caller, call)
+        key, due = (self._id, target, position), self.time + self.network.latency
+        if (link := self.network.link) is not None:
+            due += link(member.name, target, random.Random(f"{self.seed} {key}"), self.time)
+        message = Message(key, member.name, target, kind, payload, due, to.target, caller, call)
         self.sent.append(message)
         self._launch(message)
 
@@ -504,7 +508,7 @@ class World:
         self.messages[message.id] = self.flying[message.id] = message
         if self.recorder is not None:
             self.recorder.sent(message, by_member=message in self.sent)
-        if self.groups and not self.connected(message.source, message.target):
+        if message.due == inf or (self.groups and not self.connected(message.source, message.target)):
             self._lose(message)
 
     def power_fails_during_write(self, member: Member, value: Any, *, changes: bool) -> bool:
@@ -543,7 +547,7 @@ class World:
         try:
             for one in network.always:
                 violations.require(one, self)
-            if self._returned and network.model is not None:
+            if self.returned is not None and network.model is not None:
                 one = violations.linearizable
                 violations.linearizable(self.history, network.model)
             for one in network.sometimes:

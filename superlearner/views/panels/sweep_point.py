@@ -42,6 +42,19 @@ Value = float | str | dict[Any, float | None] | None
 
 
 @dataclass(frozen=True)
+class ProtocolRecording:
+    """A run of a `superlearner.testing.Network`."""
+
+    run: Any
+
+    def replay(self, title: str = "") -> Any:
+        """Return a debugger on a copy of the run."""
+        from superlearner.views.widgets.debugger import DebuggerWidget
+
+        return DebuggerWidget(self.run.branch())
+
+
+@dataclass(frozen=True)
 class Point:
     """The result of one call of a sweep's function."""
 
@@ -51,8 +64,8 @@ class Point:
     metrics: Mapping[str, Any]
     #: Whether its cluster was real; None if the function neither took nor opened one.
     real: bool | None
-    #: What happened on that cluster, for the replay.
-    recording: Recording | None = field(default=None, repr=False, compare=False)
+    #: What happened on that cluster, or in the first run of a protocol, for the replay.
+    recording: Recording | ProtocolRecording | None = field(default=None, repr=False, compare=False)
 
     @property
     def origin(self) -> str:
@@ -97,6 +110,7 @@ class Measurement:
         self._finished = threading.Event()
         self._cluster: Manager | None = None
         self._recording: Recording | None = None
+        self._protocol: ProtocolRecording | None = None
         self._cleanup = ExitStack()
         self._began = self._reported = 0.0
 
@@ -117,6 +131,8 @@ class Measurement:
                     metrics = self._call()
             finally:
                 self._thread = None
+        if self._protocol is not None:
+            return Point(self.parameters, checked(metrics), real=False, recording=self._protocol)
         real = None if self._cluster is None else self._cluster.real
         return Point(self.parameters, checked(metrics), real, self._recording)
 
@@ -146,6 +162,10 @@ class Measurement:
         if self._cluster is None:
             self._began, self._cluster = cluster.time(), cluster
             self._recording = self._cleanup.enter_context(Recording(cluster))
+
+    def simulating(self, run: Any) -> None:
+        """Keep the first run of a protocol."""
+        self._protocol = self._protocol or ProtocolRecording(run)
 
     def waiting(self) -> None:
         """Report progress, or interrupt the function if it was cancelled."""

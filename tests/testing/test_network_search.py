@@ -1,0 +1,211 @@
+"""`explore` finds, shrinks and replays the schedule that breaks a protocol, within the faults that are allowed."""
+
+import gc
+import os
+import secrets
+import signal
+import statistics
+import subprocess
+import sys
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+import raft
+
+from superlearner.core.checking.linearizability import Register
+from superlearner.otp import GenServer, Reply, call, cast, self_, send_after
+from superlearner.testing import Network, explore
+from superlearner.testing.network.world import World
+
+#: These need five members: with three, the same code happens to be safe or needs a much longer run.
+NEED_FIVE = ("votes_kept", "match_kept", "stale_reply")
+HARD = ("match_kept", "stale_reply")
+
+
+class Sender(GenServer):
+    """Alpha sends three numbers once; the others keep what arrives, and when."""
+
+    def init(self, me, peers):
+        for number in range(3 * (me == "alpha")):
+            send_after(self_(), number, 0.1 + number / 1000)
+        return []
+
+    def handle_info(self, number, state):
+        cast("beta", number)
+        return state
+
+    def handle_cast(self, number, state):
+        return [*state, number]
+
+
+def in_order(run):
+    got = list(dict.fromkeys(run.states.get("beta", [])))
+    return got == sorted(got)
+
+
+def once(run):
+    got = run.states.get("beta", [])
+    return len(got) == len(set(got))
+
+
+def all_arrive(run):
+    return set(run.states["beta"]) == {0, 1, 2}
+
+
+@pytest.mark.parametrize(
+    ("faults", "broken"),
+    [
+        ([], set()),
+        (["clock_jump"], set()),
+        (["delay_message"], {in_order}),
+        (["delay_message", "clock_jump"], {in_order}),
+        (["duplicate_message"], {once}),
+        (["lose_message"], {all_arrive}),
+        (["partition"], {all_arrive}),
+        (["lose_message", "delay_message", "duplicate_message", "clock_jump"], {in_order, once, all_arrive}),
+    ],
+)
+def test_only_the_allowed_faults_happen(faults, broken):
+    def fails(**properties):
+        report = explore(Network(Sender, nodes=2, **properties), runs=40, faults=faults)
+        return report.outcome == "failed"
+
+    found = {one for one in (in_order, once) if fails(always=[one])}
+    assert found | ({all_arrive} if fails(eventually=[all_arrive]) else set()) == broken
+
+
+def test_a_liveness_failure_is_shrunk_to_its_fault():
+    net = Network(Sender, nodes=2, eventually=[all_arrive], faults=["lose_message"], deadline=2)
+    run = explore(net, runs=100).counterexample.run
+    assert [step.kind for step in run.steps if not step.automatic] == ["drop", "stabilize"]
+    assert (run.violation.property, round(run.time)) == ("all_arrive", 2)
+
+
+@pytest.fixture(scope="module")
+def report():
+    return explore(raft.network("no_log_check"), runs=200)
+
+
+def test_a_mistake_is_found_and_shrunk(report):
+    run = report.counterexample.run
+    assert (report.outcome, run.violation.property) == ("failed", "committed_entries_stay")
+    assert len(run.steps) <= 15 < report.steps
+    with pytest.raises(AssertionError, match=r'(?s)lacks the committed entry.*replay="net-'):
+        report.assert_ok()
+
+
+def test_a_token_fails_again_and_never_passes_on_corrected_code(report):
+    token = report.counterexample.token
+    again = explore(raft.network("no_log_check"), replay=token)
+    assert (again.counterexample.summary, again.skipped) == (report.counterexample.summary, 0)
+    corrected = explore(raft.network(), replay=token)
+    assert (corrected.outcome, corrected.ok) == ("not_reproduced", False)
+    assert corrected.skipped > 0
+
+
+@pytest.mark.slow
+def test_the_result_is_the_same_in_another_interpreter(report):
+    code = "from test_network_search import *; print(search('no_log_check', 0).counterexample.token)"
+    other = subprocess.run(
+        [sys.executable, "-c", code],
+        cwd=Path(__file__).parent,
+        env=os.environ | {"PYTHONHASHSEED": "7"},
+        capture_output=True,
+        text=True,
+        check=True,
+    )
+    assert other.stdout.strip() == report.counterexample.token
+
+
+def test_correct_code_passes_with_its_coverage_and_memory_stays_flat():
+    def has_committed(run):
+        return any(node.commit for node in run.states.values())
+
+    worlds = []
+
+    def count_worlds(report):
+        if report.runs in (4, 12):
+            gc.collect()
+            worlds.append(sum(isinstance(one, World) for one in gc.get_objects()))
+
+    net = raft.network(sometimes=[has_committed, lambda _run: False])
+    report = explore(net, runs=12, progress=count_worlds)
+    assert (report.ok, report.runs, worlds[1]) == (True, 12, worlds[0])
+    assert report.coverage.reached["has_committed"] > 0 == report.coverage.reached["<lambda>"]
+    assert "has_committed in " in str(report)
+
+
+class Copy(GenServer):
+    def init(self):
+        return [None]
+
+    def handle_call(self, request, sender, state):
+        return Reply(state[0], state if request == "read" else [request])
+
+
+class ReadsAny:
+    def __init__(self, name, members):
+        self.members, self.own = members, members[name == "bob"]
+
+    async def write(self, value):
+        await call(self.own, value)
+
+    async def read(self):
+        return await call(self.own, "read")
+
+
+def test_a_history_that_is_not_linearizable_marks_its_operations():
+    def workload(random, number):
+        return random.choice([("read",), ("write", number)])
+
+    clients = dict.fromkeys(("ann", "bob"), ReadsAny)
+    net = Network(Copy, nodes=2, clients=clients, workload=workload, model=Register())
+    trace = explore(net, runs=20).counterexample.run.trace
+    calls = [trace.operations[index].call[:4] for index in trace.violation.operations]
+    assert (trace.violation.property, calls) == ("linearizable", ["writ", "read"])
+    assert explore(replace(net, clients={"ann": ReadsAny}, faults=["delay_message"]), runs=3).ok
+
+
+def test_code_that_is_not_deterministic_or_does_nothing_does_not_pass():
+    class Secretive(Copy):
+        def init(self, me, peers):
+            cast(peers[0], secrets.token_hex())
+            return []
+
+        def handle_cast(self, message, state):
+            return state
+
+    assert explore(Network(Secretive), runs=5).outcome == "nondeterministic"
+    assert explore(Network(Copy), runs=5).outcome == "nothing_explored"
+
+
+def test_an_interrupt_ends_a_search_with_the_result_so_far():
+    def interrupt(run):
+        if len(run.steps) == 100:
+            signal.raise_signal(signal.SIGINT)
+
+    with pytest.raises(KeyboardInterrupt) as caught:
+        explore(replace(raft.network(), always=[interrupt]), seconds=60)
+    assert "was interrupted" in caught.value.__notes__[0]
+
+
+def search(bug, seed, runs=500):
+    return explore(raft.network(bug, 5 if bug in NEED_FIVE else 3), runs=runs, seed=seed)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("bug", [bug for bug in raft.BUGS if bug not in HARD])
+def test_the_search_finds_a_mistake_of_raft(bug):
+    assert search(bug, 0).outcome == "failed"
+
+
+@pytest.mark.full
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize("bug", raft.BUGS)
+def test_the_search_finds_it_for_nine_seeds_of_ten(bug):
+    reports = [search(bug, seed, 1000 if bug in HARD else 500) for seed in range(10)]
+    lengths = [len(report.counterexample.run.steps) for report in reports if report.counterexample]
+    print(bug, "runs:", [report.runs for report in reports], "steps:", lengths)  # noqa: T201
+    assert len(lengths) >= 9
+    assert statistics.median(lengths) <= (25 if bug not in HARD else 60)
