@@ -10,7 +10,6 @@ from superlearner._util.fast_dataclass import quick_to_send
 from superlearner._util.immutable import immutable
 from superlearner.core.childspec import Strategy
 
-ProcessStatus = Literal["starting", "waiting", "running", "suspended", "restarting", "stopping", "exited"]
 SandboxStatus = Literal[
     "starting", "running", "suspended", "migrating", "restarting", "stopped", "failed", "lost"
 ]

@@ -640,7 +640,8 @@ def test_those_that_keep_apart_are_spread_and_one_more_is_refused_with_the_reaso
     sim = group(ids=())
     for id in ("one", "two", "three"):
         apart(sim, id)
-    assert sorted(sim.state.carried(name) for name in ("alpha", "beta")) == [["one"], ["two"]]
+    nodes = {id: record.node for id, record in sim.state.sandboxes.items()}
+    assert (set(nodes), set(nodes.values())) == ({"one", "two"}, {"alpha", "beta"})
     assert "it carries 'one', and their labels keep the two apart" in str(sim.values[sim.asked[-1]])
     sim.create("innocent", labels={"app": "db"})
     assert isinstance(sim.values[sim.asked[-1]], NoPlacement), "whoever came first"

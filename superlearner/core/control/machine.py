@@ -238,10 +238,6 @@ class ControlState:
         """Return where a sandbox like this one would be placed now, and why not elsewhere."""
         return self._nodes.place(spec, None if spec.node == "auto" else spec.node, among=None)
 
-    def carried(self, node: str) -> list[str]:
-        """Return the ids of the sandboxes whose owner is on a node."""
-        return self._registry.by_node.at(node)
-
     def heirs(self, sandbox: str) -> Addresses:
         """Return the nodes that get its checkpoints, one of which takes it over when its own is lost."""
         return self._nodes.addresses(self._registry.work[sandbox].peers)

@@ -58,7 +58,6 @@ class NodeEvents:
             event.address,
             load,
             event.labels,
-            event.at,
             incarnation=event.incarnation,
             heard_at=event.at,
             began=event.began,

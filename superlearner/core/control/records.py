@@ -78,8 +78,6 @@ class NodeRecord:
     #: What placement knows of it.
     load: NodeLoad
     labels: Mapping[str, str] = field(default_factory=dict)
-    #: Unix time in seconds.
-    joined_at: float = 0.0
     #: Unix time in seconds of its last own measurement; None until the first.
     sampled_at: float | None = None
     #: Which life of its worker this is.
