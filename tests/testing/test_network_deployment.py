@@ -144,7 +144,7 @@ def test_a_killed_member_is_silent_until_it_restarts_with_only_its_disk(cluster,
         cluster.sleep(2)
         assert live.call("alpha", ("ask", "beta")) == "silence"
         assert live.call("alpha", "state")["down"] == "noconnection"
-        with pytest.raises(sl.NoProcess):
+        with pytest.raises(sl.NoProcess, match="The member is down"):
             live.call("beta", "state")
         live.restart("beta")
         assert live.call("beta", "state") == {"heard": [], "saved": 7}

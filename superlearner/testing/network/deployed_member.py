@@ -261,7 +261,11 @@ class DeployedMember:
         """Take a message from outside the protocol."""
         if self.status != "running":
             if sender is not None:
-                sender.fail(NoProcess(self._name))
+                error = NoProcess(self._name)
+                error.advice = (
+                    "The member is down; nothing was done. Start it with the deployment's restart()."
+                )
+                sender.fail(error)
             return
         self._begin_step("request")
         is_operation = self._is_client and sender is not None and isinstance(value, tuple) and value
