@@ -10,6 +10,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, Self
 
+from superlearner._util.environ import variables_set
 from superlearner.core.checking.verdicts import Verdict
 from superlearner.errors import SuperlearnerError
 from superlearner.otp import GenServer, Reply, child, supervisor
@@ -81,20 +82,6 @@ class LargeState:
         return Verdict(WHOLE, holds=not wrong, why=f"{why}; wrong blocks: {wrong}" if wrong else why)
 
 
-@contextmanager
-def _environment(name: str, value: str) -> Iterator[None]:
-    """Set a variable for the processes that start in this block."""
-    before = os.environ.get(name)
-    os.environ[name] = value
-    try:
-        yield
-    finally:
-        if before is None:
-            del os.environ[name]
-        else:
-            os.environ[name] = before
-
-
 class SmallDisk:
     """A small file system that holds everything of a cluster, and can be filled.
 
@@ -113,7 +100,7 @@ class SmallDisk:
         """Let a cluster that starts in this block keep its files there."""
         usual, tempfile.tempdir = tempfile.tempdir, str(self._folder)
         try:
-            with _environment("TMPDIR", str(self._folder)):
+            with variables_set({"TMPDIR": str(self._folder)}):
                 yield
         finally:
             tempfile.tempdir = usual
@@ -163,7 +150,7 @@ class SteppedClock:
             _set_time(self._file, 0.0)
             Path(folder, "sitecustomize.py").write_text(_SITE.format(path=str(self._file), unset=_UNSET))
             others = os.environ.get("PYTHONPATH")
-            with _environment("PYTHONPATH", os.pathsep.join(filter(None, (folder, others)))):
+            with variables_set({"PYTHONPATH": os.pathsep.join(filter(None, (folder, others)))}):
                 yield
 
     async def step_clock(self, seconds: float) -> None:

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import io
-import os
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Callable
 from contextvars import Context
 from time import monotonic as wall_clock
 from typing import TYPE_CHECKING, Any, TextIO, TypeVar, TypeVarTuple
 
+from superlearner._util.environ import variables_set
 from superlearner.errors import Unsupported
 from superlearner.otp import _process
 from superlearner.testing.virtual.environment import Environment, SimulatedEnvironment, current
@@ -27,20 +26,6 @@ T = TypeVar("T")
 Ts = TypeVarTuple("Ts")
 #: Code that reads the clock this often without waiting is polling it: each further reading takes `POLL_TIME` seconds.
 FREE_READINGS, POLL_TIME = 1000, 0.0001
-
-
-@contextmanager
-def _variables_set(variables: Mapping[str, str]) -> Iterator[None]:
-    before = {name: os.environ.get(name) for name in variables}
-    os.environ.update(variables)
-    try:
-        yield
-    finally:
-        for name, value in before.items():
-            if value is None:
-                os.environ.pop(name, None)
-            else:
-                os.environ[name] = value
 
 
 class HostLoop(HostedLoop):
@@ -150,7 +135,7 @@ class HostLoop(HostedLoop):
         self._readings = 0
         try:
             if self.variables:
-                with _variables_set(self.variables):
+                with variables_set(self.variables):
                     HostedLoop._run_calls(self)  # noqa: SLF001
             else:
                 HostedLoop._run_calls(self)  # noqa: SLF001
