@@ -185,9 +185,12 @@ def first_slip(seen):
     for number, note in enumerate(step for step in seen.steps if step != FREEZE):
         right, call = note if note.hall >= before.hall else before, calls[number]
         if call.value != right.text:
-            events = [*seen.of("fault_injected"), *seen.of("sandbox_restarted")]
-            told = [event for event in events if event.at < call.completed]
-            evidence = [*told, *calls[max(0, number - 2) : number + 1]]
+            shown = calls[max(0, number - 2) : number + 1]
+            # The check also writes for later halls, whose epochs the one real restart does not explain.
+            epochs = {one.argument["epoch"] for one in shown}
+            restarts = [e for e in seen.of("sandbox_restarted") if e.sandbox != "hall" or e.epoch in epochs]
+            told = [event for event in (*seen.of("fault_injected"), *restarts) if event.at < call.completed]
+            evidence = [*told, *shown]
             return Slip(note, call.value, before, previous, repeated, evidence)
         before, previous, repeated = right, note, note.text == before.text
     return None

@@ -9,6 +9,9 @@ import pytest
 import superlearner as sl
 from superlearner.errors import NoSandbox
 from superlearner.teaching.tour import Tour, answer_of
+from superlearner.testing import VirtualCluster
+from superlearner.views.panels.timeline import Timeline
+from superlearner.views.stage.playback import Record
 
 
 def test_a_button_of_a_closed_hall_says_how_to_open_it_again():
@@ -16,6 +19,31 @@ def test_a_button_of_a_closed_hall_says_how_to_open_it_again():
         raise NoSandbox("tour-1234")
 
     assert answer_of(buy) == "The hall is closed; run the first cell again."
+
+
+def test_the_alert_of_the_first_step_hides_none_of_the_later_ones():
+    def headline_after(what: str) -> str:
+        tour.buy()
+        tour.kill(what)
+        cluster.sleep(10)
+        record.follow(cluster.events(), cluster.snapshot())
+        return record.state["glance"]["text"]
+
+    with VirtualCluster(nodes=3) as cluster:
+        tour = Tour(cluster)
+        id, timeline = tour.sandbox.id, Timeline()
+        record = Record(cluster.snapshot(), only=id)
+        assert headline_after("process") == f"Sandbox {id} lost state."
+        for what in ("sandbox", "node"):
+            headline = headline_after(what)
+            assert (
+                headline == f"{id} restarted on {tour.sandbox.info().node}, with the state that it had saved."
+            )
+        assert headline_after("process") == f"Sandbox {id} lost state."
+        for event in cluster.events():
+            timeline.add_event(event)
+        timeline.reconcile(cluster.snapshot())
+    assert [band.end - band.start for band in timeline.bands() if "lost state" in band.note] == [0]
 
 
 @pytest.mark.slow

@@ -13,6 +13,7 @@ from superlearner.core.health.samples import NODE
 from superlearner.core.history import Event
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.views.panels.plot import GREY, Band
+from superlearner.views.text.alerts import PAST_RULE
 from superlearner.views.text.faults import what
 from superlearner.views.text.placement import Scores, scores
 from superlearner.views.text.sentences import told
@@ -100,6 +101,8 @@ class Timeline:
                     self._finish("fault", fault, at)
             case "alert_firing":
                 self._begin("alert", id, at, told(event).text)
+                if event.detail.get("rule") == PAST_RULE:
+                    self._finish("alert", id, at)
             case "alert_resolved":
                 self._finish("alert", id, at)
             case "sandbox_moving":
@@ -115,7 +118,7 @@ class Timeline:
         self._saw(snapshot.at)
         active = {("fault", fault.id): (fault.at, what(fault)) for fault in snapshot.faults}
         for alert in snapshot.alerts:
-            if alert.fired_at is not None and self._includes(alert.sandbox):
+            if alert.fired_at is not None and alert.rule != PAST_RULE and self._includes(alert.sandbox):
                 active["alert", alert.id] = alert.fired_at, alert.summary
         for key, (at, note) in active.items():
             self._begin(*key, at, note)

@@ -22,7 +22,7 @@ from superlearner.core.info import NodeInfo, ProcessInfo, SandboxInfo
 from superlearner.core.link_faults import cut_off, frozen
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.trees import Tree
-from superlearner.views.text.alerts import active
+from superlearner.views.text.alerts import PAST_RULE, active
 from superlearner.views.text.faults import ends, what
 from superlearner.views.text.nodes import is_withheld
 from superlearner.views.text.sentences import reason, was_wanted
@@ -71,10 +71,15 @@ class Recent:
     deaths: tuple[tuple[float, str], ...] = ()
     #: When something was last wrong with a sandbox; "" stands for the nodes.
     trouble: Mapping[str, float] = field(default_factory=dict)
+    #: When state was last lost, in any sandbox.
+    loss: float = -inf
+    #: The latest restart: its sandbox, its time, and a sentence.
+    restart: tuple[str, float, str] = ("", -inf, "")
 
     def lately(self, now: float, shown: Mapping[str, Any]) -> dict[str, Any]:
         """Return what was lost lately of the sandboxes that are shown."""
         since = now - REMEMBERED
+        sandbox, restarted, news = self.restart
         return {
             "fresh": [id for id, at in self.fresh.items() if at > since and id in shown],
             "gave_up": {id: name for id, (name, at) in self.gave_up.items() if at > since and id in shown},
@@ -83,6 +88,10 @@ class Recent:
             and self.deaths[0][0] > now - WITHIN
             and all(id in shown for _, id in self.deaths),
             "trouble": any(at > since for id, at in self.trouble.items() if not id or id in shown),
+            # A restart that ends a failure later than the last loss of state.
+            "news": news
+            if sandbox in shown and self.loss < self.trouble.get(sandbox, -inf) <= restarted
+            else "",
             "failing": {f"{id}/{path}": why for id in shown for path, why in self.failing(id, now).items()},
         }
 
@@ -101,6 +110,10 @@ class Recent:
         if _of_the_past(event, before):
             return self
         later = self._after(event, before)
+        if event.kind == "state_lost":
+            return replace(later, loss=event.at)
+        if event.kind in {"process_restarted", "sandbox_restarted"}:
+            return replace(later, restart=(event.sandbox or "", event.at, _restart(event)))
         if not _is_trouble(event):
             return later
         known = {id: at for id, at in later.trouble.items() if at > event.at - REMEMBERED}
@@ -179,6 +192,13 @@ def is_fresh(event: Event) -> bool:
     return (
         event.kind == "sandbox_restarted" and detail.get("restored", ()) is None and not detail.get("unused")
     )
+
+
+def _restart(event: Event) -> str:
+    if event.kind == "process_restarted":
+        return f"{event.name or 'A process'} in {event.sandbox} died, and its supervisor restarted it."
+    how = "with the state that it had saved" if event.detail.get("restored") else "from scratch"
+    return f"{event.sandbox} restarted on {event.node}, {how}."
 
 
 def _is_trouble(event: Event) -> bool:
@@ -263,7 +283,8 @@ def _alert(group: Sequence[Alert]) -> dict[str, Any]:
     more = f" and {len(others) - NAMED} more" if len(others) > NAMED else ""
     also = f" Also: {', '.join(others[:NAMED])}{more}." if others else ""
     known = first.acknowledged and first.acknowledged.by
-    return {"key": first.id, "text": f"{first.summary}{also}", "known": known}
+    past = {"past": True} if first.rule == PAST_RULE else {}
+    return {"key": first.id, "text": f"{first.summary}{also}", "known": known, **past}
 
 
 def _node(row: NodeInfo, snapshot: ClusterSnapshot, recent: Recent) -> dict[str, Any]:

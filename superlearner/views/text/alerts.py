@@ -84,6 +84,10 @@ class AlertsView:
         }
 
 
+#: The rule whose alerts report a past event; the others report a condition that still holds.
+PAST_RULE = "lost_state"
+
+
 def alerts(
     known: Iterable[Alert],
     health: ClusterScore | None,

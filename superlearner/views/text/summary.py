@@ -183,12 +183,23 @@ def _queues(state: State) -> Iterator[Told]:
 
 def _alerts(state: State) -> Iterator[Told]:
     for alert in state["alerts"]:
-        if not alert["known"]:
+        if not alert["known"] and not alert.get("past"):
             yield {
                 "tone": "wrong",
                 "text": str(alert["text"]),
                 "advice": "Acknowledge the alert if you are aware of it.",
             }
+
+
+def _losses(state: State) -> Iterator[Told]:
+    """Report lost state, or the recovery from a failure that has happened since."""
+    for alert in state["alerts"]:
+        if not alert["known"] and alert.get("past"):
+            what, _, why = str(alert["text"]).partition(": ")
+            if news := state.get("lately", {}).get("news"):
+                yield {"tone": "busy", "text": news, "advice": f"Earlier alert: {what}."}
+            else:
+                yield {"tone": "wrong", "text": f"{what}.", "advice": f"{why[:1].upper()}{why[1:]}"}
 
 
 def _in_force(state: State) -> Iterator[Told]:
@@ -253,6 +264,7 @@ _LOOKS: tuple[Callable[[State], Iterator[Told]], ...] = (
     _queues,
     _alerts,
     _in_force,
+    _losses,
     _lately,
     _known,
 )

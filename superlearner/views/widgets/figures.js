@@ -141,8 +141,9 @@ class Figures {
     const inside = (at, end = at) => end >= from && at <= to;
     // Those of one kind are one layer: where several lie over each other it is no darker.
     const layers = Object.fromEntries(["faults", "alerts"].map(kind => [kind, this.sheet.put(`bands ${kind}`, "g", { class: kind }, undefined, back)]));
-    for (const { kind, key, text, at, end = Infinity } of bands) if (inside(at, end)) {
-      const left = place(at), width = Math.max(1, place(Math.min(end, to)) - left);
+    // An alert about a past event marks only the moment at which it fired.
+    for (const { kind, key, text, at, past, end = Infinity } of bands) if (inside(at, past ? at : end)) {
+      const left = place(at), width = past ? 3 : Math.max(1, place(Math.min(end, to)) - left);
       const band = this.sheet.put(`band ${key} ${at}`, "rect", { x: left, y: 0, width, height: this.height }, undefined, layers[kind]);
       if (!band.firstChild) band.append(document.createElementNS("http://www.w3.org/2000/svg", "title"));
       say(band.firstChild, text);

@@ -104,9 +104,9 @@ class Run {
       for (const [kind, things] of Object.entries(this.samples.of)) for (const name of things.keys()) this.samples.end(kind, name, off);
     }
     for (const what of ["faults", "alerts"]) if (rows[what]) {
-      const open = this.bands.filter(one => one.kind === what && !one.end), now = new Map(rows[what].map(one => [one.key, one.text]));
+      const open = this.bands.filter(one => one.kind === what && !one.end), now = new Map(rows[what].map(one => [one.key, one]));
       for (const one of open) if (!now.delete(one.key)) one.end = at;
-      for (const [key, text] of now) this.bands.push({ kind: what, key, text, at });
+      for (const [key, { text, past }] of now) this.bands.push({ kind: what, key, text, at, past });
     }
     if (off) for (const one of this.bands) one.end ??= Math.max(one.at, off);
     if (mark) this.marks.push({ at, kind, ...mark });
