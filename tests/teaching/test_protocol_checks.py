@@ -12,7 +12,7 @@ from judge_solution import LESSONS, cell_in, corpus, verdict_on
 import superlearner as sl
 from superlearner.teaching.authoring.exercise_script import run_source, standalone
 from superlearner.teaching.lesson import find_lesson
-from superlearner.teaching.protocols import election, register, runner
+from superlearner.teaching.protocols import election, register
 from superlearner.testing import VirtualCluster
 from superlearner.testing.exploration import progress
 from superlearner.views.panels.sweep_point import Measurement
@@ -149,7 +149,7 @@ def test_a_mistake_that_scripted_scenarios_miss_is_found(lesson, name):
     "path", corpus("15") + corpus("16"), ids=lambda path: f"{path.parent.name}-{path.stem}"
 )
 def test_the_verdict_does_not_depend_on_the_seed(path, seed, monkeypatch):
-    monkeypatch.setattr(runner, "SEED", seed)
+    monkeypatch.setattr("superlearner.teaching.seeds.private", seed)
     verdict = verdict_on(find_lesson(path.parts[-3], LESSONS), path.parent.name, cell_in(path))
     assert verdict.outcome in (("passed",) if path.name.startswith("correct_") else ("wrong", "crashed"))
 

@@ -4,21 +4,24 @@ from __future__ import annotations
 
 import json
 import re
+import sys
 from pathlib import Path
 
 import psutil
 import pytest
 from click.testing import CliRunner
 
+import superlearner
 from superlearner.cli import main
 from superlearner.teaching import seeds
 from superlearner.teaching.authoring.selftest import cases
 from superlearner.teaching.lesson import Lesson, all_lessons, find_lesson
 from superlearner.teaching.progress import Progress
 from superlearner.teaching.submissions import grader
-from superlearner.teaching.submissions.grader_main import load, select
+from superlearner.teaching.submissions.grader_main import check, load, select
 from superlearner.teaching.submissions.source import Unreadable, read_cells, statements
 from superlearner.teaching.submissions.starter import exercises, starter_file
+from superlearner.testing import VirtualCluster
 
 each_lesson = pytest.mark.parametrize(
     "lesson", [lesson for lesson in all_lessons() if lesson.part], ids=lambda lesson: lesson.name[:2]
@@ -130,13 +133,14 @@ def test_of_a_notebook_only_the_needed_cells_run_up_to_the_check():
     cells = [
         "import math\nraise SystemExit",
         "TABLE = {}\nTABLE['step'] = 1",
-        "not python at all",
+        "q = not python at all",
         "def Counter(): return TABLE['step'] * math.inf",
         "q.check('counter', Counter)\nCounter = q.use('counter', Counter)",
         "TABLE = None",
     ]
     program, names = statements(dict(enumerate(cells, 1))), {}
-    assert load(select(program, exercises(find_lesson("01"))["counter"]), names, 60) == {}
+    [error] = load(select(program, exercises(find_lesson("01"))["counter"]), names, 60).values()
+    assert error.startswith("Cell 3, line 1: SyntaxError")
     assert names["Counter"]() == float("inf")
 
 
@@ -196,6 +200,19 @@ def test_a_broken_exercise_does_not_affect_the_others(graded):
     assert "Line 2: SystemExit" in first["feedback"]
     assert "EOFError" in second["feedback"]
     assert "rest_for_one could not be loaded" in third["message"]
+
+
+def test_a_failed_stage_is_replaced_by_the_worked_solution_where_the_notebook_does_so(
+    tmp_path, monkeypatch, capsys
+):
+    lesson, file = find_lesson("16"), tmp_path / "work.py"
+    file.write_text("def ask_majority(:\nclass Client:\n    ask = ask_majority\n    def read(self): ...")
+    monkeypatch.setitem(sys.modules, "__main__", sys.modules["__main__"])
+    monkeypatch.setattr(sys, "path", list(sys.path))
+    monkeypatch.setattr(superlearner, "Cluster", VirtualCluster)
+    assert check(lesson, exercises(lesson)["versions"], file, 600, []).outcome == "wrong"
+    assert check(lesson, exercises(lesson)["versions"], file, 600, ["majority"]).outcome == "not tried"
+    assert "the worked solution stands in" in capsys.readouterr().out
 
 
 @pytest.mark.slow

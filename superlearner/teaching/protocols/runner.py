@@ -12,6 +12,7 @@ from typing import Any
 from superlearner._util.immutable import immutable
 from superlearner.core.checking.protocol_trace import ProtocolTrace
 from superlearner.errors import InvalidSpec
+from superlearner.teaching import seeds
 from superlearner.teaching.check import Evidence, Exercise, Finder, Mistake, Observation, Raised, Trace
 from superlearner.teaching.grading.learner_traceback import functions
 from superlearner.teaching.grading.trial import BrokenOff, Trial
@@ -27,8 +28,6 @@ MAJORITY = 3
 LATENCY = 0.03
 #: The most messages that a member may send in a second.
 MAX_RATE = 500
-#: The seed of every check.
-SEED = 0
 
 
 @dataclass(frozen=True, eq=False, repr=False)
@@ -84,7 +83,7 @@ def names(members: Collection[str]) -> str:
 
 
 def _play(network: Network, scenario: Scenario, number: int) -> tuple[NetworkRun, Mapping[str, float]]:
-    run = NetworkRun(replace(network, **scenario.options), 1000 * SEED + number)
+    run = NetworkRun(replace(network, **scenario.options), seeds.seeded(number))
     try:
         return run, scenario.script(run) or {}
     except InvalidSpec:  # it took an action after the run had failed
@@ -103,7 +102,7 @@ def _reports(
         measured.append(costs)
         if run.violation is not None:
             yield scenario.title, NetworkSearch(run.network, run.seed, inf, 1, line).shrink(run)
-    yield "", NetworkSearch(network, SEED, inf, suite.runs, line).explore()
+    yield "", NetworkSearch(network, seeds.private, inf, suite.runs, line).explore()
 
 
 def _check(suite: Suite, trial: Trial) -> None:

@@ -59,7 +59,7 @@ class _FileResults(Results):
 
 def select(program: list[Statement], exercise: Exercise) -> list[Statement]:
     """Return what is run for an exercise: all of a file; of a notebook, its imports and the cells it needs."""
-    code = [one for one in program if not _SKIPPED.match(one.source) or isinstance(one.code, SyntaxError)]
+    code = [one for one in program if one.is_broken or not _SKIPPED.match(one.source)]
     if not any(one.cell for one in program):
         return code
     homes = [one.cell for one in code if exercise.defines in one.binds]
@@ -68,10 +68,10 @@ def select(program: list[Statement], exercise: Exercise) -> list[Statement]:
         one.cell for one in program if re.match(rf"q\.check\(.{re.escape(exercise.id)}['\"]", one.source)
     ]
     last = max([*homes, *checks] if checks else [program[-1].cell])
-    code = [one for one in code if one.cell <= last and not (one.reads | one.binds) & {"q"}]
+    code = [one for one in code if one.cell <= last and (one.is_broken or "q" not in one.reads | one.binds)]
     needed = needed_by([exercise.defines], code)
     near = {one.cell for one in code if one.binds & needed and not one.is_import}
-    return [one for one in code if one.is_import or one.cell in near]
+    return [one for one in code if one.is_import or one.is_broken or one.cell in near]
 
 
 def load(program: list[Statement], namespace: dict[str, Any], seconds: float) -> dict[Statement, str]:

@@ -40,6 +40,11 @@ class Statement:
     reads: frozenset[str] = frozenset()
 
     @property
+    def is_broken(self) -> bool:
+        """Whether this has a syntax error."""
+        return isinstance(self.code, SyntaxError)
+
+    @property
     def is_import(self) -> bool:
         """Whether this is an import statement."""
         return re.match(r"(import|from)\s", self.source) is not None
@@ -81,14 +86,10 @@ def statements(cells: dict[int, str]) -> list[Statement]:
     found: list[Statement] = []
     for cell, text in cells.items():
         whole = _compile(text, cell, 1, flags)
-        if _is_broken(whole):
+        if any(one.is_broken for one in whole):
             whole = _compile(plain(text), cell, 1, flags) if cell else list(_salvage(text, flags))
         found += whole
     return found
-
-
-def _is_broken(compiled: list[Statement]) -> bool:
-    return any(isinstance(one.code, SyntaxError) for one in compiled)
 
 
 def _salvage(text: str, flags: int) -> Iterator[Statement]:
@@ -98,7 +99,7 @@ def _salvage(text: str, flags: int) -> Iterator[Statement]:
         line = text.count("\n", 0, edges[0]) + 1
         for end in (*edges[1:], edges[1]):
             compiled = _compile(text[edges[0] : end], 0, line, flags)
-            if not _is_broken(compiled):
+            if not any(one.is_broken for one in compiled):
                 break
         yield from compiled
         edges = edges[edges.index(end) :]
