@@ -8,6 +8,7 @@ import pytest
 from judge_solution import LESSONS, SOLUTIONS, cell_in, corpus, exercises, is_expected, main, verdict_on
 from mutants import equivalent, mutants, mutants_of
 
+from superlearner.core.checking.operations import Operation
 from superlearner.teaching.lesson import find_lessons
 
 COURSE = {lesson.name: lesson for lesson in find_lessons(LESSONS)}
@@ -71,3 +72,13 @@ def test_each_equivalent_mutant_exists_and_has_a_reason(lesson):
 def test_a_mutant_fails_unless_it_is_listed_as_equivalent(lesson, id, name):
     verdict, listed = verdict_on(COURSE[lesson], id, MUTANTS[lesson][id][name]), equivalent(COURSE[lesson])
     assert (verdict.outcome == "passed") == (name in listed.get(id, {})), verdict
+
+
+def test_the_record_of_lesson_10_names_only_epochs_that_its_notes_carry():
+    lesson = find_lesson("10", LESSONS)
+    [path] = [path for path in corpus("10") if path.stem == "wrong_one_per_hall"]
+    evidence = verdict_on(lesson, "board", cell_in(path)).evidence
+    notes = {item.argument["epoch"] for item in evidence if isinstance(item, Operation)}
+    halls = [item for item in evidence if getattr(item, "kind", "") == "sandbox_restarted"]
+    assert notes
+    assert {item.epoch for item in halls if item.sandbox == "hall"} <= notes

@@ -76,7 +76,7 @@ def grade(lesson: Lesson, file: Path, *, seed: int, timeout: float) -> Iterator[
         raise Unsupported(needs_real_cluster(lesson.name))
     failed: list[str] = []
     for exercise in exercises(lesson).values():
-        with tempfile.TemporaryDirectory(prefix="superlearner-grade-", ignore_cleanup_errors=True) as name:
+        with tempfile.TemporaryDirectory(prefix="grade-", ignore_cleanup_errors=True) as name:
             scratch = Path(name)
             work, output, result = scratch / "work", scratch / "output", scratch / "result"
             copy_notebook_files(lesson, work)
@@ -85,6 +85,7 @@ def grade(lesson: Lesson, file: Path, *, seed: int, timeout: float) -> Iterator[
                 SIMULATED_VARIABLE: "0" if real else "1",
                 LESSONS_VARIABLE: str(lesson.folder.absolute().parent),
                 PROGRESS_VARIABLE: str(scratch / "progress.json"),
+                "TMPDIR": name,  # a cluster that is killed leaves its files
                 "PYTHONUTF8": "1",
                 "PYTHONUNBUFFERED": "1",
             }
