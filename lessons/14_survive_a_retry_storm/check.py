@@ -1,6 +1,7 @@
 """The questions of lesson 14. Each rule reads the report of one scenario; a solution passes if it breaks none."""
 
 from collections import defaultdict
+from functools import partial
 from itertools import pairwise
 from statistics import mean, pstdev
 
@@ -49,25 +50,27 @@ STALL = Prediction(
 
 # -- The scenarios ----------------------------------------------------------------------------------------------------
 
+scenario_of = partial(Scenario, seed=seeded(1))
+
 #: For the learner's cluster. Only the rules that do not depend on timing apply to it.
-SMOKE = Scenario(seconds=1, errors=0.2, declines=0.2)
+SMOKE = scenario_of(seconds=1, errors=0.2, declines=0.2)
 
-BLIPS = Scenario(seconds=95, outages=((1, 30),), errors=0.05, declines=0.1)
-STUBBORN = Scenario(seconds=400, stubborn=50)
-LATE_OUTAGE = Scenario(seconds=100, outages=((90, 100),))
-STALLED = Scenario(seconds=35, stall=(5, 9))
+BLIPS = scenario_of(seconds=95, outages=((1, 30),), errors=0.05, declines=0.1)
+STUBBORN = scenario_of(seconds=400, stubborn=50)
+LATE_OUTAGE = scenario_of(seconds=100, outages=((90, 100),))
+STALLED = scenario_of(seconds=35, stall=(5, 9))
 
-NOISY = Scenario(seconds=60, errors=0.05, declines=0.4)
-REFUSED = Scenario(seconds=100, outages=((3, 15), (30, 85)), seed=seeded(2))
+NOISY = scenario_of(seconds=60, errors=0.05, declines=0.4)
+REFUSED = scenario_of(seconds=100, outages=((3, 15), (30, 85)), seed=seeded(2))
 #: Whatever a breaker carries over from one outage to the next adds up. The lengths vary, so no pause fits them all.
-RECURRING = Scenario(seconds=365, outages=tuple((5 + 30 * n, 15 + 30 * n + n * 7 % 5) for n in range(12)))
-SILENT = Scenario(seconds=70, outages=((5, 25), (40, 57)), silent=True)
+RECURRING = scenario_of(seconds=365, outages=tuple((5 + 30 * n, 15 + 30 * n + n * 7 % 5) for n in range(12)))
+SILENT = scenario_of(seconds=70, outages=((5, 25), (40, 57)), silent=True)
 
-CALM = Scenario(seconds=70, stall=(2, 5), errors=0.05)
-EAGER = Scenario(seconds=20, stall=(5, 9), tries=4)
+CALM = scenario_of(seconds=70, stall=(2, 5), errors=0.05)
+EAGER = scenario_of(seconds=20, stall=(5, 9), tries=4)
 #: The stall is so short that some queued requests miss their deadlines only just.
-HICCUP = Scenario(seconds=6, rate=40, stall=(2, 2.7))
-SURGE = Scenario(seconds=20, rate=40)
+HICCUP = scenario_of(seconds=6, rate=40, stall=(2, 2.7))
+SURGE = scenario_of(seconds=20, rate=40)
 
 
 def script(role):

@@ -20,7 +20,6 @@ from typing import Any
 
 from superlearner._util.immutable import immutable
 from superlearner.otp import Down, GenServer, Reply, child, self_, send, spawn
-from superlearner.teaching.seeds import seeded
 
 #: Seconds that the ledger needs for one request.
 SERVICE_TIME = 0.05
@@ -69,7 +68,7 @@ class Scenario:
     stubborn: int = 0
     #: How many immediate attempts a payment makes if there is no client.
     tries: int = 1
-    seed: int = field(default_factory=lambda: seeded(1))
+    seed: int = 1
 
     def __str__(self) -> str:
         parts = [f"{self.rate:g} customers per second for {self.seconds:g} s"]

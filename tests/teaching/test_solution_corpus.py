@@ -75,7 +75,7 @@ def test_a_mutant_fails_unless_it_is_listed_as_equivalent(lesson, id, name):
 
 
 def test_the_record_of_lesson_10_names_only_epochs_that_its_notes_carry():
-    lesson = find_lesson("10", LESSONS)
+    lesson = COURSE["10_slow_is_not_dead"]
     [path] = [path for path in corpus("10") if path.stem == "wrong_one_per_hall"]
     evidence = verdict_on(lesson, "board", cell_in(path)).evidence
     notes = {item.argument["epoch"] for item in evidence if isinstance(item, Operation)}
