@@ -61,6 +61,8 @@ def search(
     )
     if report.outcome == "nothing_explored":
         raise InvalidLesson(f"The exercise {exercise.id!r} explores no faults. {report.note}")
+    if report.outcome == "unsupported":
+        return Observation(broken_off=f"The check could not try your solution with faults. {report.note}"), 0
     found = report.counterexample
     if found is not None and isinstance(found.error, _NotPassed):  # again, for its replay and its output
         again = explore(
