@@ -171,16 +171,8 @@ VERSIONS = exercise(
     praise="Every read saw all finished writes, and every operation returned with two replicas unreachable.",
     mistakes=(
         Mistake(
-            "lost-write",
-            broke(STALE, during="two writers"),
-            "A finished write was lost to an earlier one.",
-            "The second writer's version must be higher than the first one's. Neither its clock nor a counter of its "
-            "own can guarantee that. Who knows the highest version so far?",
-            {"(counter + 1, self.name)": "(time.time(), self.name)"},
-        ),
-        Mistake(
             "overwritten",
-            broke(STALE, DIVERGED, during="late write"),
+            broke(STALE, during="duplicate"),
             "A late request from an old write replaced a newer value.",
             "A replica should acknowledge every write. Should it also store every write?",
             {"(version, value) if version > stored[0] else stored": "(version, value)"},
@@ -207,6 +199,14 @@ VERSIONS = exercise(
             },
         ),
         Mistake(
+            "lost-write",
+            broke(STALE, during="two writers"),
+            "A finished write was lost to an earlier one.",
+            "The second writer's version must be higher than the first one's. Neither its clock nor a counter of its "
+            "own can guarantee that. Who knows the highest version so far?",
+            {"(counter + 1, self.name)": "(time.time(), self.name)"},
+        ),
+        Mistake(
             "stale",
             broke(STALE),
             "A read missed a write that had already finished.",
@@ -218,7 +218,8 @@ VERSIONS = exercise(
             "tie",
             broke(DIVERGED),
             "All writes had finished, but reads disagreed about which was the last.",
-            "Can two writes get the same version? Tuples compare item by item, and each client has a unique name.",
+            "Can two writes get the same version? Tuples compare item by item, and each client has a unique name. "
+            "And does a replica end up with the higher version, in whichever order two writes arrive?",
             {"(counter + 1, self.name)": '(counter + 1, "")'},
         ),
         NO_MAJORITY,

@@ -11,6 +11,7 @@ import time
 import uuid
 from time import monotonic
 
+import numpy as np
 import pytest
 import raft
 from hypothesis import given, settings
@@ -184,7 +185,7 @@ class Colour(enum.Enum):
     RED = 1
 
 
-STARTS, NUMBERS, TOTAL = [], itertools.count(), 0
+STARTS, NUMBERS, TOTAL, ARRAY = [], itertools.count(), 0, np.zeros(1, int)
 
 
 class Hoarder(GenServer):
@@ -192,7 +193,8 @@ class Hoarder(GenServer):
 
     def init(self, me, peers):
         global TOTAL
-        TOTAL += 1
+        ARRAY[0] += 1
+        TOTAL += ARRAY[0]
         STARTS.append(me)
         self.everyone.add(me)
         Hoarder.last = getattr(Hoarder, "last", me)
@@ -418,6 +420,8 @@ def test_it_runs_inside_an_event_loop_and_an_abandoned_run_is_silent(capsys):
         ({"nodes": 10**9}, "1 to 100 members"),
         ({"always": [yield_forever]}, "plain functions"),
         ({"clients": {"alpha": object}}, "different names"),
+        ({"workload": lambda number: number}, r"a function of \(random, number\)"),
+        ({"model": 3}, "such as Register"),
         ({"latency": 0}, "must be positive"),
         ({"faults": ["crash"]}, "not a fault"),
     ],

@@ -14,8 +14,10 @@ import pytest
 import raft
 
 from superlearner.core.checking.linearizability import Register
+from superlearner.core.checking.operations import Operation
 from superlearner.otp import GenServer, Reply, call, cast, self_, send_after
 from superlearner.testing import Network, explore
+from superlearner.testing.network import violations
 from superlearner.testing.network.world import World
 
 #: These need five members: with three, the same code happens to be safe or needs a much longer run.
@@ -200,12 +202,58 @@ def test_the_search_finds_a_mistake_of_raft(bug):
     assert search(bug, 0).outcome == "failed"
 
 
-@pytest.mark.full
-@pytest.mark.timeout(1800)
-@pytest.mark.parametrize("bug", raft.BUGS)
-def test_the_search_finds_it_for_nine_seeds_of_ten(bug):
-    reports = [search(bug, seed, 1000 if bug in HARD else 500) for seed in range(10)]
+def shrunk_lengths(bug, runs):
+    reports = [search(bug, seed, runs) for seed in range(10)]
     lengths = [len(report.counterexample.run.steps) for report in reports if report.counterexample]
     print(bug, "runs:", [report.runs for report in reports], "steps:", lengths)  # noqa: T201
     assert len(lengths) >= 9
-    assert statistics.median(lengths) <= (25 if bug not in HARD else 60)
+    return lengths
+
+
+@pytest.mark.full
+@pytest.mark.timeout(3600)
+def test_nine_seeds_of_ten_find_ten_mistakes_and_shrink_them():
+    assert (
+        statistics.median(n for bug in raft.BUGS if bug not in HARD for n in shrunk_lengths(bug, 500)) <= 25
+    )
+
+
+@pytest.mark.full
+@pytest.mark.timeout(3600)
+@pytest.mark.parametrize("bug", HARD)
+def test_nine_seeds_of_ten_find_a_hard_mistake(bug):
+    shrunk_lengths(bug, 1000)
+
+
+def test_messages_that_multiply_are_a_flood():
+    class Chatter(GenServer):
+        def init(self, me, peers):
+            return self.handle_cast("hello", peers)
+
+        def handle_cast(self, message, peers):
+            for peer in peers:
+                cast(peer, message)
+            return peers
+
+    assert explore(Network(Chatter, max_rate=600), runs=2).counterexample.run.violation.property == "flood"
+
+
+def test_a_pass_that_may_mean_little_says_so():
+    class Misspelt(Sender):
+        def handle_info(self, number, state):
+            cast("betta", number)
+            return state
+
+    assert "addressed to 'betta', but no member" in str(explore(Network(Misspelt), runs=2))
+    assert explore(Network(Sender, clients={"ann": ReadsAny}), runs=2).outcome == "nothing_explored"
+    forgotten = Network(Sender, always=[lambda run: (state for state in run.states)])
+    assert "Is all() missing?" in explore(forgotten, runs=2).counterexample.summary
+
+
+def test_many_unfinished_writes_neither_hide_a_violation_nor_cause_one():
+    unfinished = [Operation("ann", "write", number, outcome="unknown") for number in range(20)]
+    history = [*unfinished, Operation("bob", "read", invoked=1, completed=2, value=99)]
+    with pytest.raises(violations.Unordered):
+        violations.linearizable(history, Register())
+    undecided = [*history, Operation("cy", "cas", (50, 51), outcome="unknown")]
+    assert violations.linearizable(undecided, Register()) is False

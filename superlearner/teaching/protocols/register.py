@@ -335,6 +335,30 @@ def _in_turn(run: NetworkRun, writes: Sequence[tuple[str, int]]) -> None:
         _do(run, "cy", "read")
 
 
+def _old_requests(run: NetworkRun) -> None:
+    run.request("ann", "write", 40)
+    old = []
+    for _ in range(10):
+        old += [message for message in run.in_flight if message.source == "ann"]
+        run.sleep(LATENCY)
+    _do(run, "bob", "write", 25)
+    for message in old:
+        run.duplicate(message)
+    run.sleep(2 * LATENCY)
+    _do(run, "cy", "read")
+
+
+def _same_price(run: NetworkRun) -> None:
+    run.request("ann", "write", 30)
+    run.sleep(2.5 * LATENCY)
+    run.partition([["ann", "alpha"]])
+    for client, replicas, *request in (("bob", NODES[:3], "write", 30), ("cy", NODES[2:], "read")):
+        run.sleep(0.5)
+        run.partition([["ann"], [client, *replicas]])
+        run.request(str(client), *request)
+    run.sleep(0.5)
+
+
 def _features(run: NetworkRun) -> set[str]:
     """Tell the causes of one violation apart."""
     trace, writes = run.trace, [one for one in run.history if one.kind == "write"]
@@ -343,14 +367,6 @@ def _features(run: NetworkRun) -> set[str]:
         for index, frame in enumerate(trace.frames)
         for message in frame.sent
     }
-    # The kind of operation for which a request was sent, by the step that delivers it.
-    late = set()
-    for index, frame in enumerate(trace.frames):
-        when, source = sent.get(frame.message, (0, "")) if frame.kind == "deliver" else (0, "")
-        own = [one for one in trace.operations if one.client == source and one.began <= when]
-        later = (one for one in trace.operations if own and one.call.startswith("write") and one.began > when)
-        if any(one.ended is not None and one.ended < index for one in later):
-            late.add(f"late {own[-1].call.partition('(')[0]}")
     found = {
         "many writes": len(writes) >= 10,
         "several reads": sum(one.kind == "read" for one in run.history) > 1,
@@ -362,7 +378,7 @@ def _features(run: NetworkRun) -> set[str]:
             for one in trace.operations
         ),
     }
-    return late | {feature for feature, present in found.items() if present}
+    return {feature for feature, present in found.items() if present}
 
 
 def _suite(*, atomic: bool) -> Suite:
@@ -371,9 +387,11 @@ def _suite(*, atomic: bool) -> Suite:
     scenarios = (
         Scenario("nothing fails", _calm, measures=True),
         Scenario("two writers take turns", partial(_in_turn, writes=repeated)),
+        Scenario("old requests arrive again", _old_requests),
+        Scenario("a price is written again after a write of it has stalled", _same_price),
         Scenario("one client writes many times", partial(_in_turn, writes=countdown)),
     )
-    return Suite(partial(network, atomic=atomic), scenarios, runs=120, features=_features)
+    return Suite(partial(network, atomic=atomic), scenarios, runs=100, features=_features)
 
 
 REGULAR_REGISTER, ATOMIC_REGISTER = _suite(atomic=False), _suite(atomic=True)

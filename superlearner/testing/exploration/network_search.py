@@ -93,6 +93,8 @@ class NetworkSearch:
         self._began = wall_clock()
         self._runs = self._steps = self._messages = self._spent = 0
         self._reached = Counter({name_of(one): 0 for one in network.sometimes})
+        self._active = False
+        self._warnings: list[str] = []
         #: The shortest failing run so far.
         self._failed: World | None = None
 
@@ -112,9 +114,9 @@ class NetworkSearch:
                 note = f"The same steps had different effects in two runs. {_MAKE_DETERMINISTIC}"
                 return self.report("nondeterministic", note)
             self._notify()
-        if not self._steps:
+        if not self._active or (self._network.clients and self._network.workload is None):
             return self.report(
-                "nothing_explored", "No member sent a message or set a timer. Is workload= missing?"
+                "nothing_explored", "Nothing sent a request or a message. Is workload= missing?"
             )
         return self.report()
 
@@ -141,13 +143,15 @@ class NetworkSearch:
         if outcome is None and (failed := self._failed) is not None:
             outcome, counterexample = "failed", NetworkCounterexample(failed)
         coverage = Coverage(messages=self._messages, reached=dict(self._reached))
-        seconds = wall_clock() - self._began
+        seconds, note = wall_clock() - self._began, " ".join([note, *self._warnings]).strip()
         return Exploration(
             outcome or "passed", self._runs, seconds, coverage, counterexample, note, self._steps, skipped
         )
 
     def _count(self, world: World) -> None:
         self._runs += 1
+        self._active |= any(step.kind in ("deliver", "timer", "request") for step in world.steps)
+        self._warnings = sorted({*self._warnings, *world.warnings})[:5]
         self._steps += len(world.steps)
         self._messages += sum(message.deliveries for message in world.messages.values())
         self._reached.update(map(name_of, world.reached))

@@ -15,7 +15,6 @@ import operator
 import pickle
 import random
 import sys
-from collections import deque
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from functools import partial
@@ -28,7 +27,8 @@ from superlearner.testing.failure import is_own_file
 from superlearner.testing.virtual.environment import stand_in
 
 _ABSENT: Any = object()
-_MUTABLE = (list, dict, set, deque, bytearray, itertools.count, random.Random)
+#: Beside these, whatever has items to set can change, such as a list or an array.
+_MUTABLE = (set, itertools.count, random.Random)
 _shared: WeakValueDictionary[int, Any] = WeakValueDictionary()
 
 
@@ -213,7 +213,8 @@ def _is_mutable(value: Any) -> bool:
     """Return whether a value can change in place, and can be copied."""
     if isinstance(value, tuple):
         return any(map(_is_mutable, value))
-    if isinstance(value, type | enum.Enum) or not (isinstance(value, _MUTABLE) or _is_own(type(value))):
+    changes = isinstance(value, _MUTABLE) or hasattr(type(value), "__setitem__") or _is_own(type(value))
+    if not changes or isinstance(value, type | enum.Enum):
         return False
     try:
         Frozen(value)

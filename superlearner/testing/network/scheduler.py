@@ -21,6 +21,8 @@ from superlearner.testing.network.world import World
 
 #: The steps of a run of up to five members, before its faults end.
 STEPS = 500
+#: A run without faults lasts at least this many latencies.
+_ROUNDS = 25
 #: A change is unusual if its variable has changed in fewer than this share of the steps.
 _UNUSUAL = 0.25
 _MAX_VARIABLES = 100
@@ -91,6 +93,8 @@ class Scheduler(ABC):
             if self.done or not self.proceed():
                 break
         world.power_fails = world.on_step = None
+        if not self.faults:  # messages that multiply need some rounds to become a flood
+            world.choose("wait", at=_ROUNDS * self.network.latency)
         if self.network.eventually:
             if "restart" in self.faults and self.rng.random() < 0.1:  # a blackout
                 for name in self.members:

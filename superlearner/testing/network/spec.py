@@ -137,18 +137,17 @@ class Network:
             raise _refused(f"a Network needs 1 to {MAX_MEMBERS} members and clients with different names")
         for name in names:
             validate_id(name, "name of a member")
-        if self.workload is not None and not callable(self.workload):
-            raise _refused("workload= must be a function of a random generator and a number")
+        for option, arguments in (("workload", "random, number"), ("link", "source, target, random, time")):
+            if (function := getattr(self, option)) is not None and not _accepts(function, arguments.split()):
+                raise _refused(f"{option}= must be a function of ({arguments})")
+        if self.model is not None and (isinstance(self.model, type) or not hasattr(self.model, "step")):
+            raise _refused("model= must be an object with `initial` and `step`, such as Register()")
         for name, cls in self.classes.items():
             if not (isinstance(cls, type) and issubclass(cls, GenServer)):
                 raise _refused(f"{cls!r:.60} is not a subclass of GenServer; pass the class itself")
-            try:
-                inspect.signature(cls.init).bind(None, *self.start(name, None)[1:])
-            except TypeError:
+            if not _accepts(cls.init, self.start(name, None)):
                 wanted = "me, peers, disk" if self.disk else "me, peers"
-                raise _refused(
-                    f"with disk={self.disk}, {cls.__name__} must define init(self, {wanted})"
-                ) from None
+                raise _refused(f"with disk={self.disk}, {cls.__name__} must define init(self, {wanted})")
 
     def start(self, name: str, disk: Any) -> tuple[Any, ...]:
         """Return the `GenServer` class of a member or client, followed by the arguments of its ``init``."""
@@ -235,8 +234,16 @@ def newest(definition: Any) -> Any:
     return next(filter(callable, found), definition)
 
 
+def _accepts(function: Any, arguments: Sequence[Any]) -> bool:
+    try:
+        inspect.signature(function).bind(*arguments)
+    except TypeError:
+        return False
+    return True
+
+
 def _names(nodes: int | Sequence[str]) -> list[str]:
-    if type(nodes) is int and len(GREEK) < nodes:
+    if type(nodes) is int and not 1 <= nodes <= len(GREEK):
         return [f"node{number}" for number in range(1, min(nodes, MAX_MEMBERS + 1) + 1)]
     return node_names(nodes)
 

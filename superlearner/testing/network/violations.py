@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import traceback
 from collections.abc import Sequence
-from types import FrameType, TracebackType
+from types import FrameType, GeneratorType, TracebackType
 from typing import TYPE_CHECKING, Any
 
 from superlearner.core.checking import linearizability
@@ -20,6 +20,9 @@ from superlearner.testing.virtual.runaway_handlers import NeverEnds, TookTooLong
 if TYPE_CHECKING:
     from superlearner.testing.network.spec import Property
     from superlearner.testing.network.world import World
+
+#: The budget of one check of linearizability, which is exponential in the number of unfinished operations.
+_PLACEMENTS = 20_000
 
 
 class Unordered(AssertionError):
@@ -48,25 +51,35 @@ def require(one: Property, world: World) -> None:
     if world.recorder is not None:
         world.recorder.earlier = None
     result = one(world)
+    if isinstance(result, GeneratorType):
+        raise TypeError(f"{name_of(one)} returned a generator, which is always true. Is all() missing?")
     if result is not None and not result:
         raise AssertionError(f"{name_of(one)} returned {result!r}")
 
 
-def linearizable(history: Sequence[Operation], model: linearizability.Model, message: str = "") -> None:
-    """Raise `Unordered`, with a minimal set of operations, unless a history is linearizable."""
+def linearizable(history: Sequence[Operation], model: linearizability.Model, message: str = "") -> bool:
+    """Raise `Unordered`, with few operations, unless a history is linearizable; return False if that is undecided."""
 
-    def fails(operations: Sequence[Operation]) -> bool:
-        return linearizability.linearizable(operations, model).holds is False
+    def holds(operations: Sequence[Operation], steps: int) -> bool | None:
+        return linearizability.linearizable(operations, model, steps).holds
 
     def still_fails(kept: tuple[Operation, ...]) -> bool:
         # Without the operation that supplied a result, any history would fail.
         results = [one.value for one in kept if one.value is not None]
-        return all(one in kept or one.argument not in results for one in history) and fails(kept)
+        whole = all(one in kept or one.argument not in results for one in history)
+        return whole and holds(kept, _PLACEMENTS // 10) is False
 
-    if fails(history):
+    if isinstance(model, linearizability.Register) and all(one.kind != "cas" for one in history):
+        # An unfinished operation matters only if it has written a value that was read.
+        read = [one.value for one in history if one.kind == "read" and one.outcome == "ok"]
+        history = [
+            one for one in history if one.outcome == "ok" or (one.kind == "write" and one.argument in read)
+        ]
+    if (verdict := holds(history, _PLACEMENTS)) is False:
         culprits = shrink(tuple(history), still_fails)
         calls = "; ".join(map(describe_operation, culprits))
         raise Unordered(message or f"No order of these operations explains their results: {calls}", culprits)
+    return bool(verdict)
 
 
 def describe_operation(operation: Operation) -> str:

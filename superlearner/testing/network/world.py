@@ -39,9 +39,19 @@ if TYPE_CHECKING:
 
 #: One step fires at most so many timers in search of one that has an effect.
 _MAX_SKIPPED = 60
+_UNDECIDED = "A history had too many unfinished operations to be checked for linearizability to its end."
 _DUE = attrgetter("due")
 #: After such a step the faults have not ended, even if they had before.
 _DISTURBING = frozenset({"kill", "restart", "drop", "partition", "request"})
+
+
+class _Addresses(dict[str, SandboxAddress]):
+    warnings: set[str]
+
+    def get(self, name: str, default: Any = None) -> Any:
+        if name not in self and "/" not in name and len(self.warnings) < 5:
+            self.warnings.add(f"A message was addressed to {name!r}, but no member has that name.")
+        return super().get(name, default)
 
 
 class World:
@@ -89,7 +99,10 @@ class World:
         names = [*network.classes, *network.clients]
         offsets = random.Random(seed).sample(range(10, 10 * len(names) + 500, 10), len(names))
         self.members = {name: Member(self, name, offset) for name, offset in zip(names, offsets, strict=True)}
-        self.addresses = {name: SandboxAddress(name, name) for name in names}
+        #: Why a pass may mean less than it seems to.
+        self.warnings: set[str] = set()
+        self.addresses = _Addresses({name: SandboxAddress(name, name) for name in names})
+        self.addresses.warnings = self.warnings
         #: The index in `history` of each client's pending operation.
         self.pending: dict[str, int] = {}
         self.messages: dict[MessageId, Message] = {}
@@ -542,14 +555,17 @@ class World:
     # -- Verdicts
 
     def _check(self) -> None:
+        assert self._turns is not None
         network = self.network
         one: Any = None
         try:
             for one in network.always:
                 violations.require(one, self)
-            if self.returned is not None and network.model is not None:
-                one = violations.linearizable
-                violations.linearizable(self.history, network.model)
+            if self.returned is not None and network.model is not None and _UNDECIDED not in self.warnings:
+                one, self._turns[-1] = violations.linearizable, inf  # it has a budget instead of a time limit
+                if not violations.linearizable(self.history, network.model):
+                    self.warnings.add(_UNDECIDED)
+                self._turns[-1] = wall_clock()
             for one in network.sometimes:
                 if one not in self.reached and one(self):
                     self.reached.add(one)

@@ -123,7 +123,7 @@ export class Diagram {
     const message = kind === "duplicate" ? undefined : this.run.messages.get(id);
     const side = message && this.y(message.source) > this.y(message.target) ? 1 : -1;
     const whole = detailed && message && message.text.length <= MAX_LABEL;
-    const text = `${whole ? message.text.replaceAll("'", "") : message?.label}${again ? " again" : ""}`;
+    const text = `${whole ? message.text.replaceAll("''", '""').replaceAll("'", "") : message?.label}${again ? " again" : ""}`;
     const value = changes[member]?.[this.watched];
     const note = this.watched
       ? value && `${this.watched}=${value.length > MAX_LABEL ? `…${value.slice(-MAX_LABEL)}` : value}`
