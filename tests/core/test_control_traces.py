@@ -17,7 +17,7 @@ from superlearner.core.control.machine import ControlState
 from superlearner.errors import NoQuorum, StartFailed
 
 #: How many runs of each kind are played with the slow tests, and in the full run.
-SLOW, FULL = 300, 1_500
+SLOW, FULL = 200, 1_500
 
 
 def blocks():

@@ -326,6 +326,6 @@ TestComparison = Comparison.TestCase
 TestComparison.settings = settings(stateful_step_count=40)
 
 
-@pytest.mark.slow
+@pytest.mark.full
 class TestLongComparison(Comparison.TestCase):
     settings = settings(max_examples=1_000, stateful_step_count=60, deadline=None)
