@@ -13,6 +13,8 @@ import psutil
 import pytest
 
 from superlearner.cli import lab
+from superlearner.teaching.authoring.exercise_script import standalone
+from superlearner.teaching.lesson import find_lesson
 
 COMMAND = (sys.executable, "-m", "superlearner")
 
@@ -64,6 +66,8 @@ def test_a_lesson_is_written_checked_and_shared():
     listed = run("lessons", "list")
     assert "19_retries" in listed
     assert "cannot be read" not in listed
+    Path("work.py").write_text(standalone(find_lesson("01"), "counter"), encoding="utf-8")
+    assert "1 of 1 passed" in run("lessons", "grade", "01", "work.py")
 
 
 @pytest.mark.slow
