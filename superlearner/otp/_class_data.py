@@ -7,9 +7,8 @@ a `Version`, from which the receiver decides whether to take it. A restore and a
 from __future__ import annotations
 
 import sys
-import threading
 import time
-from collections.abc import Callable, Container, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator
 from contextlib import contextmanager
 from enum import Enum
 from types import CellType, FunctionType, ModuleType
@@ -18,7 +17,7 @@ from typing import Any, Literal, NamedTuple, cast
 from cloudpickle.cloudpickle import _class_setstate, _extract_code_globals, _should_pickle_by_reference
 
 from superlearner.otp import _class_identity as identity
-from superlearner.otp._class_identity import ClassId, ClassRecord, identify
+from superlearner.otp._class_identity import ClassId, ClassRecord, identify, thread
 from superlearner.otp._fingerprints import (
     CACHED,
     SCALARS,
@@ -27,6 +26,7 @@ from superlearner.otp._fingerprints import (
     fingerprint,
     functions_in,
     is_installed,
+    is_salted,
     is_single_dispatch,
     module_of,
 )
@@ -61,6 +61,10 @@ def accepts(new: Version, own: Version, *, edited: bool, in_program: bool) -> bo
 
 class _Versions(dict[str, Any]):
     """By variable: its version, and the fingerprint that its value then had."""
+
+    def __init__(self) -> None:
+        #: If these globals were separated from a module's: by name, the module's globals and the value last seen there.
+        self.sources: dict[str, tuple[dict[str, Any], Any]] = {}
 
     def __reduce__(self) -> tuple[Any, ...]:
         return dict, ()  # in a module that is pickled by value
@@ -114,16 +118,8 @@ def _refer(obj: Any) -> Any:
         return f"{module_of(obj)}.{obj.__qualname__}"
     if isinstance(obj, type):
         return str(identify(obj).id)
-    return obj.__code__, obj.__defaults__, obj.__kwdefaults__, _implementations(obj)
-
-
-def _implementations(obj: Any) -> list[Any]:
-    """Return what is registered with a ``singledispatch`` function, which is pickled without its closure."""
-    return (
-        list(vars(obj)["registry"].items())
-        if isinstance(obj, FunctionType) and is_single_dispatch(obj)
-        else []
-    )
+    implementations = list(obj.registry.items()) if is_single_dispatch(obj) else []
+    return obj.__code__, obj.__defaults__, obj.__kwdefaults__, implementations
 
 
 def _variables(cls: type, by_name: Callable[[Any], bool] = is_installed) -> dict[str, _Variable]:
@@ -142,7 +138,9 @@ def _variables(cls: type, by_name: Callable[[Any], bool] = is_installed) -> dict
         if type(value) is CACHED and by_name(sys.modules.get(value.__module__, value.__wrapped__)):
             return
         for number, part in enumerate((value,) if type(value) is ModuleType else functions_in(value)):
-            if id(part) not in seen and not by_name(part) and not _implementations(part):
+            if (
+                id(part) not in seen and not by_name(part) and not is_single_dispatch(part)
+            ):  # its closure is not sent
                 seen.add(id(part))
                 enter(f"{path}/{number}", part)
 
@@ -160,13 +158,24 @@ def _variables(cls: type, by_name: Callable[[Any], bool] = is_installed) -> dict
                     add(f"{path}.{name}", vars(part), name, value)
         module = scope.get("__name__", "").replace("__mp_main__", "__main__")
         for name in names:
-            if _VERSIONS not in scope:
-                scope[_VERSIONS] = _Versions()
-            add(f"{module}{kind}{name}", scope, name, scope[name], scope[_VERSIONS])
+            if type(versions := scope.get(_VERSIONS)) is not _Versions:
+                versions = scope[_VERSIONS] = _Versions()
+            source, last = versions.sources.get(name, (scope, scope[name]))
+            if (value := source.get(name, last)) is not last:
+                scope[name], versions.sources[name] = value, (source, value)
+            add(f"{module}{kind}{name}", scope, name, scope[name], versions)
 
     for name, value in attributes(cls).items():
         add(name, cls, name, value)
     return found
+
+
+def global_slots(scope: dict[str, Any], names: Iterable[str]) -> Iterator[tuple[dict[str, Any], str]]:
+    """Yield each dict and key that determines the value or the version of one of these globals."""
+    for name in names:
+        yield scope, name
+        if type(versions := scope.get(_VERSIONS)) is _Versions:
+            yield from ((versions, name), (versions.sources.get(name, (scope,))[0], name))
 
 
 def _in_program(record: ClassRecord) -> bool:
@@ -302,21 +311,14 @@ def reloading() -> Iterator[Reload]:
         own.reload = None
 
 
-class _Thread(threading.local):
-    purpose: Reload | Literal["message", "restore"] = "message"
-
-
-_thread = _Thread()
-
-
 @contextmanager
 def unpickling(purpose: Reload | Literal["restore"]) -> Iterator[None]:
     """Unpickle a checkpoint or a new application within the block, instead of a message."""
-    before, _thread.purpose = _thread.purpose, purpose
+    before, thread.purpose = thread.purpose, purpose
     try:
         yield
     finally:
-        _thread.purpose = before
+        thread.purpose = before
 
 
 # -- Unpickling. Checkpoints refer to these functions by name.
@@ -327,7 +329,7 @@ def _load_class(id: tuple[Any, ...], make: Callable[..., type], *arguments: Any)
 
 
 def _is_replaced(record: ClassRecord) -> bool:
-    return not record.complete or (_thread.purpose == "restore" and not _in_program(record))
+    return not record.complete or (thread.purpose == "restore" and not _in_program(record))
 
 
 def _fill_class(cls: type, state: Any) -> None:
@@ -357,19 +359,26 @@ def apply_updates(value: Any, updates: list[Update]) -> Any:
         if _is_replaced(record := identity.records[cls]):
             _record(cls, values)
             record.complete = True
-        elif not isinstance(_thread.purpose, Reload):
+        elif not isinstance(thread.purpose, Reload):
             merged, versions = identity.registry().merged, [version for version, _ in values.values()]
             if merged.get(id(cls)) != versions:
                 _merge(cls, state, values)
                 merged[id(cls)] = versions
-    if isinstance(_thread.purpose, Reload):
-        _thread.purpose.updates += updates
+    if isinstance(thread.purpose, Reload):
+        thread.purpose.updates += updates
     return value
 
 
+def assignable(cls: type, state: Any) -> Any:
+    """Return a class's state without the aliases of an enum, and without a salted hash that stored keys depend on."""
+    fixed = [*cls.__members__] if issubclass(cls, Enum) else []
+    if any(is_salted(function.__code__) for function in functions_in(vars(cls).get("__hash__"))):
+        fixed.append("__hash__")
+    return {name: value for name, value in state[0].items() if name not in fixed}, state[1]
+
+
 def _replace(cls: type, state: Any) -> None:
-    members = cls.__members__ if issubclass(cls, Enum) else ()  # aliases, which cannot be assigned again
-    _class_setstate(cls, ({name: value for name, value in state[0].items() if name not in members}, state[1]))
+    _class_setstate(cls, assignable(cls, state))
     identity.records[cls].versions = None
     identity.registry().merged.clear()
 
@@ -395,17 +404,23 @@ def _merge(cls: type, state: Any, values: Values) -> None:
             wanted = wanted and accepts(version, known, edited=variable.is_edited(), in_program=program)
         if wanted and not (record.defined_here and _is_code(value)):
             taken[path] = variable
-    if any(_is_code(values[path][1]) for path in taken):
-        # New code comes with its own globals, so that it does not affect the other classes of its module.
-        kept = {p: v for p, v in own.items() if p not in taken and (v.version[1] != INITIAL or v.is_edited())}
-        _replace(cls, state)
-        _record(cls, values)
-        for path, variable in _variables(cls).items():
-            if path in kept:
-                variable.assign(kept[path].value)
-                variable.versions[variable.key] = kept[path].versions[kept[path].key]
+    if not any(
+        _is_code(values[path][1]) or (values[path][0][1] == COMPUTED and variable.owner is not cls)
+        for path, variable in taken.items()
+    ):
+        for path, variable in taken.items():
+            variable.assign(values[path][1])
+            variable._replace(value=values[path][1]).record(values[path][0])
         return
-    for path, variable in taken.items():
-        version, value = values[path]
-        variable.assign(value)
-        variable._replace(value=value).record(version)
+    # New code, and the globals of another sandbox, must not affect the rest of the module: the class gets its own.
+    kept = {p for p, v in own.items() if not _is_code(v.value) or v.version[1] != INITIAL or v.is_edited()}
+    _replace(cls, state)
+    _record(cls, values)
+    for path, new in _variables(cls).items():
+        if (old := own.get(path)) is None:
+            continue
+        if path in kept and path not in taken:
+            new.assign(old.value)
+            new.versions[new.key] = old.versions[old.key]
+        if type(new.versions) is type(old.versions) is _Versions and new.owner is not old.owner:
+            new.versions.sources[new.name] = old.versions.sources.get(old.name, (old.owner, old.value))

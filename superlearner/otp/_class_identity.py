@@ -68,6 +68,8 @@ class Registry:
     confirmed: set[ClassId] = field(default_factory=set)
     #: The versions of the variables in each class's latest message, until any variable gets a new version.
     merged: dict[int, list[Any]] = field(default_factory=dict)
+    #: The cache of `superlearner.otp._class_pickles`.
+    pickles: dict[Any, Any] = field(default_factory=dict)
     #: The `superlearner.otp._class_data.Reload` in progress.
     reload: Any = None
 
@@ -75,6 +77,8 @@ class Registry:
 class _Thread(threading.local):
     #: Collects the conflicts of the message that is being unpickled, if its receiver reports them.
     conflicts: list[Conflict] | None = None
+    #: What is being unpickled: a message, a checkpoint (``"restore"``), or the application of a `Reload`.
+    purpose: Any = "message"
 
 
 thread = _Thread()
@@ -194,6 +198,7 @@ def _compare_with_current(own: Registry, id: ClassId, cls: type, conflicts: list
     if current_id().definition != id.definition:
         if own.sandbox and id not in own.confirmed:
             own.confirmed.add(id)
+            own.pickles.clear()
             gc.collect()  # a class that only an earlier argument has used is in a reference cycle
         if (other := current_id()).definition != id.definition:
             conflicts.append((id, other))

@@ -1,46 +1,44 @@
 """Reuses the pickle of a class that is saved by value, such as a notebook's, for as long as the class is unchanged.
 
-For a small object, its class takes most of the time of a checkpoint, and a durable actor takes one for each call. So
-the class is pickled once, and later picklers continue from those bytes and their memo. The result loads exactly as a
-complete pickle does: with the class attributes, the globals of its methods, and the objects they share with the state.
+For a small object, its class takes most of the time of a message or a checkpoint. So the class is pickled once, and
+later picklers continue from those bytes and their memo. The result loads exactly as a complete pickle does: with the
+class attributes, the globals of its methods, and the objects they share with the value.
 """
 
 from __future__ import annotations
 
+import abc
 import io
-import logging
 import operator
 import pickle
-import re
 import sys
 import types
+import weakref
 from collections.abc import Callable
 from contextlib import suppress
-from functools import lru_cache
 from typing import Any
 
 import cloudpickle
 
-from superlearner.otp._code_pickler import WithUpdates, is_dispatcher
+from superlearner.otp import _class_identity as identity
+from superlearner.otp._class_data import global_slots
+from superlearner.otp._code_pickler import WithUpdates
+from superlearner.otp._fingerprints import fingerprint, is_single_dispatch
 
 #: Maximum bytes of a class that is reused; comparing a larger one would save little.
 _MAX_SIZE = 2**16
 #: Uses in a row without a current pickle, after which a class is no longer cached.
 _MAX_MISSES = 4
-#: Objects whose pickle cannot change, unless that of an object in them does.
-_IMMUTABLE = {
-    str, bytes, tuple, frozenset, range, property, classmethod, staticmethod, re.Pattern, logging.Logger,
-    types.CodeType, types.BuiltinFunctionType, types.GenericAlias, types.UnionType, WithUpdates,
-}  # fmt: skip
+_MAX_CLASSES = 64
+#: Objects whose pickle cannot change, unless that of an object in them does; also those of `typing` and `dataclasses`.
+_IMMUTABLE = {str, bytes, tuple, frozenset, property, classmethod, staticmethod, types.CodeType, WithUpdates}
 _FUNCTION_ATTRIBUTES = operator.attrgetter(
     "__code__", "__defaults__", "__kwdefaults__", "__annotations__", "__dict__",
     "__name__", "__qualname__", "__module__", "__doc__",
 )  # fmt: skip
 _END = object()
-#: CPython's ``Py_TPFLAGS_IMMUTABLETYPE``.
-_IMMUTABLE_TYPE = 1 << 8
 
-NewPickler = Callable[[io.BytesIO], Any]
+NewPickler = Callable[..., Any]
 
 
 class ClassPickle:
@@ -52,16 +50,44 @@ class ClassPickle:
         pickler.dump(cls)
         self._bytes = file.getvalue().removesuffix(pickle.STOP) + pickle.POP
         self._memo, self._globals = pickler.memo.copy(), pickler.globals_ref
-        pickled = (obj for _, obj in self._memo.values())
-        self._mutable = [part for obj in pickled for part in _mutable_parts(obj, pickler)]
-        self._modules, self._contents = len(sys.modules), _contents(self._mutable)
+        #: What is compared by the identity of its contents, and the other objects, which are compared by their hash.
+        self._mutable: list[Any] = []
+        self._others: list[Any] = []
+        for _, obj in self._memo.values():
+            self._watch(obj, pickler)
+        self._context, self._contents = self._hashed(), _contents(self._mutable)
+        if self._context[0] == b"list":
+            raise TypeError(cls)  # they have no hash
+
+    def _watch(self, obj: Any, pickler: Any) -> None:
+        kind = type(obj)
+        if kind in (list, dict, set, types.CellType, types.MappingProxyType):
+            self._mutable.append(obj)
+        elif issubclass(kind, type):
+            if any(obj is cls for cls, *_ in pickler.updates):  # by value
+                self._mutable += obj, vars(obj), identity.records[obj].versions
+        elif kind is types.FunctionType:
+            if not pickler.is_by_name(obj):
+                names = cloudpickle.cloudpickle._extract_code_globals(obj.__code__)  # noqa: SLF001
+                self._mutable += obj, vars(obj), *global_slots(obj.__globals__, names)
+                self._mutable += [obj.registry] if is_single_dispatch(obj) else []
+        elif issubclass(kind, types.ModuleType):
+            if not pickler.is_by_name(obj):
+                self._mutable += vars(obj), *global_slots(vars(obj), list(vars(obj)))
+        elif kind not in _IMMUTABLE and kind.__module__ not in ("typing", "dataclasses"):
+            if hasattr(kind, "__del__") or weakref.getweakrefcount(obj):
+                raise TypeError(kind)  # holding it would delay a finalizer, such as that of an actor's proxy
+            self._others.append(obj)
+
+    def _hashed(self) -> tuple[Any, ...]:
+        """Add what cloudpickle consults: the imported submodules, the modules to copy, and virtual subclasses."""
+        others = self._others and fingerprint(self._others, id)
+        return others, len(sys.modules), cloudpickle.list_registry_pickle_by_value(), abc.get_cache_token()
 
     def is_current(self) -> bool:
         """Return whether pickling the class again would give the same result."""
-        if len(sys.modules) != self._modules:  # cloudpickle records the submodules that are imported
-            return False
-        now = _contents(self._mutable)
-        return len(now) == len(self._contents) and all(map(operator.is_, now, self._contents))
+        now, then = _contents(self._mutable), self._contents
+        return len(now) == len(then) and all(map(operator.is_, now, then)) and self._hashed() == self._context
 
     def prime(self, pickler: Any, file: io.BytesIO) -> None:
         """Put a new pickler and its file into the state that they would have after pickling the class."""
@@ -76,73 +102,65 @@ class _SmallFile(io.BytesIO):
         return super().write(data)
 
 
-def _mutable_parts(obj: Any, pickler: Any) -> list[Any]:
-    """Return what has to be compared to detect a change of a pickled object; raise TypeError if that is unknown."""
-    kind = type(obj)
-    if kind in (list, dict, set, types.CellType):
-        return [obj]
-    if isinstance(obj, type | types.FunctionType):
-        if cloudpickle.Pickler.reducer_override(pickler, obj) is NotImplemented or _is_builtin(obj):
-            return []  # pickled by name
-        if isinstance(obj, types.FunctionType) and not is_dispatcher(obj):
-            return [obj, obj.__globals__, obj.__dict__]
-        if kind is type:
-            return [obj]
-    elif kind is types.ModuleType:
-        if sys.modules.get(obj.__name__) is obj and not cloudpickle.list_registry_pickle_by_value():
-            return []  # pickled by name
-    elif kind in _IMMUTABLE or kind.__module__ == "typing":
-        return []
-    raise TypeError(kind)
-
-
-def _is_builtin(obj: Any) -> bool:
-    """Return whether this is a class such as `types.CodeType`, which cloudpickle saves under a name of its own."""
-    return isinstance(obj, type) and bool(obj.__flags__ & _IMMUTABLE_TYPE)
-
-
 def _contents(mutable: list[Any]) -> list[Any]:
     """Return the objects that these hold directly."""
     found: list[Any] = []
     for obj in mutable:
         kind = type(obj)
-        if kind is dict:
+        if kind is dict or kind is types.MappingProxyType:
             found += obj
             found += obj.values()
+        elif kind is tuple:  # a dict and one of its keys
+            found.append(obj[0].get(obj[1], _END))
         elif kind is types.FunctionType:
             found += _FUNCTION_ATTRIBUTES(obj)
         elif kind is types.CellType:
             with suppress(ValueError):  # it is empty
                 found.append(obj.cell_contents)
-        elif kind is type:
-            found += (obj.__name__, obj.__bases__, *vars(obj), *vars(obj).values())
+        elif isinstance(obj, type):
+            found += (obj.__name__, obj.__bases__, identity.records[obj].versions)
         else:
             found += obj
         found.append(_END)
     return found
 
 
-class ClassCache:
-    """The pickle of one class. It is made at the second use, and given up if the class changes at every use."""
-
-    def __init__(self, cls: type) -> None:
-        self._cls = cls
-        self._pickle: ClassPickle | None = None
-        self._misses = 0
-
-    def current(self, new_pickler: NewPickler) -> ClassPickle | None:
-        """Return a pickle of the class as it is now; None if it has to be pickled with the state."""
-        if self._pickle is not None and self._pickle.is_current():
-            self._misses = 1
-            return self._pickle
-        self._pickle, self._misses = None, self._misses + 1
-        if 1 < self._misses <= _MAX_MISSES:
-            try:
-                self._pickle = ClassPickle(self._cls, new_pickler)
-            except Exception:  # if the class cannot be pickled at all, the caller's own attempt reports that
-                self._misses = _MAX_MISSES
-        return self._pickle
+def _current(cls: type, kind: type, new_pickler: NewPickler) -> ClassPickle | None:
+    """Return the pickle of a class as it is now. It is made at the second use, and given up if it is never current."""
+    cache = identity.registry().pickles
+    if len(cache) > _MAX_CLASSES:
+        cache.clear()
+    known, misses = cache.get((cls, kind), (None, 0))
+    if known is not None and known.is_current():
+        misses = 0
+    else:
+        try:
+            known = ClassPickle(cls, new_pickler) if 0 < misses < _MAX_MISSES else None
+        except Exception:  # if the class cannot be pickled at all, the caller's own attempt reports that
+            known, misses = None, _MAX_MISSES
+    cache[cls, kind] = known, misses + 1
+    return known
 
 
-#: Returns the cache of a class. Each reload brings a new class, so the number is bounded.
-cache_of: Callable[[type], ClassCache] = lru_cache(maxsize=16)(ClassCache)
+class _Restart(BaseException):
+    """Carries a `ClassPickle`, which only a new pickler can continue from."""
+
+
+def dump_reusing(value: Any, new_pickler: NewPickler, buffers: Any, callback: Any) -> tuple[bytes, Any]:
+    """Return the pickle of a value, and its pickler; the buffer `callback` puts large arrays into `buffers`."""
+    pickler = new_pickler(file := io.BytesIO(), buffer_callback=callback)
+    kind = type(pickler)
+
+    def restart(cls: type) -> None:
+        # Only while the pickler has written less than a frame.
+        if not (file.tell() or buffers) and (known := _current(cls, kind, new_pickler)):
+            raise _Restart(known)
+
+    pickler.before_first_class = restart
+    try:
+        pickler.dump(value)
+    except _Restart as restarted:
+        pickler = new_pickler(file := io.BytesIO(), buffer_callback=callback)
+        restarted.args[0].prime(pickler, file)
+        pickler.dump(value)
+    return file.getvalue(), pickler

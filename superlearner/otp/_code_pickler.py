@@ -33,11 +33,6 @@ def _is_by_value(function: Any) -> bool:
     return module is not None and module not in sys.modules
 
 
-def is_dispatcher(function: FunctionType) -> bool:
-    """Return whether this is a ``singledispatch`` function that is pickled by value."""
-    return is_single_dispatch(function) and _is_by_value(vars(function).get("__wrapped__"))
-
-
 def _reduce_cache(cached: Any) -> Any:
     if not _is_by_value(cached.__wrapped__):
         return cached.__reduce__()
@@ -57,15 +52,6 @@ def _reduce_code(code: CodeType) -> Any:
     return cloudpickle.Pickler.dispatch_table[CodeType](code)
 
 
-#: Functions that nearly every pickle refers to; this saves looking them up.
-_LOADERS = {
-    function
-    for module in (cloudpickle.cloudpickle, _class_data)
-    for function in vars(module).values()
-    if type(function) is FunctionType
-}
-
-
 class WithUpdates(NamedTuple):
     """Pickles as `value`. `updates` is filled while that is pickled."""
 
@@ -80,39 +66,40 @@ class CodePickler(cloudpickle.Pickler):  # type: ignore[misc]
         {CACHED: _reduce_cache, functools.cached_property: _reduce_cached_property, CodeType: _reduce_code},
         *cloudpickle.Pickler.dispatch_table.maps,
     )
+    before_first_class: Callable[[type], None] | None = None
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        self._updates: list[_class_data.Update] = []
+        self.updates: list[_class_data.Update] = []
         #: The reductions of `superlearner.otp._class_data.constants`, by the object's id.
         self._constants: dict[int, Any] = {}
 
     def dump(self, obj: Any) -> None:
         """Pickle an object, followed by the variables of its classes."""
-        super().dump(WithUpdates(obj, self._updates))
+        super().dump(WithUpdates(obj, self.updates))
 
     def reducer_override(self, obj: Any) -> Any:
         """Reduce classes and functions; this runs for every object that is not of a built-in type."""
         kind = type(obj)
         if kind is FunctionType:
-            return NotImplemented if obj in _LOADERS else self._function_reduce(obj)
+            if is_single_dispatch(obj) and _is_by_value(vars(obj).get("__wrapped__")):
+                return _new_dispatcher, (), dict(obj.registry), None, None, _fill_dispatcher
+            return self._function_reduce(obj)
         if kind is WithUpdates:
             return _class_data.apply_updates, tuple(obj)
         if not issubclass(kind, type):
             return self._constants.get(id(obj), NotImplemented)
         reduced = super().reducer_override(obj)
         if reduced is not NotImplemented and len(reduced) > 2:  # by value
-            reduced = _class_data.reduce_class(obj, reduced, self._updates, self._is_by_name)
-            self._constants.update(_class_data.constants(self._updates[-1]))
+            if self.before_first_class is not None and not self.updates:
+                self.before_first_class(obj)
+            reduced = _class_data.reduce_class(obj, reduced, self.updates, self.is_by_name)
+            self._constants.update(_class_data.constants(self.updates[-1]))
         return reduced
 
-    def _is_by_name(self, obj: FunctionType | ModuleType) -> bool:
+    def is_by_name(self, obj: FunctionType | ModuleType) -> bool:
+        """Return whether a function or module is pickled as a reference."""
         return bool(cloudpickle.cloudpickle._should_pickle_by_reference(obj))  # noqa: SLF001
-
-    def _function_reduce(self, obj: Any) -> Any:
-        if is_dispatcher(obj):
-            return _new_dispatcher, (), dict(obj.registry), None, None, _fill_dispatcher
-        return super()._function_reduce(obj)
 
     def _function_getnewargs(self, func: FunctionType) -> tuple[Any, ...]:
         # cloudpickle gives each function cells of its own. Share them as it shares globals, by the id of the original.
@@ -127,14 +114,15 @@ class ModulesByName(CodePickler):
     def reducer_override(self, obj: Any) -> Any:
         """Import a module, as cloudpickle pickles by name what is imported."""
         if isinstance(obj, ModuleType):
-            self._is_by_name(obj)
+            self.is_by_name(obj)
         return super().reducer_override(obj)
 
-    def _is_by_name(self, obj: FunctionType | ModuleType) -> bool:
+    def is_by_name(self, obj: FunctionType | ModuleType) -> bool:
+        """Import a module first."""
         if isinstance(obj, ModuleType):
             with suppress(Exception):  # else it stays by value
                 importlib.import_module(obj.__name__)
-        return super()._is_by_name(obj)
+        return super().is_by_name(obj)
 
 
 def _new_cache(parameters: Mapping[str, Any]) -> Any:

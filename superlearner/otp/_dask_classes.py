@@ -16,7 +16,7 @@ from weakref import WeakSet
 from cloudpickle import cloudpickle
 
 from superlearner.otp import _class_identity as identity
-from superlearner.otp._class_data import initial_values
+from superlearner.otp._class_data import assignable, initial_values
 from superlearner.otp._class_identity import ClassId
 
 _PREFIX = "superlearner"
@@ -78,4 +78,4 @@ def _fill(cls: type, state: Any) -> Any:
     if cls in _standing_in:
         _standing_in.discard(cls)
         return cls
-    return _set_state(cls, state)
+    return _set_state(cls, assignable(cls, state))

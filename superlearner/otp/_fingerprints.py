@@ -89,7 +89,7 @@ def functions_in(value: Any) -> tuple[FunctionType, ...]:
     return functions_in(value.func) if kind in (functools.cached_property, functools.partialmethod) else ()
 
 
-def is_single_dispatch(function: FunctionType) -> bool:
+def is_single_dispatch(function: Any) -> bool:
     """Return whether a function was made by `functools.singledispatch`."""
     return {"dispatch", "registry"} <= vars(function).keys()
 
@@ -102,9 +102,16 @@ def cells(function: FunctionType) -> Iterator[tuple[str, Any]]:
             yield name, cell
 
 
+def is_salted(code: CodeType) -> bool:
+    """Return whether this is a ``__hash__`` made by attrs, which contains a number that differs between processes."""
+    return code.co_name == "__hash__" and code.co_filename.startswith("<attrs generated")
+
+
 @functools.lru_cache(maxsize=4096)
 def code_hash(code: CodeType) -> bytes:
     """Return a hash that is the same whether the code was compiled in a script, a module or a notebook."""
+    if is_salted(code):
+        return repr(code.co_names).encode()
     steps = list(dis.get_instructions(code))
     kept = [step for step in steps if step.opname not in _LAYOUT]
 

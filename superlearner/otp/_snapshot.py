@@ -17,7 +17,7 @@ from typing import Any, TypeAlias
 from superlearner.errors import CheckpointFailed, StartFailed
 from superlearner.otp._class_data import unpickling
 from superlearner.otp._class_host import ClassHost
-from superlearner.otp._class_pickles import ClassPickle, cache_of
+from superlearner.otp._class_pickles import dump_reusing
 from superlearner.otp._code_pickler import CodePickler, ModulesByName
 from superlearner.otp._conversion import unified
 from superlearner.otp._kernel import Kernel
@@ -48,8 +48,7 @@ def dumps(value: Any, arrays: list[pickle.PickleBuffer] | None = None) -> bytes:
         return False
 
     callback = None if arrays is None else is_small
-    cls, known = type(value), None
-    if _has_name(cls):  # otherwise plain pickle would search the import path, only to fail
+    if _has_name(type(value)):  # otherwise plain pickle would search the import path, only to fail
         try:
             with io.BytesIO() as file:
                 pickler = pickle.Pickler(file, protocol=5, buffer_callback=callback)
@@ -60,10 +59,8 @@ def dumps(value: Any, arrays: list[pickle.PickleBuffer] | None = None) -> bytes:
         except Exception as error:  # pickling may raise any exception
             if isinstance(error, Unloadable):
                 raise
-    elif type(cls) is type:
-        known = cache_of(cls).current(partial(_new_pickler, CodePickler))
     try:
-        return _by_value(CodePickler, value, arrays, callback, known)
+        return _by_value(CodePickler, value, arrays, callback)
     except Exception:
         return _by_value(ModulesByName, value, arrays, callback)
 
@@ -74,30 +71,20 @@ def _has_name(cls: type) -> bool:
     return module is builtins or cls.__qualname__.partition(".")[0] in getattr(module, "__dict__", ())
 
 
-def _new_pickler(cls: Any, file: io.BytesIO, callback: Any = None) -> Any:
+def _new_pickler(cls: Any, file: io.BytesIO, buffer_callback: Any = None) -> Any:
     # cloudpickle's table is a class attribute, which only __init__ reads.
     pickler = cls.__new__(cls)
     pickler.dispatch_table = CheckedReducers(cls.dispatch_table)
-    pickler.__init__(file, protocol=5, buffer_callback=callback)
+    pickler.__init__(file, protocol=5, buffer_callback=buffer_callback)
     return pickler
 
 
-def _by_value(
-    cls: Any,
-    value: Any,
-    arrays: list[pickle.PickleBuffer] | None,
-    callback: Any,
-    known: ClassPickle | None = None,
-) -> bytes:
+def _by_value(cls: Any, value: Any, arrays: list[pickle.PickleBuffer] | None, callback: Any) -> bytes:
     if arrays:  # left by the attempt before
         arrays.clear()
-    with io.BytesIO() as file:
-        pickler = _new_pickler(cls, file, callback)
-        if known is not None:
-            known.prime(pickler, file)
-        pickler.dump(value)
-        pickler.dispatch_table.check_cycles(value)
-        return file.getvalue()
+    data, pickler = dump_reusing(value, partial(_new_pickler, cls), arrays, callback)
+    pickler.dispatch_table.check_cycles(value)
+    return data
 
 
 def falling(kernel: Kernel) -> bool:

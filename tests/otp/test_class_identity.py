@@ -174,6 +174,49 @@ def test_a_message_keeps_the_changes_of_the_receiver(sides):
     assert program("got.look()") == (2, 7, 4)
 
 
+def test_the_globals_of_a_sandbox_reach_the_class_but_not_the_rest_of_its_module(sides):
+    program, sandbox = sides
+    sandbox("shop.sell()")
+    sandbox.send("shop", program)
+    assert program("got.look(), len(SEEN), type(got) is Shop, got.unpriced()") == ((1, 1, 3), 2, True, True)
+    for rate in (2, 3, 3, 3, 4):
+        program.run(f"RATE = {rate}")
+        program.send("Shop()", sandbox)
+        assert sandbox("shop.look()") == (1, rate, 3)
+
+
+def test_a_change_that_another_class_has_sent_can_be_reverted():
+    program, sandbox = Side(SHOP + "class Till:\n    def look(self): return RATE"), Side()
+    for _ in range(3):  # its pickle is reused
+        program.send("Shop(), Till()", sandbox, "both")
+    for rate, sent in ((2, "Till()"), (1, "Shop()")):
+        program.run(f"RATE = {rate}")
+        program.send(sent, sandbox)
+        assert sandbox("both[1].look()") == rate
+
+
+def test_a_reused_pickle_does_not_keep_an_object_with_a_finalizer():
+    program = Side(
+        "import weakref\nclass P: pass\np = P(); alive = weakref.ref(p)\nclass C:\n    def f(self): p"
+    )
+    for _ in range(3):
+        program.send("C()", Side())
+    program.run("del p; import gc; gc.collect()")
+    assert program("alive()") is None
+
+
+def test_an_attrs_class_keeps_its_id_and_its_keys_although_its_hash_is_salted():
+    def program(salt):
+        with mock.patch("attr._make.hash", return_value=salt, create=True):
+            return Side("import attrs\n@attrs.frozen\nclass C:\n    a: int")
+
+    first, second, sandbox = program(1), program(2), Side()
+    assert first("hash(C(1))") != second("hash(C(1))")
+    first.send("{C(1): 'kept'}", sandbox, "stored")
+    assert second.send("C(1)", sandbox) == []
+    assert sandbox("stored[got]") == "kept"
+
+
 def test_new_helper_code_arrives_and_keeps_the_changes_of_the_receiver(sides):
     program, sandbox = sides
     sandbox("shop.sell()")

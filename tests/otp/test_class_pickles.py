@@ -159,14 +159,13 @@ def test_a_class_that_always_changes_is_given_up(primed):
     ],
     ids=["object", "bytearray", "array", "large"],
 )
-def test_a_class_whose_changes_would_go_unnoticed_is_not_reused(value, change, primed):
+def test_a_change_within_a_class_attribute_is_noticed(value, change):
     names = notebook("class Holder: pass\nholder = Holder()")
     names["Holder"].value = names["value"] = value
     for _ in range(3):
         _snapshot.dumps(names["holder"])
     exec(change, names)
     assert str(load_elsewhere(_snapshot.dumps(names["holder"])).value) == str(value)
-    assert not primed.called
 
 
 def test_an_implementation_that_is_registered_later_is_saved():

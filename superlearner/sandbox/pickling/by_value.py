@@ -10,9 +10,11 @@ import io
 import pickle
 import sys
 from collections.abc import Collection
+from functools import partial
 from pathlib import Path
 from typing import Any
 
+from superlearner.otp._class_pickles import dump_reusing
 from superlearner.otp._code_pickler import (  # noqa: F401 - stored applications refer to the functions here
     CodePickler,
     ModulesByName,
@@ -50,10 +52,9 @@ def with_code(
         large.append(buffer)
         return False
 
-    with io.BytesIO() as file:
-        pickler = _PicklerByName if modules_by_name else _Pickler
-        pickler(file, protocol, buffer_callback=in_band if buffers else None).dump(value)
-        return Deferred(_rebuild, sys.version_info[:2], tuple(folders), file.getvalue(), *large)
+    kind = _PicklerByName if modules_by_name else _Pickler
+    data, _ = dump_reusing(value, partial(kind, protocol=protocol), large, in_band if buffers else None)
+    return Deferred(_rebuild, sys.version_info[:2], tuple(folders), data, *large)
 
 
 def import_from_senders() -> None:
