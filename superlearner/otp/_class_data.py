@@ -122,6 +122,11 @@ def _refer(obj: Any) -> Any:
     return obj.__code__, obj.__defaults__, obj.__kwdefaults__, implementations
 
 
+def content_hash(value: Any) -> bytes:
+    """Return a hash that is the same for equal values in every process, however their classes were pickled."""
+    return fingerprint(value, _refer, portable=True)
+
+
 def _variables(cls: type, by_name: Callable[[Any], bool] = is_installed) -> dict[str, _Variable]:
     """Return the variables of a class by a path that is the same in every process; other classes have their own."""
     record = identity.records[cls]
@@ -199,7 +204,7 @@ def _versions(
         elif cls in identity.foreign and identity.registry().sandbox:  # from a checkpoint without versions
             variable.record((None, RELOADED, 0))
         else:
-            variable.record((fingerprint(variable.value, _refer, portable=True), INITIAL, time.time_ns()))
+            variable.record((content_hash(variable.value), INITIAL, time.time_ns()))
     cast("Any", record.versions)[_USED] = True
     return variables
 
@@ -207,8 +212,7 @@ def _versions(
 def initial_values(cls: type) -> str:
     """Return a hash of the values that the variables of a class had at its first use."""
     variables = _versions(cls, _should_pickle_by_reference)
-    origins = [(path, v.version[0]) for path, v in variables.items()]
-    return fingerprint(origins, _refer, portable=True).hex()
+    return content_hash([(path, v.version[0]) for path, v in variables.items()]).hex()
 
 
 def reduce_class(

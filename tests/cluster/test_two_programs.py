@@ -247,6 +247,17 @@ def test_a_changed_class_warns_once_until_a_reload_converts_the_state(programs, 
     assert "reload" in first.warnings()
 
 
+def test_any_program_may_repeat_a_request_that_holds_a_class_of_its_own(programs, fresh):
+    first, second = programs
+    first.run(f"{KEEPERS}cluster.create_sandbox({fresh!r}, KeepingServer)")
+    call = f"cluster.sandbox({fresh!r}).call('KeepingServer', Kind.{{}}, request_id='a').name"
+    for program in programs:
+        program.run(LEDGER)
+        assert [program(call.format("IN")) for _ in range(3)] == ["'IN'"] * 3
+    with pytest.raises(AssertionError, match="RequestIdTaken"):
+        second(call.format("OUT"))
+
+
 def test_a_traceback_names_the_file_and_the_line(programs):
     program = programs[0]
     (program.folder / "prices.py").write_text("class Prices:\n    def mean(self):\n        return 1 / 0\n")

@@ -118,7 +118,7 @@ class CallDispatcher:
             caller = self._kernel.outside if caller is None else caller
             if type(request) is Invoke and request.acknowledged:
                 self._once_calls.memory.acknowledge(id.rpartition(".")[0], request.acknowledged, monotonic())
-            answer = self._once_calls.call(self._kernel, id, target, request, caller, payload)
+            answer = self._once_calls.call(self._kernel, id, target, request, caller)
         except BaseException as error:
             self._encoder.fail(self._write, number, error)
         else:

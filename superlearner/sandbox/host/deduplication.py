@@ -18,6 +18,7 @@ from weakref import WeakValueDictionary
 from superlearner._util.clocks import monotonic
 from superlearner.core.durability.request_ids import EVICTED, Kept, Remembered, RequestMemory
 from superlearner.errors import ReplyEvicted, RequestIdTaken
+from superlearner.otp._class_data import content_hash
 from superlearner.otp._kernel import Kernel
 from superlearner.otp._pid import Pid
 from superlearner.otp._process import Sender
@@ -104,9 +105,9 @@ class OnceCalls:
         self._early: dict[str, tuple[asyncio.Task[None], Response]] = {}
 
     def call(
-        self, kernel: Kernel, id: str, target: Any, request: Any, caller: Pid, body: Payload
+        self, kernel: Kernel, id: str, target: Any, request: Any, caller: Pid
     ) -> asyncio.Future[Response]:
-        """Start a call, wait for a running one with this id, or return a recorded response; `body` is the raw request.
+        """Start a call, wait for a running one with this id, or return a recorded response.
 
         Raises
         ------
@@ -116,7 +117,7 @@ class OnceCalls:
             An earlier request with this id was executed.
         """
         future: asyncio.Future[Response] = kernel.loop.create_future()
-        match self.memory.ask(id, _digest(target, request, body), monotonic()):
+        match self.memory.ask(id, _digest(target, request), monotonic()):
             case Kept(status=int(status), body=answer):
                 if kernel.tracer is not None:
                     kernel.tracer.note_duplicate(target, request, caller, id)
@@ -186,7 +187,7 @@ class OnceCalls:
         self.memory.restore(remembered, monotonic())
 
 
-def _digest(target: Any, request: Any, body: Payload) -> bytes:
+def _digest(target: Any, request: Any) -> bytes:
     """Return a hash that is equal for equal requests, even if they share objects in different ways."""
     written = io.BytesIO()
     try:
@@ -196,6 +197,6 @@ def _digest(target: Any, request: Any, body: Payload) -> bytes:
         data = written.getvalue()
     except HoldsParcel:  # the large arguments of an actor, whose proxy never reuses an id: do not read them
         data = Parcel.around((target, request)).header().data
-    except Exception:  # the value contains itself, or its class is pickled by value: use the raw bytes
-        data = bytes(body)
+    except Exception:  # the value contains itself, or its class is pickled by value
+        data = content_hash((target, request))
     return hashlib.blake2b(data, digest_size=16).digest()
