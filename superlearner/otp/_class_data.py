@@ -408,15 +408,15 @@ def _merge(cls: type, state: Any, values: Values) -> None:
             wanted = wanted and accepts(version, known, edited=variable.is_edited(), in_program=program)
         if wanted and not (record.defined_here and _is_code(value)):
             taken[path] = variable
-    if not any(
-        _is_code(values[path][1]) or (values[path][0][1] == COMPUTED and variable.owner is not cls)
-        for path, variable in taken.items()
+    incoming = [(variable, *values[path]) for path, variable in taken.items()]
+    if all(
+        not _is_code(value) and (v.owner is cls or source == CHANGED) for v, (_, source, _), value in incoming
     ):
-        for path, variable in taken.items():
-            variable.assign(values[path][1])
-            variable._replace(value=values[path][1]).record(values[path][0])
+        for variable, version, value in incoming:
+            variable.assign(value)
+            variable._replace(value=value).record(version)
         return
-    # New code, and the globals of another sandbox, must not affect the rest of the module: the class gets its own.
+    # New code, and the globals of another program or sandbox, must not affect the rest of the module.
     kept = {p for p, v in own.items() if not _is_code(v.value) or v.version[1] != INITIAL or v.is_edited()}
     _replace(cls, state)
     _record(cls, values)

@@ -58,6 +58,9 @@ class ClassPickle:
         self._context, self._contents = self._hashed(), _contents(self._mutable)
         if self._context[0] == b"list":
             raise TypeError(cls)  # they have no hash
+        new_pickler(_SmallFile()).dump(
+            cls
+        )  # gives a new version to what another thread has changed meanwhile
 
     def _watch(self, obj: Any, pickler: Any) -> None:
         kind = type(obj)
@@ -127,7 +130,7 @@ def _contents(mutable: list[Any]) -> list[Any]:
 
 def _current(cls: type, kind: type, new_pickler: NewPickler) -> ClassPickle | None:
     """Return the pickle of a class as it is now. It is made at the second use, and given up if it is never current."""
-    cache = identity.registry().pickles
+    cache: dict[Any, tuple[ClassPickle | None, int]] = identity.registry().pickles
     if len(cache) > _MAX_CLASSES:
         cache.clear()
     known, misses = cache.get((cls, kind), (None, 0))

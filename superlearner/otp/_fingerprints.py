@@ -91,7 +91,7 @@ def functions_in(value: Any) -> tuple[FunctionType, ...]:
 
 def is_single_dispatch(function: Any) -> bool:
     """Return whether a function was made by `functools.singledispatch`."""
-    return {"dispatch", "registry"} <= vars(function).keys()
+    return "dispatch" in vars(function) and "registry" in vars(function)
 
 
 def cells(function: FunctionType) -> Iterator[tuple[str, Any]]:

@@ -237,6 +237,13 @@ def test_each_program_brings_its_settings_and_keeps_them(sides):
     assert first("RATE") == 1
 
 
+def test_the_settings_of_a_second_program_reach_only_the_classes_that_it_sends():
+    source, sandbox = SHOP + "class Till:\n    def look(self): return RATE\n", Side()
+    Side(source).send("Shop(), Till()", sandbox, "both")
+    Side(source + "RATE = 2").send("Till()", sandbox)
+    assert sandbox("both[0].look()[1], got.look()") == (1, 2)
+
+
 def test_constants_keep_their_identity(sides):
     _, sandbox = sides
     second = Side(SHOP)
