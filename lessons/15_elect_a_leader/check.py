@@ -1,9 +1,132 @@
 """The questions of lesson 15. The network's properties decide each verdict; the mistakes here only choose the hint."""
 
+import random
+
 from superlearner.teaching import ChartQuestion, Mistake, Prediction, Recall
-from superlearner.teaching.protocols.detector import DETECTOR
-from superlearner.teaching.protocols.election import DURABLE_VOTER, VOTER
-from superlearner.teaching.protocols.runner import broke, exercise
+from superlearner.teaching.protocols import detector, election
+from superlearner.teaching.protocols.runner import NODES, Scenario, Suite, broke, exercise
+
+# -- Directed runs, which measure costs or reach what the search finds too seldom
+
+
+def crash(run):
+    run.sleep(3)
+    rate, crashed = run.messages_sent / 3, run.time
+    run.kill("gamma")
+    while run.time < crashed + 2 and not all("gamma" in run.ask(name, "suspects") for name in run.states):
+        run.sleep(0.1)
+    took = run.time - crashed
+    run.sleep(crashed + 2.5 - run.time)
+    run.restart("gamma")
+    run.sleep(2.5)
+    return {"Messages per second": round(rate), "Time to detect a crash (s)": round(took, 1)}
+
+
+def absent(run):
+    run.kill("alpha")
+    for message in run.in_flight:
+        if message.source == "alpha":
+            run.drop(message)
+    run.sleep(2.5)
+
+
+def split(run):
+    run.sleep(0.5)
+    run.partition([NODES[:2]])
+    run.sleep(2.5)
+    run.heal()
+    run.sleep(2.5)
+
+
+def glitches(run):
+    phases = random.Random(run.seed)
+    for _ in range(12):
+        run.partition([name] for name in NODES)
+        run.sleep(detector.GLITCH)
+        run.heal()
+        run.sleep(detector.DEADLINE + detector.GRACE + phases.uniform(0.01, 0.5))
+
+
+def detector_features(run):
+    return ["glitch"] if run.violation and "glitch" in run.violation.message else []
+
+
+DETECTOR = Suite(
+    detector.network,
+    (
+        Scenario("a node crashes and restarts", crash, measures=True),
+        Scenario("one node never starts", absent),
+        Scenario("a partition comes and goes", split),
+        Scenario("links have brief glitches", glitches),
+    ),
+    runs=6,
+    features=detector_features,
+)
+
+
+def calm(run):
+    run.stabilize()
+    sent, writes = run.messages_sent, run.writes
+    run.sleep(1)
+    costs = {"Messages per second with a stable leader": run.messages_sent - sent}
+    return costs | (
+        {"Disk writes per second with a stable leader": run.writes - writes} if run.network.disk else {}
+    )
+
+
+def failover(run):
+    run.stabilize()
+    began, writes = run.time, run.writes
+    for _ in range(2):
+        if run.violation is None:
+            run.kill(election.status_of(run, next(iter(run.states))).leader)
+        run.stabilize()
+    costs = {"Failover time (s)": (run.time - began) / 2}
+    return costs | ({"Disk writes per failover": (run.writes - writes) / 2} if run.network.disk else {})
+
+
+def election_features(run):
+    """Tell the causes of one violation apart."""
+    record = run.memo["record"]
+    features = {"leaderless"} if "have no leader" in run.violation.message else set()
+    if features and [step.kind for step in run.steps if not step.automatic] == ["stabilize"]:
+        features.add("no first leader")
+    rivals = run.violation.members
+    if len(rivals) == 2:
+        term = max(record.status[name].term for name in record.changed) if record.changed else 0
+        first, second = (
+            {peer for peer, latest in record.heard[name].items() if latest >= term} for name in rivals
+        )
+        if not first & second:  # no third member can have voted for both
+            features.add("own vote")
+    if rivals and any(
+        term < record.status[name].term for name in record.changed for term in record.heard[name].values()
+    ):
+        features.add("old message")
+    return features
+
+
+SCENARIOS = (
+    Scenario("all five nodes start together, and nothing fails", lambda run: run.stabilize()),
+    Scenario(
+        "nothing fails",
+        calm,
+        {"eventually": [election.leader_stays], "deadline": election.DEADLINE + election.LASTING},
+        measures=True,
+    ),
+    *[Scenario("two leaders crash in turn", failover, measures=True)] * 3,
+)
+
+
+VOTER = Suite(election.network, SCENARIOS, runs=150, features=election_features)
+
+
+DURABLE_VOTER = Suite(
+    lambda voter: election.network(voter, disk=True), SCENARIOS, runs=150, features=election_features
+)
+
+
+# -- The questions
 
 SILENCE = Recall(
     id="silence",

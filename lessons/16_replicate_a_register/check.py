@@ -1,8 +1,157 @@
 """The questions of lesson 16. The network's properties decide each verdict; the mistakes here only choose the hint."""
 
+from functools import partial
+from itertools import combinations
+
 from superlearner.teaching import ChartQuestion, Mistake, Prediction, Recall
-from superlearner.teaching.protocols.register import ASK_MAJORITY, ATOMIC_REGISTER, REGULAR_REGISTER
-from superlearner.teaching.protocols.runner import broke, exercise
+from superlearner.teaching.protocols.register import ACKNOWLEDGE, majority_network, network, perform
+from superlearner.teaching.protocols.runner import LATENCY, MAJORITY, NODES, Scenario, Suite, broke, exercise
+
+#: Seconds in which `ask_majority` must return if no message to or from a majority is lost.
+PROMPT = 0.15
+
+# -- Directed runs, which measure costs or reach what the search finds too seldom
+
+
+def ask(run, down=(), request="request 1"):
+    for name in down:
+        run.kill(name)
+    run.request("ann", "ask_majority", request)
+    run.stabilize()
+
+
+def leftovers(run):
+    ask(run, NODES[:2])
+    sent = run.messages_sent
+    run.sleep(10)
+    return {"Messages in the 10 s after a request has returned": run.messages_sent - sent}
+
+
+def outage(run, reachable, seconds):
+    for name in NODES[MAJORITY:] if reachable else ():
+        run.kill(name)
+    run.partition([["ann", *reachable]])
+    run.request("ann", "ask_majority", "request 1")
+    run.sleep(seconds)
+    run.stabilize()
+    costs = {
+        "Messages per request during an outage": run.messages_sent,
+        "Delay after an outage (s)": run.time - seconds,
+    }
+    return costs if seconds < 10 else {}
+
+
+ASK_MAJORITY = Suite(
+    majority_network,
+    (
+        Scenario("nothing fails", ask),
+        *(
+            Scenario("two replicas are down", partial(ask, down=down), {"deadline": PROMPT})
+            for down in combinations(NODES, 2)
+        ),
+        Scenario("all replies are equal", partial(ask, request=ACKNOWLEDGE)),
+        Scenario("two replicas stay down", leftovers, measures=True),
+        *(
+            Scenario(
+                "only a minority is reachable at first",
+                partial(outage, reachable=up, seconds=s),
+                measures=True,
+            )
+            for up, s in (((), 0.5), (NODES[:2], 1.6), (NODES[:1], 2.7))
+        ),
+        # A timeout that keeps doubling cannot expire soon after both of these.
+        *(
+            Scenario("an outage is long", partial(outage, reachable=(), seconds=seconds))
+            for seconds in (17, 26)
+        ),
+    ),
+    runs=30,
+)
+
+
+def calm(run):
+    costs = {}
+    perform(run, "cy", "read")
+    for requests in ([("write", price) for price in (40, 25, 55, 30)], [("read",)] * 4):
+        run.sleep(0.3)
+        sent, kind = run.messages_sent, requests[0][0]
+        costs[f"Time per {kind} (s)"] = sum(perform(run, "bob", *request) for request in requests) / len(
+            requests
+        )
+        run.sleep(0.3)
+        costs[f"Messages per {kind}"] = (run.messages_sent - sent) / len(requests)
+    return costs
+
+
+def in_turn(run, writes):
+    for client, price in writes:
+        perform(run, client, "write", price)
+        perform(run, "cy", "read")
+
+
+def old_requests(run):
+    run.request("ann", "write", 40)
+    old = []
+    for _ in range(10):
+        old += [message for message in run.in_flight if message.source == "ann"]
+        run.sleep(LATENCY)
+    perform(run, "bob", "write", 25)
+    for message in old:
+        run.duplicate(message)
+    run.sleep(2 * LATENCY)
+    perform(run, "cy", "read")
+
+
+def same_price(run):
+    run.request("ann", "write", 30)
+    run.sleep(2.5 * LATENCY)
+    run.partition([["ann", "alpha"]])
+    for client, replicas, *request in (("bob", NODES[:3], "write", 30), ("cy", NODES[2:], "read")):
+        run.sleep(0.5)
+        run.partition([["ann"], [client, *replicas]])
+        run.request(client, *request)
+    run.sleep(0.5)
+
+
+def features(run):
+    """Tell the causes of one violation apart."""
+    trace, writes = run.trace, [one for one in run.history if one.kind == "write"]
+    sent = {
+        message.id: (index, message.source)
+        for index, frame in enumerate(trace.frames)
+        for message in frame.sent
+    }
+    found = {
+        "many writes": len(writes) >= 10,
+        "several reads": sum(one.kind == "read" for one in run.history) > 1,
+        "same price": len({one.argument for one in writes}) < len(writes),
+        "two writers": len({one.client for one in writes}) > 1,
+        "unfinished write-back": any(
+            one.call == "read()" and source == one.client and when == one.ended
+            for when, source in sent.values()
+            for one in trace.operations
+        ),
+    }
+    return {feature for feature, present in found.items() if present}
+
+
+def suite(*, atomic):
+    countdown = [("bob", price) for price in range(12, 0, -1)]
+    repeated = [("ann", 40), ("bob", 25), ("ann", 40), ("bob", 55), ("cy", 40)]
+    scenarios = (
+        Scenario("nothing fails", calm, measures=True),
+        Scenario("two writers take turns", partial(in_turn, writes=repeated)),
+        Scenario("old requests arrive again", old_requests),
+        Scenario("a price is written again after a write of it has stalled", same_price),
+        Scenario("one client writes many times", partial(in_turn, writes=countdown)),
+    )
+    return Suite(partial(network, atomic=atomic), scenarios, runs=100, features=features)
+
+
+REGULAR_REGISTER, ATOMIC_REGISTER = suite(atomic=False), suite(atomic=True)
+
+
+# -- The questions
 
 TERMS = Recall(
     id="terms",
@@ -71,7 +220,7 @@ def flood(example):
     )
 
 
-MAJORITY = exercise(
+ASK = exercise(
     ASK_MAJORITY,
     id="majority",
     title="Ask a majority",
@@ -302,4 +451,4 @@ CHART = ChartQuestion(
     "it hides dead ones.",
 )
 
-QUESTIONS = (TERMS, UNKNOWN, CLOCKS, MAJORITY, VERSIONS, HALFWAY, ATOMIC, CHART)
+QUESTIONS = (TERMS, UNKNOWN, CLOCKS, ASK, VERSIONS, HALFWAY, ATOMIC, CHART)

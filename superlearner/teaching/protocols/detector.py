@@ -2,23 +2,21 @@
 
 from __future__ import annotations
 
-import random
 from dataclasses import dataclass
 from itertools import permutations
 from math import inf
 from typing import Any
 
-from superlearner.teaching.protocols.runner import LATENCY, MAX_RATE, NODES, Scenario, Suite
-from superlearner.testing.network.run import NetworkRun
+from superlearner.teaching.protocols.runner import LATENCY, MAX_RATE, NODES
 from superlearner.testing.network.spec import Network
 from superlearner.testing.network.variables import text_of
 from superlearner.testing.network.violations import Contradiction
 from superlearner.testing.network.world import World
 
 #: Seconds in which a detector must notice a change, and how much longer the check waits.
-DEADLINE, _GRACE = 1.5, 0.1
+DEADLINE, GRACE = 1.5, 0.1
 #: A partition of these seconds loses what is sent during 0.3 s, since it also loses the messages in flight.
-_GLITCH = 0.3 - LATENCY
+GLITCH = 0.3 - LATENCY
 #: Steps that are closer together than this ask only the member that took them.
 _POLL = 0.01
 
@@ -69,13 +67,13 @@ def _update_links(run: World, running: dict[str, Any]) -> None:
                 peer not in running or restarted == peer or (not link.reachable and _is_long(run, link))
             )
             # After a glitch the next outage may come too soon to tell the two apart.
-            link.excused_until = run.time + DEADLINE + _GRACE if reachable else inf
+            link.excused_until = run.time + DEADLINE + GRACE if reachable else inf
             link.reachable, link.since, link.step = reachable, run.time, len(run.steps)
         link.serious |= peer not in running
 
 
 def _is_long(run: World, link: _Link) -> bool:
-    return run.time - link.since > _GLITCH + 1e-6
+    return run.time - link.since > GLITCH + 1e-6
 
 
 def _opinions(run: World, *, suspected: bool) -> list[tuple[str, str, _Link]]:
@@ -91,7 +89,7 @@ def _opinions(run: World, *, suspected: bool) -> list[tuple[str, str, _Link]]:
 def completeness(run: World) -> None:
     """Require that an unreachable peer is suspected in time."""
     for name, peer, link in _opinions(run, suspected=False):
-        if not link.reachable and (seconds := run.time - link.since) > DEADLINE + _GRACE:
+        if not link.reachable and (seconds := run.time - link.since) > DEADLINE + GRACE:
             raise Contradiction(
                 f"{name} does not suspect {peer}, which has been unreachable for {seconds:.1f} s.", link.step
             )
@@ -127,58 +125,3 @@ def network(detector: type) -> Network:
         latency=LATENCY,
         max_rate=MAX_RATE,
     )
-
-
-def _crash(run: NetworkRun) -> dict[str, float]:
-    run.sleep(3)
-    rate, crashed = run.messages_sent / 3, run.time
-    run.kill("gamma")
-    while run.time < crashed + 2 and not all("gamma" in run.ask(name, "suspects") for name in run.states):
-        run.sleep(0.1)
-    took = run.time - crashed
-    run.sleep(crashed + 2.5 - run.time)
-    run.restart("gamma")
-    run.sleep(2.5)
-    return {"Messages per second": round(rate), "Time to detect a crash (s)": round(took, 1)}
-
-
-def _absent(run: NetworkRun) -> None:
-    run.kill("alpha")
-    for message in run.in_flight:
-        if message.source == "alpha":
-            run.drop(message)
-    run.sleep(2.5)
-
-
-def _split(run: NetworkRun) -> None:
-    run.sleep(0.5)
-    run.partition([NODES[:2]])
-    run.sleep(2.5)
-    run.heal()
-    run.sleep(2.5)
-
-
-def _glitches(run: NetworkRun) -> None:
-    phases = random.Random(run.seed)
-    for _ in range(12):
-        run.partition([name] for name in NODES)
-        run.sleep(_GLITCH)
-        run.heal()
-        run.sleep(DEADLINE + _GRACE + phases.uniform(0.01, 0.5))
-
-
-def _features(run: NetworkRun) -> list[str]:
-    return ["glitch"] if run.violation and "glitch" in run.violation.message else []
-
-
-DETECTOR = Suite(
-    network,
-    (
-        Scenario("a node crashes and restarts", _crash, measures=True),
-        Scenario("one node never starts", _absent),
-        Scenario("a partition comes and goes", _split),
-        Scenario("links have brief glitches", _glitches),
-    ),
-    runs=6,
-    features=_features,
-)

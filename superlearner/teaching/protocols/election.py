@@ -9,7 +9,7 @@ from math import inf
 from typing import Any, NamedTuple
 
 from superlearner.core.checking.network_steps import FAULTS
-from superlearner.teaching.protocols.runner import LATENCY, MAJORITY, MAX_RATE, NODES, Scenario, Suite, names
+from superlearner.teaching.protocols.runner import LATENCY, MAJORITY, MAX_RATE, NODES, names
 from superlearner.testing.network.run import NetworkRun
 from superlearner.testing.network.spec import Network
 from superlearner.testing.network.variables import text_of
@@ -17,7 +17,7 @@ from superlearner.testing.network.violations import Contradiction
 from superlearner.testing.network.world import World
 
 #: Seconds in which a connected majority must agree on a leader, and for which an undisturbed leader must last.
-DEADLINE, _LASTING = 5.0, 3.0
+DEADLINE, LASTING = 5.0, 3.0
 
 
 class Status(NamedTuple):
@@ -45,7 +45,8 @@ class _Record:
         self.unobserved: set[str] = set()
 
 
-def _status(run: World | NetworkRun, name: str) -> Status:
+def status_of(run: World | NetworkRun, name: str) -> Status:
+    """Ask a voter, and validate its reply."""
     reply = run.ask(name, "status")
     try:
         term, leader = reply
@@ -63,7 +64,7 @@ def valid_reply(run: World) -> None:
     for name in [run.steps[-1].member] if run.steps and run.steps[-1].member else NODES:
         member, before = run.members[name], record.status.pop(name, None)
         if member.instance is not None and member.instance.server.status == "running":
-            record.status[name] = _status(run, name)
+            record.status[name] = status_of(run, name)
             before = before if record.starts.get(name) == member.starts else None
             record.starts[name] = member.starts
             if record.status[name] != before:
@@ -158,8 +159,8 @@ def leader_stays(run: World) -> None:
     before, since = run.memo.get("agreed", (None, 0.0))
     if status != before:
         run.memo["agreed"] = status, (since := run.time)
-    lasts = status is not None and run.time >= since + _LASTING
-    assert lasts, f"No leader lasts for {_LASTING:g} s, although nothing has failed."
+    lasts = status is not None and run.time >= since + LASTING
+    assert lasts, f"No leader lasts for {LASTING:g} s, although nothing has failed."
 
 
 def network(voter: type, *, disk: bool = False) -> Network:
@@ -204,7 +205,7 @@ def watch(voter: type, *, loss: float, seconds: int = 20) -> list[list[Status]]:
         run.stabilize()
     while run.violation is None and len(samples) < 10 * seconds:
         run.sleep(0.1)
-        samples.append([_status(run, name) for name in run.states])
+        samples.append([status_of(run, name) for name in run.states])
     assert run.violation is None, run.violation.message
     return samples
 
@@ -212,58 +213,3 @@ def watch(voter: type, *, loss: float, seconds: int = 20) -> list[list[Status]]:
 def watch_election(cluster: Any, voter: type, *, loss: float, seconds: int = 20) -> list[list[Status]]:
     """Call `watch`, as the notebooks of release 0.2.0 do. The cluster is not used."""
     return watch(voter, loss=loss, seconds=seconds)
-
-
-def _calm(run: NetworkRun) -> dict[str, float]:
-    run.stabilize()
-    sent, writes = run.messages_sent, run.writes
-    run.sleep(1)
-    costs: dict[str, float] = {"Messages per second with a stable leader": run.messages_sent - sent}
-    return costs | (
-        {"Disk writes per second with a stable leader": run.writes - writes} if run.network.disk else {}
-    )
-
-
-def _failover(run: NetworkRun) -> dict[str, float]:
-    run.stabilize()
-    began, writes = run.time, run.writes
-    for _ in range(2):
-        run.kill(
-            next((name for name in run.states if not run.violation and _status(run, name).leader == name), "")
-        )
-        run.stabilize()
-    costs = {"Failover time (s)": (run.time - began) / 2}
-    return costs | ({"Disk writes per failover": (run.writes - writes) / 2} if run.network.disk else {})
-
-
-def _features(run: NetworkRun) -> set[str]:
-    """Tell the causes of one violation apart."""
-    record: _Record = run.memo["record"]
-    assert run.violation is not None
-    features = {"leaderless"} if "have no leader" in run.violation.message else set()
-    if features and [step.kind for step in run.steps if not step.automatic] == ["stabilize"]:
-        features.add("no first leader")
-    rivals = run.violation.members
-    if len(rivals) == 2:
-        term = max(record.status[name].term for name in record.changed) if record.changed else 0
-        first, second = (
-            {peer for peer, latest in record.heard[name].items() if latest >= term} for name in rivals
-        )
-        if not first & second:  # no third member can have voted for both
-            features.add("own vote")
-    if rivals and any(
-        term < record.status[name].term for name in record.changed for term in record.heard[name].values()
-    ):
-        features.add("old message")
-    return features
-
-
-_SCENARIOS = (
-    Scenario("all five nodes start together, and nothing fails", NetworkRun.stabilize),
-    Scenario(
-        "nothing fails", _calm, {"eventually": [leader_stays], "deadline": DEADLINE + _LASTING}, measures=True
-    ),
-    *[Scenario("two leaders crash in turn", _failover, measures=True)] * 3,
-)
-VOTER = Suite(network, _SCENARIOS, runs=150, features=_features)
-DURABLE_VOTER = Suite(lambda voter: network(voter, disk=True), _SCENARIOS, runs=150, features=_features)

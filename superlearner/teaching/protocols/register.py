@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Collection, Sequence
 from dataclasses import replace
-from functools import partial, partialmethod
-from itertools import combinations
+from functools import partialmethod
 from math import inf
 from typing import Any
 
@@ -21,8 +19,6 @@ from superlearner.teaching.protocols.runner import (
     MAX_RATE,
     NODES,
     LessonNetwork,
-    Scenario,
-    Suite,
     names,
 )
 from superlearner.testing.network.run import NetworkRun
@@ -34,9 +30,7 @@ from superlearner.testing.network.world import World
 CLIENTS = ("ann", "bob", "cy")
 #: Seconds in which an operation must return once a majority is reachable.
 DEADLINE = 3.0
-#: Seconds in which `ask_majority` must return if no message to or from a majority is lost.
-PROMPT = 0.15
-_ACKNOWLEDGE = "acknowledge"
+ACKNOWLEDGE = "acknowledge"
 
 
 def never_raises(run: World) -> None:
@@ -79,7 +73,7 @@ class Echo(GenServer):
 
     def handle_call(self, request: Any, sender: Any, state: str) -> Reply:
         """Reply."""
-        return Reply(None if request == _ACKNOWLEDGE else (state, request), state)
+        return Reply(None if request == ACKNOWLEDGE else (state, request), state)
 
     def handle_cast(self, message: Any, state: str) -> str:
         """Ignore a cast, since there is nobody to reply to."""
@@ -95,7 +89,7 @@ def returns_replies(run: World) -> None:
     """Require a list of genuine replies to this request."""
     if (operation := run.returned) is not None:
         request, replies = operation.argument, comparable(operation.value)
-        genuine = [None if request == _ACKNOWLEDGE else (name, request) for name in NODES]
+        genuine = [None if request == ACKNOWLEDGE else (name, request) for name in NODES]
         valid = isinstance(replies, list | tuple | set) and all(reply in genuine for reply in replies)
         assert valid, f"{text_of(replies)} is not a list of replies to {request!r}, such as {genuine[0]}."
 
@@ -113,7 +107,7 @@ def returns_a_majority(run: World) -> None:
 
 
 def _question(chance: random.Random, number: int) -> tuple[str, str]:
-    return "ask_majority", _ACKNOWLEDGE if chance.random() < 0.2 else f"request {number}"
+    return "ask_majority", ACKNOWLEDGE if chance.random() < 0.2 else f"request {number}"
 
 
 def majority_network(function: Any) -> Network:
@@ -146,62 +140,6 @@ def majority_network(function: Any) -> Network:
         max_rate=2 * MAX_RATE,
         made=(majority_network, function),
     )
-
-
-def _ask(run: NetworkRun, down: Collection[str] = (), request: str = "request 1") -> None:
-    for name in down:
-        run.kill(name)
-    run.request("ann", "ask_majority", request)
-    run.stabilize()
-
-
-def _leftovers(run: NetworkRun) -> dict[str, float]:
-    _ask(run, NODES[:2])
-    sent = run.messages_sent
-    run.sleep(10)
-    return {"Messages in the 10 s after a request has returned": run.messages_sent - sent}
-
-
-def _outage(run: NetworkRun, reachable: Collection[str], seconds: float) -> dict[str, float]:
-    for name in NODES[MAJORITY:] if reachable else ():
-        run.kill(name)
-    run.partition([["ann", *reachable]])
-    run.request("ann", "ask_majority", "request 1")
-    run.sleep(seconds)
-    run.stabilize()
-    costs = {
-        "Messages per request during an outage": run.messages_sent,
-        "Delay after an outage (s)": run.time - seconds,
-    }
-    return costs if seconds < 10 else {}
-
-
-ASK_MAJORITY = Suite(
-    majority_network,
-    (
-        Scenario("nothing fails", _ask),
-        *(
-            Scenario("two replicas are down", partial(_ask, down=down), {"deadline": PROMPT})
-            for down in combinations(NODES, 2)
-        ),
-        Scenario("all replies are equal", partial(_ask, request=_ACKNOWLEDGE)),
-        Scenario("two replicas stay down", _leftovers, measures=True),
-        *(
-            Scenario(
-                "only a minority is reachable at first",
-                partial(_outage, reachable=up, seconds=s),
-                measures=True,
-            )
-            for up, s in (((), 0.5), (NODES[:2], 1.6), (NODES[:1], 2.7))
-        ),
-        # A timeout that keeps doubling cannot expire soon after both of these.
-        *(
-            Scenario("an outage is long", partial(_outage, reachable=(), seconds=seconds))
-            for seconds in (17, 26)
-        ),
-    ),
-    runs=30,
-)
 
 
 # -- The register
@@ -309,92 +247,12 @@ def network(client: Any, *, atomic: bool = True, **options: Any) -> Network:
     )
 
 
-def _do(run: NetworkRun, client: str, *request: Any) -> float:
+def perform(run: NetworkRun, client: str, *request: Any) -> float:
     """Run one operation to its end, and return how long it took."""
     began = run.time
     run.request(client, *request)
     run.stabilize()
     return run.time - began
-
-
-def _calm(run: NetworkRun) -> dict[str, float]:
-    costs = {}
-    _do(run, "cy", "read")
-    for requests in ([("write", price) for price in (40, 25, 55, 30)], [("read",)] * 4):
-        run.sleep(0.3)
-        sent, kind = run.messages_sent, requests[0][0]
-        costs[f"Time per {kind} (s)"] = sum(_do(run, "bob", *request) for request in requests) / len(requests)
-        run.sleep(0.3)
-        costs[f"Messages per {kind}"] = (run.messages_sent - sent) / len(requests)
-    return costs
-
-
-def _in_turn(run: NetworkRun, writes: Sequence[tuple[str, int]]) -> None:
-    for client, price in writes:
-        _do(run, client, "write", price)
-        _do(run, "cy", "read")
-
-
-def _old_requests(run: NetworkRun) -> None:
-    run.request("ann", "write", 40)
-    old = []
-    for _ in range(10):
-        old += [message for message in run.in_flight if message.source == "ann"]
-        run.sleep(LATENCY)
-    _do(run, "bob", "write", 25)
-    for message in old:
-        run.duplicate(message)
-    run.sleep(2 * LATENCY)
-    _do(run, "cy", "read")
-
-
-def _same_price(run: NetworkRun) -> None:
-    run.request("ann", "write", 30)
-    run.sleep(2.5 * LATENCY)
-    run.partition([["ann", "alpha"]])
-    for client, replicas, *request in (("bob", NODES[:3], "write", 30), ("cy", NODES[2:], "read")):
-        run.sleep(0.5)
-        run.partition([["ann"], [client, *replicas]])
-        run.request(str(client), *request)
-    run.sleep(0.5)
-
-
-def _features(run: NetworkRun) -> set[str]:
-    """Tell the causes of one violation apart."""
-    trace, writes = run.trace, [one for one in run.history if one.kind == "write"]
-    sent = {
-        message.id: (index, message.source)
-        for index, frame in enumerate(trace.frames)
-        for message in frame.sent
-    }
-    found = {
-        "many writes": len(writes) >= 10,
-        "several reads": sum(one.kind == "read" for one in run.history) > 1,
-        "same price": len({one.argument for one in writes}) < len(writes),
-        "two writers": len({one.client for one in writes}) > 1,
-        "unfinished write-back": any(
-            one.call == "read()" and source == one.client and when == one.ended
-            for when, source in sent.values()
-            for one in trace.operations
-        ),
-    }
-    return {feature for feature, present in found.items() if present}
-
-
-def _suite(*, atomic: bool) -> Suite:
-    countdown = [("bob", price) for price in range(12, 0, -1)]
-    repeated = [("ann", 40), ("bob", 25), ("ann", 40), ("bob", 55), ("cy", 40)]
-    scenarios = (
-        Scenario("nothing fails", _calm, measures=True),
-        Scenario("two writers take turns", partial(_in_turn, writes=repeated)),
-        Scenario("old requests arrive again", _old_requests),
-        Scenario("a price is written again after a write of it has stalled", _same_price),
-        Scenario("one client writes many times", partial(_in_turn, writes=countdown)),
-    )
-    return Suite(partial(network, atomic=atomic), scenarios, runs=100, features=_features)
-
-
-REGULAR_REGISTER, ATOMIC_REGISTER = _suite(atomic=False), _suite(atomic=True)
 
 
 def latencies(client: type, *, slow: int, delay: float) -> dict[str, float]:
@@ -404,7 +262,7 @@ def latencies(client: type, *, slow: int, delay: float) -> dict[str, float]:
     """
     run = network(client, link=lambda source, *_: delay * (source in NODES[:slow])).run()
     took = {
-        kind: _do(run, "bob", kind, *price)
+        kind: perform(run, "bob", kind, *price)
         for kind, *price in (("write", 40), ("read",))
         if not run.violation
     }
