@@ -53,7 +53,13 @@ def test_sigterm_saves_sandboxes_whichever_process_of_the_worker_gets_it(tmp_pat
         send(process.pid)
         process.wait(30)
 
+    def signal_while_the_folder_is_unreadable(pid):
+        folder.rename(aside)
+        folder.symlink_to(folder)  # unlike permissions, a loop also stops root
+        os.kill(pid, signal.SIGTERM)
+
     counts, workers = [], []
+    folder, aside = tmp_path / "state/sandboxes/counter", tmp_path / "aside"
     with dask_by_hand(tmp_path, []) as address, sl.connect(address, state_dir=tmp_path / "state") as cluster:
         try:
             workers.append(start_worker(tmp_path, address, "alpha", where=own_group))
@@ -62,7 +68,11 @@ def test_sigterm_saves_sandboxes_whichever_process_of_the_worker_gets_it(tmp_pat
             add_and_signal(lambda _: os.killpg(workers[0].pid, signal.SIGTERM))  # as ``tini -g`` does
             workers.append(start_worker(tmp_path, address, "beta", ["--no-nanny"]))
             add_and_signal(lambda pid: os.kill(pid, signal.SIGTERM))
-            workers.append(start_worker(tmp_path, address, "gamma"))
-            assert [*counts, counter.add().result(60)[0]] == [*range(1, 11)]
+            workers.append(start_worker(tmp_path, address, "gamma", ["--no-nanny"]))
+            add_and_signal(signal_while_the_folder_is_unreadable)  # the scheduler gets the checkpoint
+            folder.unlink()
+            aside.rename(folder)
+            workers.append(start_worker(tmp_path, address, "delta"))
+            assert [*counts, counter.add().result(60)[0]] == [*range(1, 14)]
         finally:
             end(workers)

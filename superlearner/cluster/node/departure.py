@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import sys
+from contextlib import suppress
 from typing import Any
 
 from superlearner.cluster.node.client_server import ClientServer
@@ -81,8 +82,9 @@ class Departure:
         newest = next(iter(self._node.checkpoints.newest(id)), None)
         if newest is None or newest.epoch != instance.epoch:
             return None
-        if writer is not None and writer.files.newest(id) == newest.version:
-            return None
+        with suppress(OSError):  # the write then reports it, and the control plane gets the checkpoint
+            if writer is not None and writer.files.newest(id) == newest.version:
+                return None
         written = writer is not None and (await writer.write(newest, instance.spec.checkpoint)).in_directory
         if written or newest.size > MAX_LEFT_SIZE:
             return None
