@@ -88,7 +88,7 @@ def store(proxy, tmp_path):
 @pytest.fixture
 def short_timeouts(monkeypatch):
     """Silence and backoff cost little time."""
-    for name, seconds in {"_SMALL": (0.2, 0.4), "_LARGE": (0.2, 0.8), "_MULTIPART": (0.8, 0.8)}.items():
+    for name, seconds in {"_SMALL": (0.2, 0.4), "_LARGE": (0.2, 0.8), "_MULTIPART": (0.4, 0.8)}.items():
         monkeypatch.setattr(f"superlearner.cluster.storage.bucket.{name}", tuple(map(scaled, seconds)))
     monkeypatch.setattr("superlearner.cluster.storage.bucket._BACKOFF", Backoff(first=0.005, longest=0.05))
     with dask.config.set({"superlearner.store-lease": scaled(60)}):
@@ -230,8 +230,15 @@ def test_a_malformed_location_is_refused_without_being_quoted(location, given, m
 )
 def test_the_storage_options_of_dask_are_mapped(given, mapped):
     bucket = pickle.loads(pickle.dumps(Bucket("s3://state", options("https://127.0.0.1:1") | given)))
-    store = bucket._open(1)
+    store = bucket._open((1, 1), timed_out=False)
     assert mapped.items() <= {**store.config, **store.client_options}.items()
+
+
+@pytest.mark.parametrize(("given", "used"), [(60, ["3s", "1m"]), (2, ["2s", "2s"])])
+def test_a_long_read_timeout_applies_only_after_a_request_has_timed_out(given, used):
+    bucket = Bucket("s3://state", options("https://127.0.0.1:1") | {"config_kwargs": {"read_timeout": given}})
+    stores = [bucket._open((3, 3), timed_out) for timed_out in (False, True)]
+    assert [store.client_options["read_timeout"] for store in stores] == used
 
 
 @pytest.mark.parametrize(
@@ -403,6 +410,25 @@ def test_an_upload_survives_conflicts(store, proxy, size, request_part):
     left = proxy.fail(409, 409, when=request_part)
     files.put(version, 2)
     assert (left, contents(files.others("shop", ()))) == ([], contents([version]))
+
+
+@slow
+@pytest.mark.parametrize("request_part", ["uploads", "partNumber=2", ".checkpoint?uploadId"])
+def test_an_upload_retries_a_silent_request_after_the_short_timeout(store, proxy, monkeypatch, request_part):
+    monkeypatch.setattr("superlearner.cluster.storage.bucket._MULTIPART", (scaled(1), 3600))
+    files, version = store.start(store.registry(), 1), store.version(1, 1, 9 * 2**20)
+    left = proxy.fail("silence", when=request_part)
+    files.put(version, 2)
+    assert (left, contents(files.others("shop", ()))) == ([], contents([version]))
+
+
+@slow
+def test_an_upload_whose_parts_are_too_slow_is_repeated_with_the_long_timeout(store, proxy, monkeypatch):
+    monkeypatch.setattr("superlearner.cluster.storage.bucket._MULTIPART", (0.2, 3600))
+    files, version = store.start(store.registry(), 1), store.version(1, 1, 9 * 2**20)
+    proxy.fault = lambda _method, path: time.sleep(0.5) if "partNumber" in path else None
+    files.put(version, 2)
+    assert contents(files.others("shop", ())) == contents([version])
 
 
 @slow

@@ -48,7 +48,7 @@ _URL = re.compile(r"s3://([A-Za-z0-9][\w.-]*)((?:/(?!\.\.?(?:/|$))[\w!*'()=.-]+)
 _PROBE_KEY = re.compile(r"probes/[0-9a-f]{32}/(access|\d+)")
 #: Seconds of silence after which a request times out: on its first attempt, and once it has timed out. Sending the body
 #: counts as silence, so they depend on its size: under 1 MiB, up to one part of an upload, and several parts.
-_SMALL, _LARGE, _MULTIPART = (3.0, 3.0), (10.0, 120.0), (120.0, 120.0)
+_SMALL, _LARGE, _MULTIPART = (3.0, 3.0), (10.0, 120.0), (12.0, 120.0)
 _PART = 8 * 2**20
 _BACKOFF = Backoff(first=0.05, longest=1.0)
 #: Retries while the store seems to be down. They take about 2 s, so that a caller gets `NotDurable`, not a timeout.
@@ -83,7 +83,7 @@ class Bucket:
             )
         self.url = url.rstrip("/")
         self._options = s3_options.flatten(options)
-        self._stores: dict[float, S3Store] = {}
+        self._stores: dict[tuple[tuple[float, float], bool], S3Store] = {}
 
     def __repr__(self) -> str:
         return self.url
@@ -91,7 +91,8 @@ class Bucket:
     def __reduce__(self) -> tuple[type[Bucket], tuple[str, dict[str, Any]]]:
         return Bucket, (self.url, self._options)
 
-    def _open(self, timeout: float) -> S3Store:
+    def _open(self, timeouts: tuple[float, float], timed_out: bool) -> S3Store:
+        """Return a client with the first of the `timeouts`, or the second for a request that has `timed_out`."""
         try:
             from obstore.store import S3Store
         except ImportError:
@@ -101,18 +102,19 @@ class Bucket:
         name, _, prefix = self.url.removeprefix("s3://").partition("/")
         try:  # `from_url` panics on HTTP options such as allow_http, and rejects aws_endpoint_url_s3
             options = s3_options.for_obstore(self._options, name)
-            given, longest = options["client_options"], timedelta(seconds=_MULTIPART[0])
+            given, timeout = options["client_options"], timedelta(seconds=timeouts[timed_out])
+            if "read_timeout" in options:  # a long one, as is usual with s3fs, must not use up the lease
+                chosen = timedelta(seconds=float(options.pop("read_timeout")))
+                timeout = chosen if timed_out else min(chosen, timeout)
             options["client_options"] = {
                 "allow_http": True,  # an http:// endpoint is an explicit choice; without one, requests use TLS
-                "timeout": longest,
-                "read_timeout": given.get("timeout", timedelta(seconds=timeout)),
+                "timeout": max(timeout, timedelta(seconds=_MULTIPART[1])),
+                "read_timeout": given.get("timeout", timeout),
                 **given,
             }
             options["retry_config"] = {
-                "max_retries": _RETRIES
-                if timeout == _MULTIPART[0]
-                else 0,  # only obstore can retry a single part
-                "retry_timeout": 1.5 * longest,
+                "max_retries": _RETRIES if timeouts is _MULTIPART else 0,  # only obstore can retry one part
+                "retry_timeout": 1.5 * timeout,
                 "backoff": {
                     "init_backoff": timedelta(seconds=0.05),
                     "max_backoff": timedelta(seconds=1),
@@ -149,18 +151,20 @@ class Bucket:
 
         Throttling, timeouts and broken connections do not count towards `retries`. With 0, there is only one attempt.
         """
-        deadline, timeout = monotonic() + setting.get("store-lease") / 2, timeouts[0]
+        deadline, timed_out = monotonic() + setting.get("store-lease") / 2, False
         for attempt in itertools.count(1):
-            if timeout not in self._stores:
-                self._stores[timeout] = self._open(timeout)
+            if (timeouts, timed_out) not in self._stores:
+                self._stores[timeouts, timed_out] = self._open(timeouts, timed_out)
+            started = monotonic()
             try:
                 with os_errors():
-                    return request(self._stores[timeout])
+                    return request(self._stores[timeouts, timed_out])
             except Unavailable as error:
                 if not retries or (attempt > 1 and monotonic() > deadline):
                     raise
                 retries -= not isinstance(error, Overloaded)
-                timeout = timeouts[1] if isinstance(error, NoResponse) else timeout
+                # obstore's own retry after a timeout may end in another error, such as NoSuchUpload.
+                timed_out |= isinstance(error, NoResponse) or monotonic() - started > timeouts[0]
             time.sleep(_BACKOFF.wait(attempt + 1) * random.uniform(0.5, 1))
         raise AssertionError
 

@@ -71,7 +71,10 @@ def flatten(options: Any, what: str = "storage_options") -> dict[str, Any]:
 
 
 def for_obstore(flat: Mapping[str, Any], bucket: str) -> dict[str, Any]:
-    """Return the arguments of ``S3Store`` in this process; it refuses the options that are left unknown."""
+    """Return the arguments of ``S3Store`` in this process; it refuses the options that are left unknown.
+
+    ``read_timeout`` is left for the caller, because it depends on the request.
+    """
     options = dict(flat)
     variables = (os.environ.get(f"AWS_ENDPOINT{suffix}") for suffix in ("_URL_S3", "_URL", ""))
     endpoint = options.get("endpoint") or next(filter(None, variables), "")
@@ -105,8 +108,9 @@ def _take_http_options(options: dict[str, Any], endpoint: str) -> dict[str, Any]
             raise _refused("verify", "it is not a boolean, nor the path of a readable file") from None
     if proxy := options.pop("proxies", {}).get("http" if endpoint.startswith("http://") else "https"):
         http["proxy_url"] = proxy
-    timeouts = options.keys() & {"connect_timeout", "read_timeout"}
-    return http | {name: timedelta(seconds=float(options.pop(name))) for name in timeouts}
+    if "connect_timeout" in options:
+        http["connect_timeout"] = timedelta(seconds=float(options.pop("connect_timeout")))
+    return http
 
 
 def _refused(name: str, why: str) -> InvalidSpec:
