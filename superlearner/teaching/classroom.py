@@ -163,7 +163,7 @@ class Classroom:
     def to_html(self) -> str:
         """Return a web page that works offline. It includes the chart if Bokeh is installed."""
         chart = ""
-        with suppress(ImportError):
+        with suppress(ImportError, Unsupported):
             from superlearner.views.panels import figures
 
             page = figures.html(self.figure, "Chart")

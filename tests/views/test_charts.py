@@ -5,8 +5,10 @@ from __future__ import annotations
 import asyncio
 import json
 import math
+import runpy
 import subprocess
 import sys
+from importlib.resources import files
 
 import pytest
 
@@ -34,6 +36,12 @@ def no_comm_is_left():
 
 def outage(*values):
     return [Plot("Outage", [Series("shop", range(len(values)), values, "line")], "lease (s)", "s")]
+
+
+def test_a_bokeh_that_renders_tooltips_as_html_is_refused(monkeypatch):
+    monkeypatch.setattr("bokeh.__version__", "3.7.3")
+    with pytest.raises(sl.errors.Unsupported, match=r"Bokeh 3\.8 or later.* 3\.7\.3 .*pip install .*\[lab\]"):
+        runpy.run_path(str(files("superlearner.views.panels") / "figures.py"))
 
 
 def test_a_figure_follows_the_data_and_keeps_what_the_user_added(tmp_path):

@@ -20,7 +20,15 @@ from bokeh.embed import file_html
 from bokeh.plotting import figure
 from bokeh.resources import INLINE
 
+from superlearner._util.install_command import install_command
+from superlearner.errors import Unsupported
 from superlearner.views.panels.plot import COLUMNS, Properties
+
+if tuple(map(int, bokeh.__version__.split(".")[:2])) < (3, 8):
+    raise Unsupported(
+        f"Charts need Bokeh 3.8 or later, because {bokeh.__version__} renders the text of tooltips as HTML. "
+        f"Run `{install_command('lab')}`, then restart Python."
+    )
 
 #: Formats `time` in the reader's time zone, as the stage does; Bokeh's own formatters use UTC.
 _CLOCK = """
