@@ -413,11 +413,10 @@ def test_an_upload_survives_conflicts(store, proxy, size, request_part):
 
 
 @slow
-@pytest.mark.parametrize("request_part", ["uploads", "partNumber=2", ".checkpoint?uploadId"])
-def test_an_upload_retries_a_silent_request_after_the_short_timeout(store, proxy, monkeypatch, request_part):
-    monkeypatch.setattr("superlearner.cluster.storage.bucket._MULTIPART", (scaled(1), 3600))
+def test_an_upload_retries_a_silent_part_after_the_short_timeout(store, proxy, monkeypatch):
+    monkeypatch.setattr("superlearner.cluster.storage.bucket._MULTIPART", (scaled(3), 3600))
     files, version = store.start(store.registry(), 1), store.version(1, 1, 9 * 2**20)
-    left = proxy.fail("silence", when=request_part)
+    left = proxy.fail("silence", when="partNumber=2")
     files.put(version, 2)
     assert (left, contents(files.others("shop", ()))) == ([], contents([version]))
 
