@@ -167,12 +167,12 @@ class Checkpoint:
     """When a sandbox's state is checkpointed, and to how many other nodes it is replicated.
 
     With ``durability="reply"``, every reply waits until a checkpoint that contains its effect is stored: on the
-    sandbox's own node, on at least one replica node if there are any, and in the state directory if the cluster or
-    manager has one. An acknowledged change therefore survives the loss of the node at any time. With neither other
-    nodes nor a state directory, it survives only the loss of the OS process. If a checkpoint cannot be stored, the call
-    raises `superlearner.errors.NotDurable`: it was executed, but its effect may be lost. Replies that are close
-    together share one checkpoint, which contains the states of all processes, so this mode suits small states. Messages
-    that the sandbox sends on its own, such as a cast to another sandbox, do not wait.
+    sandbox's own node, and in the state directory or, if there is none, on at least one other node. An acknowledged
+    change therefore survives the loss of the node at any time. With neither other nodes nor a state directory, it
+    survives only the loss of the OS process. If a checkpoint cannot be stored, the call raises
+    `superlearner.errors.NotDurable`: it was executed, but its effect may be lost. Replies that are close together
+    share one checkpoint, which contains the states of all processes, so this mode suits small states. Messages that
+    the sandbox sends on its own, such as a cast to another sandbox, do not wait.
 
     >>> Checkpoint(every=2.0).copies
     2
