@@ -98,18 +98,32 @@ def row(name: str, figure: dict[str, Any]) -> str:
     return f"| {SHOWN[name]} | {median} | {between} | {dask} | {direct} | {ratio} | {ray} | `{name}` |\n"
 
 
+def in_words(name: str, ratio: float, peer: str) -> str:
+    """Return the ratio of our time or memory to a peer's as a phrase."""
+    if name.startswith("memory"):
+        return f"{ratio * 100:.0f} % of what {peer} uses"
+    factor = max(ratio, 1 / ratio)
+    times = f"{factor:.0f}" if factor >= 10 else f"{factor:.1f}"
+    if times == "1.0":
+        return f"as fast as {peer}"
+    return f"{times} times as fast as {peer}" if ratio < 1 else f"takes {times} times as long as {peer}"
+
+
 def headlines(page: str) -> str:
-    """Return what the README repeats of the table on the page."""
+    """Return the README's table, which says in words what some rows of the page's table say."""
     rows = re.findall(r"^\| .+? \| (.+?) \| .+ \| (\S+) \| (\S+) \| `(\w+)` \|$", page, re.MULTILINE)
-    results = {}
+    lines = {}
     for median, dask, ray, name in rows:
-        ratios = ", ".join(
-            f"{ratio} {peer}" for ratio, peer in ((dask, "Dask"), (ray, "Ray")) if ratio != "–"
-        )
-        results[name] = f"{median} ({ratios})" if ratios else median
+        if name in HEADLINES:
+            ratios = {"Dask": dask, "Ray": ray}
+            phrases = [
+                in_words(name, float(ratio[:-1]), peer) for peer, ratio in ratios.items() if ratio != "–"
+            ]
+            lines[name] = f"| {SHOWN[name]} | {median} | {'; '.join(phrases) or '–'} |\n"
     busy = re.search(r"Background CPU load: (\d+) %\.", page)
     caveat = f"\n{busy[0]}\n" if busy and int(busy[1]) >= 10 else ""
-    return "".join(f"- {SHOWN[name]}: {results[name]}\n" for name in HEADLINES) + caveat
+    heading = "\n| Benchmark | Median | Comparison |\n|---|---|---|\n"
+    return heading + "".join(lines[name] for name in HEADLINES) + caveat + "\n"
 
 
 def within(text: str, new: str) -> str:
