@@ -118,11 +118,11 @@ SCENARIOS = (
 )
 
 
-VOTER = Suite(election.network, SCENARIOS, runs=150, features=election_features)
+VOTER = Suite(election.network, SCENARIOS, runs=200, features=election_features)
 
 
 DURABLE_VOTER = Suite(
-    lambda voter: election.network(voter, disk=True), SCENARIOS, runs=150, features=election_features
+    lambda voter: election.network(voter, disk=True), SCENARIOS, runs=250, features=election_features
 )
 
 

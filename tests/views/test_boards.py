@@ -319,7 +319,7 @@ def test_the_series_show_each_nodes_own_samples_and_are_exported(cluster):
         assert "Node memory (real): MiB" in panel.text()
         assert {row.split(",")[2] for row in panel.csv().splitlines()[1:]} >= {"alpha", "beta"}
         lines = panel.figure.select_one({"name": "lines"}).data
-        assert lines["label"] == ["alpha", "beta"]
+        assert lines["label"][:2] == ["alpha", "beta"]  # another test may have added a node
         assert lines["y"][0][-1] in [round(one["memory"] / 2**20, 3) for one in panel.metrics()["alpha"]]
 
 
