@@ -15,19 +15,17 @@ import yaml
 ROOT = Path(__file__).parents[2]
 PAGE = ROOT / "docs" / "settings.md"
 BEGIN, END = "<!-- begin of the generated table -->\n", "<!-- end of the generated table -->\n"
-#: The first word of a description, where it names a unit.
-_UNITS = {"Seconds": "s", "Bytes": "bytes", "Share": "share"}
 
 
-def rows(schema: dict[str, Any], defaults: Any, prefix: str = "") -> Iterator[tuple[str, str, str, str]]:
-    """Yield each setting with its default, its unit and its meaning."""
+def rows(schema: dict[str, Any], defaults: Any, prefix: str = "") -> Iterator[tuple[str, str, str]]:
+    """Yield each setting with its default and its meaning."""
     for name, about in schema["properties"].items():
         if "properties" in about:
             yield from rows(about, defaults[name], f"{prefix}{name}.")
             continue
         default, meaning = defaults[name], about["description"].strip()
         shown = default if isinstance(default, str) else json.dumps(default)  # as in YAML
-        yield f"{prefix}{name}", shown, _UNITS.get(meaning.split()[0], "–"), meaning
+        yield f"{prefix}{name}", shown, meaning
 
 
 def table() -> str:
@@ -35,11 +33,9 @@ def table() -> str:
     package = ROOT / "superlearner"
     schema = yaml.safe_load((package / "setting" / "superlearner-schema.yaml").read_text(encoding="utf-8"))
     defaults = yaml.safe_load((package / "setting" / "superlearner.yaml").read_text(encoding="utf-8"))
-    lines = ["| setting | default | unit | meaning |", "|---|---|---|---|"]
-    for setting, default, unit, meaning in rows(
-        schema["properties"]["superlearner"], defaults["superlearner"]
-    ):
-        lines.append(f"| `{setting}` | `{default}` | {unit} | {meaning} |")
+    lines = ["| Setting | Default | Meaning |", "|---|---|---|"]
+    for setting, default, meaning in rows(schema["properties"]["superlearner"], defaults["superlearner"]):
+        lines.append(f"| `{setting}` | `{default}` | {meaning} |")
     return "\n".join(lines) + "\n"
 
 
