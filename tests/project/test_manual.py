@@ -1,12 +1,15 @@
-"""The README and the manual: examples run, links lead somewhere, and lists are complete."""
+"""The README and the manual: examples run, links lead somewhere, limits are the code's, and lists are complete."""
 
 from __future__ import annotations
 
+import asyncio
 import json
 import os
+import pkgutil
 import re
 import subprocess
 import sys
+from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
@@ -14,8 +17,13 @@ import settings_page
 from manual_kit import PAGES, README, ROOT, blocks, name_of, needs_cluster, prose, run_examples
 
 import superlearner.errors
+from superlearner import Checkpoint, GenServer, Reply, Resources
 from superlearner.cli.app import COMMANDS
 from superlearner.cluster.client.chaos import Chaos
+from superlearner.core.control.records import ControlPolicy
+from superlearner.core.spec import SandboxSpec
+from superlearner.errors import MoveFailed, ProcessDied
+from superlearner.testing import VirtualCluster
 
 DOCS = ROOT / "docs"
 each_page = pytest.mark.parametrize("page", PAGES, ids=name_of)
@@ -157,6 +165,135 @@ def test_a_file_has_what_a_link_to_it_names(page: Path):
 def test_every_command_that_is_named_exists(page: Path):
     text = page.read_text(encoding="utf-8")
     assert set(re.findall(r"(?:bin/|`)superlearner ([a-z]+)", text)) <= set(COMMANDS)
+
+
+# -- Limits ---------------------------------------------------------------------------------------------------
+
+#: A phrase of the manual, and the constant in the package that its first number stands for, or that value.
+#: The defaults of settings are only in the generated table.
+LIMITS = {
+    "64 KiB": "sandbox.instance.output:OUTPUT_KEPT",
+    "16 KiB": "sandbox.instance.output:PAST_KEPT",
+    "128 KiB": "sandbox.pickling.parcel:LARGE",
+    "the last 16,": "sandbox.protocol.blob_exchange:WINDOW",
+    "256 KiB or more": "sandbox.state_files:FILED",
+    "state of 1 MiB": "core.durability.checkpoints:LARGE",
+    "16 MiB": "sandbox.host.checkpointer:_MOST_SENT",
+    "512 MiB": "cluster.node.replicator:MAX_LEFT_SIZE",
+    "256 MiB in a simulated": "sandbox.protocol.frames:MAX_FRAME",
+    "arguments | 64 MiB": "cluster.client.validation:APPLICATION_LIMIT",
+    "200 MiB": "core.health.thresholds:ROOM",
+    "fit into 256 KiB": "core.durability.conditional_writes:INLINE",
+    "8 MiB parts": "cluster.storage.bucket:_PART",
+    "250 calls": "cluster.client.session:_DURABLE_AT_ONCE",
+    "up to 100 per second": "cluster.node.worker_log:MAX_LINES_PER_SECOND",
+    "about 2 s to finish": "core.instance.quiescing:LAST_REQUESTS",
+    "gives it 5 s": "core.instance.quiescing:QUIESCE_TIMEOUT",
+    "up to 0.1 s": "sandbox.host.actor:_HEAD_START",
+    "up to 5 s for actor calls": "cluster.client.actor_owner:CLOSE_TIMEOUT",
+    "five minutes to finish": "cluster.control.actor_collector:DRAIN_TIMEOUT",
+    "unresponsive node after 0.5 s": "core.durability.replies:WELCOME",
+    "background every 2 s": "core.durability.retention:SYNC_INTERVAL",
+    "ten times the duration": "core.durability.checkpoint_pace:REST",
+    "unsaved for 10 s": "core.durability.overdue_changes:MINIMUM",
+    "dies three times": "core.retry:MOST_DEATHS",
+    "after 5 minutes": "core.scheduling.lease:MAX_SUSPENSION",
+    "no worker after 30 s": "core.health.alert_rules:REPLACED_WITHIN",
+    "10,000 samples": "core.health.samples:KEPT",
+    "ten most recent": "cluster.control.application_versions:MAX_VERSIONS",
+    "up to 15 s for the sandboxes": "cli.restore_report:_WAIT",
+    "160 characters": "core.message_reports:MAX_TEXT",
+    "600 messages": "sandbox.host.message_reporter:BURST",
+    "then 100 per second": "sandbox.host.message_reporter:RATE",
+    "20,000 events": "views.replay.recording:LIMIT",
+    "200 steps": "views.replay.storyboard:MAX_STEPS",
+    "400 events": "cluster.client.live_snapshot:EVENTS",
+    "12 metrics": "views.panels.sweep_point:MAX_METRICS",
+    "10,000 values": "views.panels.sweep_point:MAX_SERIES_LENGTH",
+    "for 45 s": "views.widgets.audience:TIMEOUT",
+    "40 more runs": "testing.exploration.search:_SHRINK_RUNS",
+    "100 members": "testing.network.spec:MAX_MEMBERS",
+    "5,000 steps": "testing.network.step_log:MAX_STEPS",
+    "stopped after 10 s": "testing.virtual.runaway_handlers:LIMIT",
+    "reply within 5 s": "teaching.grading.trial:STEP_TIMEOUT",
+    "six steps": "teaching.grading.failure_explanation:STEPS",
+    "120 s": "teaching.authoring.dry_run:STEP_LIMIT",
+    "500 files": "teaching.authoring.package:MAX_FILES",
+    "50 MiB": "teaching.authoring.package:MAX_BYTES",
+    "up to 8 MiB": "teaching.export.parsing:FILE_LIMIT",
+    "unpack to 64 MiB": "teaching.export.inputs:ARCHIVE_LIMIT",
+    "`every` | 1 s": Checkpoint().every,
+    "`copies` | 2": Checkpoint().copies,
+    "`keep` | 3": Checkpoint().keep,
+    "`cpu` | 0.1": Resources().cpu,
+    "`open_files` | 256": Resources().open_files,
+    "`processes` | 512": Resources().processes,
+    "`shutdown` | 30 s": SandboxSpec("shop").start_timeout,
+    '`"report"`, 5 s': SandboxSpec("shop").unresponsive_after,
+    "5 such attempts": ControlPolicy().max_restarts,
+    "attempts in 60 s": ControlPolicy().max_seconds,
+}
+NUMBERS = {"three": 3, "five": 5, "six": 6, "ten": 10}
+UNITS = {"KiB": 2**10, "MiB": 2**20, "minutes": 60}
+
+
+def quantity(phrase: str) -> float:
+    """Return the first number in a phrase, in bytes or seconds if it has a unit."""
+    number, unit = re.findall(rf"\b(\d[\d,.]*|{'|'.join(NUMBERS)})\b ?(\w*)", phrase)[0]
+    return (NUMBERS.get(number) or float(number.replace(",", ""))) * UNITS.get(unit, 1)
+
+
+@pytest.fixture(scope="module")
+def manual() -> str:
+    """All prose, without line breaks."""
+    return " ".join(word for page in PAGES for word in prose(page).split())
+
+
+@pytest.mark.parametrize("phrase", LIMITS)
+def test_a_limit_is_stated_once_and_matches_the_code(phrase: str, manual: str):
+    value = LIMITS[phrase]
+    if isinstance(value, str):
+        value = pkgutil.resolve_name(f"superlearner.{value}")
+    assert manual.count(phrase) == 1
+    assert quantity(phrase) == value
+
+
+class SlowServer(GenServer):
+    async def handle_call(self, seconds, sender, state):
+        return Reply(await asyncio.sleep(seconds, "done"), state)
+
+
+class SlowActor:
+    async def wait(self, seconds):
+        return await asyncio.sleep(seconds, "done")
+
+
+@pytest.mark.parametrize("late", [False, True])
+def test_a_migration_waits_for_a_handler_as_long_as_stated(late: bool, manual: str):
+    (stated,) = map(int, re.findall(r"Gives it (\d+) s to reply", manual))
+
+    async def program():
+        async with VirtualCluster(asynchronous=True) as cluster:
+            box = await cluster.create_sandbox("slow", SlowServer, node="alpha")
+            call = asyncio.ensure_future(box.call("SlowServer", stated + (1 if late else -1), timeout=60))
+            await cluster.sleep(0.1)
+            await cluster.migrate_sandbox("slow", "beta")
+            with pytest.raises(ProcessDied) if late else nullcontext():
+                assert await call == "done"
+
+    asyncio.run(program())
+
+
+def test_a_migration_waits_for_a_method_until_the_move_timeout(manual: str):
+    (stated,) = map(int, re.findall(r"`move-timeout` \| `(\d+)`", manual))
+    with VirtualCluster() as cluster:
+        call = cluster.actor(SlowActor, name="slow", node="alpha").wait(stated + 2)
+        cluster.sleep(0.1)
+        began = cluster.time()
+        with pytest.raises(MoveFailed):
+            cluster.migrate_sandbox("slow", "beta")
+        assert cluster.time() - began == pytest.approx(stated, abs=1)
+        assert call.result() == "done"
 
 
 # -- Complete lists -------------------------------------------------------------------------------------------
