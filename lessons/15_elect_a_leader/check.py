@@ -2,8 +2,10 @@
 
 import random
 
+import detector_rules as detector
+
 from superlearner.teaching import ChartQuestion, Mistake, Prediction, Recall
-from superlearner.teaching.protocols import detector, election
+from superlearner.teaching.protocols import election
 from superlearner.teaching.protocols.runner import NODES, Scenario, Suite, broke, exercise
 
 # -- Directed runs, which measure costs or reach what the search finds too seldom

@@ -3,8 +3,10 @@
 from functools import partial
 from itertools import combinations
 
+from register_rules import ACKNOWLEDGE, majority_network, register_network
+
 from superlearner.teaching import ChartQuestion, Mistake, Prediction, Recall
-from superlearner.teaching.protocols.register import ACKNOWLEDGE, majority_network, network, perform
+from superlearner.teaching.protocols.register import perform
 from superlearner.teaching.protocols.runner import LATENCY, MAJORITY, NODES, Scenario, Suite, broke, exercise
 
 #: Seconds in which `ask_majority` must return if no message to or from a majority is lost.
@@ -145,7 +147,7 @@ def suite(*, atomic):
         Scenario("a price is written again after a write of it has stalled", same_price),
         Scenario("one client writes many times", partial(in_turn, writes=countdown)),
     )
-    return Suite(partial(network, atomic=atomic), scenarios, runs=100, features=features)
+    return Suite(partial(register_network, atomic=atomic), scenarios, runs=100, features=features)
 
 
 REGULAR_REGISTER, ATOMIC_REGISTER = suite(atomic=False), suite(atomic=True)

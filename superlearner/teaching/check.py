@@ -243,7 +243,8 @@ class Exercise:
     - ``explore``: searches for a fault that breaks the solution, run once all schedules have passed;
     - ``traces``: for a script that judges and measures simulations of its own, reads the runs to show in place of the
       recorded evidence;
-    - ``benchmark``: the part of such a script that measures the ``costs``. The worked solution runs only this.
+    - ``benchmark``: the part of such a script that measures the ``costs``. The worked solution runs only this;
+    - ``network``: builds the `superlearner.testing.Network` that it judges a solution on, for `Questions.network`.
     """
 
     id: str
@@ -262,6 +263,7 @@ class Exercise:
     explore: tuple[Explore, ...] = ()
     traces: Callable[[Observation], Sequence[Trace]] | None = None
     benchmark: Callable[..., None] | None = None
+    network: Callable[[Any], Any] | None = None
 
 
 @immutable

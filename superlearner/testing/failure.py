@@ -34,7 +34,7 @@ class Failure:
     def of(cls, error: BaseException) -> Failure:
         """Describe an exception."""
         frames = list(traceback.walk_tb(error.__traceback__))
-        frames = [(frame, line) for frame, line in frames if is_own_file(frame.f_code.co_filename)]
+        frames = [(frame, line) for frame, line in frames if _is_shown(frame)]
         stack = traceback.StackSummary.extract(iter(frames))
         last = stack[-1] if stack else traceback.FrameSummary("", None, "", line="")
         name, text = type(error).__name__, _text(error)
@@ -58,6 +58,11 @@ class Failure:
         if frame is None:
             return None
         return TracebackType(Failure.waiting_at(coroutine.cr_await), frame, frame.f_lasti, frame.f_lineno)
+
+
+def _is_shown(frame: FrameType) -> bool:
+    """Return whether a frame is the user's. A module opts out with ``__tracebackhide__``, as for pytest."""
+    return is_own_file(frame.f_code.co_filename) and not frame.f_globals.get("__tracebackhide__")
 
 
 def is_own_file(file: str) -> bool:

@@ -12,7 +12,7 @@ from judge_solution import LESSONS, cell_in, corpus, verdict_on
 import superlearner as sl
 from superlearner.teaching.authoring.exercise_script import run_source, standalone
 from superlearner.teaching.lesson import find_lesson
-from superlearner.teaching.protocols import election, register
+from superlearner.teaching.protocols import election
 from superlearner.testing import VirtualCluster
 from superlearner.testing.exploration import progress
 from superlearner.views.panels.sweep_point import Measurement
@@ -49,7 +49,7 @@ def test_a_failed_election_shows_the_votes():
 def test_the_failed_run_can_be_tried_on_the_corrected_function():
     source = standalone(find_lesson("16", LESSONS), "majority")
     names = run_source(source.replace("return replies", "return []"), "<wrong>")
-    run = register.majority_network(names["ask_majority"]).run()
+    run = find_lesson("16", LESSONS).questions()["majority"].network(names["ask_majority"]).run()
     run.request("ann", "ask_majority", "price?")
     run.sleep(1)
     names["ask_majority"] = run_source(source, "<right>")["ask_majority"]

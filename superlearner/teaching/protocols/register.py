@@ -1,18 +1,13 @@
-"""A replicated register, whose histories the linearizability checker judges, and its building block."""
+"""A replicated register: five replicas, three clients, and what is required of every operation."""
 
 from __future__ import annotations
 
-import random
-from dataclasses import replace
 from functools import partialmethod
-from math import inf
 from typing import Any
 
 from superlearner.core.checking.linearizability import Register
-from superlearner.core.checking.operations import Operation
 from superlearner.errors import InvalidSpec
-from superlearner.otp import GenServer, Reply
-from superlearner.teaching.grading.comparable import comparable
+from superlearner.otp import GenServer
 from superlearner.teaching.protocols.runner import (
     LATENCY,
     MAJORITY,
@@ -22,15 +17,12 @@ from superlearner.teaching.protocols.runner import (
     names,
 )
 from superlearner.testing.network.run import NetworkRun
-from superlearner.testing.network.spec import Network
-from superlearner.testing.network.variables import text_of
-from superlearner.testing.network.violations import Unordered, linearizable
+from superlearner.testing.network.spec import Network, Property
 from superlearner.testing.network.world import World
 
 CLIENTS = ("ann", "bob", "cy")
 #: Seconds in which an operation must return once a majority is reachable.
 DEADLINE = 3.0
-ACKNOWLEDGE = "acknowledge"
 
 
 def never_raises(run: World) -> None:
@@ -61,184 +53,22 @@ def operations_return(run: World) -> None:
         )
 
 
-# -- Asking a majority
-
-
-class Echo(GenServer):
-    """A replica that replies with its name and the request, or with None to ``"acknowledge"``."""
-
-    def init(self, me: str, peers: list[str]) -> str:
-        """Keep the name."""
-        return me
-
-    def handle_call(self, request: Any, sender: Any, state: str) -> Reply:
-        """Reply."""
-        return Reply(None if request == ACKNOWLEDGE else (state, request), state)
-
-    def handle_cast(self, message: Any, state: str) -> str:
-        """Ignore a cast, since there is nobody to reply to."""
-        return state
-
-
-def _replies(run: World) -> list[Any] | None:
-    """Return what ``ask_majority`` has just returned."""
-    return None if run.returned is None else list(comparable(run.returned.value))
-
-
-def returns_replies(run: World) -> None:
-    """Require a list of genuine replies to this request."""
-    if (operation := run.returned) is not None:
-        request, replies = operation.argument, comparable(operation.value)
-        genuine = [None if request == ACKNOWLEDGE else (name, request) for name in NODES]
-        valid = isinstance(replies, list | tuple | set) and all(reply in genuine for reply in replies)
-        assert valid, f"{text_of(replies)} is not a list of replies to {request!r}, such as {genuine[0]}."
-
-
-def counts_each_replica_once(run: World) -> None:
-    """Require that the replies are from different replicas."""
-    if (replies := _replies(run)) is not None and None not in replies:
-        assert len(set(replies)) == len(replies), f"{text_of(replies)} counts one replica more than once."
-
-
-def returns_a_majority(run: World) -> None:
-    """Require enough replies."""
-    if (replies := _replies(run)) is not None:
-        assert len(replies) >= MAJORITY, f"ask_majority returned {text_of(replies)}, and not three replies."
-
-
-def _question(chance: random.Random, number: int) -> tuple[str, str]:
-    return "ask_majority", ACKNOWLEDGE if chance.random() < 0.2 else f"request {number}"
-
-
-def majority_network(function: Any) -> Network:
-    """Return five replicas, and the client ann, whose operation ``ask_majority`` calls `function`."""
-
-    class Asker:
-        ask = staticmethod(function)
-
-        def __init__(self, _name: str, replicas: list[str]) -> None:
-            self.replicas = replicas
-
-        async def ask_majority(self, request: Any) -> Any:
-            return await self.ask(list(self.replicas), request)
-
-    return LessonNetwork(
-        Echo,
-        NODES,
-        clients={"ann": Asker},
-        workload=_question,
-        always=[
-            never_raises,
-            returns_replies,
-            counts_each_replica_once,
-            returns_a_majority,
-            heard_from_a_majority,
-        ],
-        eventually=[operations_return],
-        deadline=DEADLINE,
-        latency=LATENCY,
-        max_rate=2 * MAX_RATE,
-        made=(majority_network, function),
-    )
-
-
-# -- The register
-
-
-def _history(run: World) -> tuple[list[Operation], list[Operation]] | None:
-    """Return the writes and the finished reads, if a read has just returned."""
-    if run.returned is None or run.returned.kind != "read":
-        return None
-    reads = [
-        replace(one, value=comparable(one.value))
-        for one in run.history
-        if one.kind == "read" and one.completed
-    ]
-    return [one for one in run.history if one.kind == "write"], sorted(
-        reads, key=lambda one: one.completed or 0
-    )
-
-
-def _got(read: Operation) -> str:
-    return f"{read.client} read {text_of(read.value)}"
-
-
-def _overlap(one: Operation, other: Operation) -> bool:
-    return one.invoked <= (other.completed or inf) and other.invoked <= (one.completed or inf)
-
-
-def reads_a_written_value(run: World) -> None:
-    """Require that a read invents nothing."""
-    if history := _history(run):
-        writes, (*_, read) = history
-        if read.value not in (None, *(write.argument for write in writes)):
-            raise Unordered(f"{_got(read)}, which nobody wrote.", [read])
-
-
-def sees_finished_writes(run: World) -> None:
-    """Require that each read alone is consistent with the writes."""
-    if history := _history(run):
-        writes, (*_, read) = history
-        linearizable(
-            [*writes, read],
-            Register(),
-            f"{_got(read)}, but a later write had finished before that read began.",
-        )
-
-
-def writes_have_one_order(run: World) -> None:
-    """Require that the reads that overlap no write agree on the order of the writes."""
-    if history := _history(run):
-        writes, reads = history
-        quiet = [read for read in reads if not any(_overlap(read, write) for write in writes)]
-        if reads[-1] in quiet:
-            linearizable(
-                [*writes, *quiet], Register(), f"{_got(reads[-1])}, which contradicts an earlier read."
-            )
-
-
-def never_goes_back(run: World) -> None:
-    """Require that the whole history is linearizable."""
-    if history := _history(run):
-        writes, reads = history
-        linearizable([*writes, *reads], Register(), f"{_got(reads[-1])}, which contradicts an earlier read.")
-
-
-def _operation(chance: random.Random, number: int) -> tuple[Any, ...]:
-    if chance.random() < 0.6:
-        return ("read",)
-    return "write", chance.choice((40, 40, 0, *(chance.randrange(10, 100) for _ in range(3))))
-
-
-def concurrent_writes(run: World) -> bool:
-    """Return whether two writes are pending."""
-    return sum(run.history[index].kind == "write" for index in run.pending.values()) > 1
-
-
 def _without_arguments(self: GenServer, replica: type[GenServer], _me: str, _peers: list[str]) -> Any:
     return replica.init(self)
 
 
-def network(client: Any, *, atomic: bool = True, **options: Any) -> Network:
-    """Return five replicas and three clients, with the requirements of stage three, or unless `atomic` of stage two."""
+def network(client: Any, *consistency: Property, **options: Any) -> Network:
+    """Return five replicas and three clients; `consistency` are further safety properties."""
     replica = getattr(client, "replica", None)
     if not (isinstance(replica, type) and issubclass(replica, GenServer)):
         raise InvalidSpec(f"{client.__name__}.replica must be a subclass of GenServer.")
     started = type(replica.__name__, (replica,), {"init": partialmethod(_without_arguments, replica)})
-    consistency = [
-        reads_a_written_value,
-        sees_finished_writes,
-        writes_have_one_order,
-        *[never_goes_back] * atomic,
-    ]
     return LessonNetwork(
         started,
         NODES,
         clients=dict.fromkeys(CLIENTS, client),
-        workload=_operation,
         always=[never_raises, heard_from_a_majority, *consistency],
         eventually=[operations_return],
-        sometimes=[concurrent_writes],
         deadline=DEADLINE,
         latency=LATENCY,
         max_rate=2 * MAX_RATE,
@@ -260,7 +90,7 @@ def latencies(client: type, *, slow: int, delay: float) -> dict[str, float]:
 
     Raises `AssertionError` if an operation does not return, or returns a wrong value.
     """
-    run = network(client, link=lambda source, *_: delay * (source in NODES[:slow])).run()
+    run = network(client, model=Register(), link=lambda source, *_: delay * (source in NODES[:slow])).run()
     took = {
         kind: perform(run, "bob", kind, *price)
         for kind, *price in (("write", 40), ("read",))

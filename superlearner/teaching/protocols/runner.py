@@ -196,6 +196,7 @@ def exercise(suite: Suite, *, praise: str, mistakes: tuple[Mistake, ...], **opti
         praise=f"{praise} That held in all {len(suite.scenarios) + suite.runs} simulated runs.",
         mistakes=mistakes,
         costs=_costs,
+        network=suite.network,
         benchmark=lambda trial: _benchmark(suite, trial),
         traces=lambda seen: seen.answers["traces"],
         **options,

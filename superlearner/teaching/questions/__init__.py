@@ -123,6 +123,13 @@ class Questions:
         """
         return self._sandboxes.start(app, name, **options)
 
+    def network(self, about: str, given: Any) -> Any:
+        """Return the `superlearner.testing.Network` on which an exercise checks a solution, with its requirements."""
+        build = getattr(self._context.question(about), "network", None)
+        if build is None:
+            raise NoQuestion(f"The exercise {about!r} is not about a protocol, so it has no network.")
+        return build(given)
+
     def deploy(self, network: Any) -> Any:
         """Run a `superlearner.testing.Network` in this notebook's sandboxes, replacing any earlier ones."""
         return network.deploy(self._context.connect(), _create=self._sandboxes.start)

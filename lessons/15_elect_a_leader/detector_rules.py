@@ -13,6 +13,9 @@ from superlearner.testing.network.variables import text_of
 from superlearner.testing.network.violations import Contradiction
 from superlearner.testing.network.world import World
 
+#: Failures show the learner's lines, not these.
+__tracebackhide__ = True
+
 #: Seconds in which a detector must notice a change, and how much longer the check waits.
 DEADLINE, GRACE = 1.5, 0.1
 #: A partition of these seconds loses what is sent during 0.3 s, since it also loses the messages in flight.
