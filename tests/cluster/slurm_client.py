@@ -3,7 +3,6 @@
 import subprocess
 import sys
 
-from dask_jobqueue import SLURMCluster
 from distributed import Client
 from network_client import tell
 
@@ -23,6 +22,8 @@ def run(command):
 
 
 def main(folder):
+    from dask_jobqueue import SLURMCluster  # only this test needs it
+
     loopback = {"host": "127.0.0.1", "dashboard_address": "127.0.0.1:0"}
     with (
         SLURMCluster(
