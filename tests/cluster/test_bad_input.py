@@ -542,7 +542,8 @@ def test_a_closed_cluster_says_so_and_can_be_closed_again():
                 use()
             except sl.ClusterClosed as error:
                 os._exit(0 if "forked" in str(error) and cluster.close() is None else 1)
-            os._exit(2)
+            finally:
+                os._exit(2)  # the child must never return to pytest
         assert os.waitpid(pid, 0)[1] == 0
     assert cluster.status().total_nodes == 1
     cluster.close()

@@ -55,14 +55,15 @@ _DURABLE_AT_ONCE = 250
 _open_sessions: WeakValueDictionary[int, Session] = WeakValueDictionary()
 
 
-def open_sessions() -> list[Session]:
+def open_sessions(*, inherited: bool = False) -> list[Session]:
     """Return the open connections of this process, oldest first, but those of the current observer last.
 
     All simulated clusters have the same address, so a proxy must not prefer one that a background sweep has opened.
+    With `inherited`, return instead those of the process from which this one was forked.
     """
     # Another thread may open one meanwhile, so it iterates over a copy.
     sessions = (reference() for reference in _open_sessions.valuerefs())
-    found = [one for one in sessions if one is not None and not one.closed and not one.inherited]
+    found = [one for one in sessions if one is not None and not one.closed and one.inherited == inherited]
     return sorted(found, key=lambda session: session.observer is current_observer.get())
 
 
@@ -387,6 +388,10 @@ class Session:
     def closed(self) -> bool:
         """Whether it was closed."""
         return self._closed
+
+    def refuse_fork(self) -> None:
+        """Raise `ClusterClosed` in a forked child."""
+        self._runner.refuse_fork()
 
     @property
     def inherited(self) -> bool:
