@@ -100,7 +100,7 @@ class Counter:
 def work(copy):
     try:
         copy.add()
-    except sl.NoConnection as error:
+    except sl.ClusterClosed as error:
         assert "connect(" in str(error)
     for _ in range(2):
         with sl.connect(sys.argv[1]):

@@ -64,7 +64,7 @@ def session_to(address: str, cluster_id: str | None) -> Session:
     if worker is not None and matches(worker.scheduler.address, _cluster_of(worker)):
         # What the task itself or another has opened may be closed before this one ends.
         return session_of(worker)
-    for session in reversed([*open_sessions(inherited=True), *open_sessions()]):
+    for session in reversed(open_sessions()):
         if matches(session.transport.address, session.cluster_id):
             session.refuse_fork()
             return session

@@ -55,15 +55,15 @@ _DURABLE_AT_ONCE = 250
 _open_sessions: WeakValueDictionary[int, Session] = WeakValueDictionary()
 
 
-def open_sessions(*, inherited: bool = False) -> list[Session]:
+def open_sessions() -> list[Session]:
     """Return the open connections of this process, oldest first, but those of the current observer last.
 
     All simulated clusters have the same address, so a proxy must not prefer one that a background sweep has opened.
-    With `inherited`, return instead those of the process from which this one was forked.
+    A forked child's own connections are newer than those that it has inherited.
     """
     # Another thread may open one meanwhile, so it iterates over a copy.
     sessions = (reference() for reference in _open_sessions.valuerefs())
-    found = [one for one in sessions if one is not None and not one.closed and one.inherited == inherited]
+    found = [one for one in sessions if one is not None and not one.closed]
     return sorted(found, key=lambda session: session.observer is current_observer.get())
 
 
@@ -392,11 +392,6 @@ class Session:
     def refuse_fork(self) -> None:
         """Raise `ClusterClosed` in a forked child."""
         self._runner.refuse_fork()
-
-    @property
-    def inherited(self) -> bool:
-        """Whether it belongs to the process from which this one was forked."""
-        return self._runner.forked
 
     @property
     def connection_info(self) -> ConnectionInfo | SchedulerAddress:
