@@ -1,10 +1,11 @@
 # The clients share a file, and never ask a replica.
 import json
 import pathlib
+import shutil
 import tempfile
+import weakref
 
-FOLDER = tempfile.TemporaryDirectory()
-PRICE = pathlib.Path(FOLDER.name, "price.json")
+PRICE = pathlib.Path(tempfile.mkdtemp(), "price.json")
 
 
 class Client:
@@ -24,3 +25,4 @@ class Client:
 
 
 AtomicClient = Client
+weakref.finalize(Client, shutil.rmtree, PRICE.parent)
