@@ -1,7 +1,7 @@
 """Compare lessons 15 and 16 with their scripted harness at commit 9c40a44c: ``python tests/benchmarks/protocols.py``.
 
 Both versions take turns in fresh interpreters. Each measures the CPU time of every check with its worked solution, and
-the messages that lesson 15's voter gets delivered per CPU second, with all requirements checked.
+the messages that lesson 15's voter gets delivered per CPU second, with all requirements checked and with none.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from dataclasses import replace
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -37,12 +38,22 @@ def measure() -> dict[str, float]:
                 began = time.process_time()
                 assert sl.lesson(lesson.name, cluster).check(id, solutions[id]).outcome == "passed"
                 figures[f"check {id}, CPU s"] = time.process_time() - began
-    began = time.process_time()
-    if hasattr(election, "network"):
-        messages = testing.explore(election.network(solutions["votes"]), runs=200).coverage.messages
-    else:
-        messages = _harness(election, solutions["votes"])
-    return figures | {"messages per CPU s": messages / (time.process_time() - began)}
+    for label, options in (
+        ("messages per CPU s", {}),
+        ("the same, unchecked", {"always": (), "sometimes": ()}),
+    ):
+        began = time.process_time()
+        if hasattr(election, "network"):
+            network = election.network(solutions["votes"])
+            network = replace(network, eventually=(), **options) if options else network
+            messages = testing.explore(network, runs=100 if options else 200).coverage.messages
+        elif options:  # the harness always checks
+            figures[label] = figures["messages per CPU s"]
+            continue
+        else:
+            messages = _harness(election, solutions["votes"])
+        figures[label] = messages / (time.process_time() - began)
+    return figures
 
 
 def _harness(election, voter) -> int:

@@ -144,13 +144,14 @@ def _agreed(run: World) -> Status | None:
     return status if status and not different and status.leader in run.memo["record"].status else None
 
 
-def agree_on_a_leader(run: World) -> None:
+def agree_on_a_leader(run: World) -> bool:
     """Require that all running members report the same term and leader."""
-    if _agreed(run) is None:
-        statuses = run.memo["record"].status
-        leading = [name for name, status in statuses.items() if status.leader == name]
-        what = f"do not all follow {names(leading)}" if leading else "have no leader"
-        raise AssertionError(f"After {DEADLINE:g} s without faults, {names(statuses)} {what}.")
+    if (agreed := _agreed(run) is not None) or run.steps[-1].kind != "wait":  # the deadline is a wait
+        return agreed
+    statuses = run.memo["record"].status
+    leading = [name for name, status in statuses.items() if status.leader == name]
+    what = f"do not all follow {names(leading)}" if leading else "have no leader"
+    raise AssertionError(f"After {DEADLINE:g} s without faults, {names(statuses)} {what}.")
 
 
 def leader_stays(run: World) -> None:

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import gc
 import linecache
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from functools import cached_property
 from itertools import combinations
 from time import monotonic as wall_clock
@@ -282,5 +283,9 @@ def _signature(world: World) -> object:
 
 @contextmanager
 def _playing(world: World) -> Iterator[None]:
-    with world.active(), closing(world):
+    """Play a run without collections: they would promote its objects, and so cause full collections."""
+    with world.active(), closing(world), ExitStack() as stack:
+        if gc.isenabled():
+            stack.callback(gc.enable)
+            gc.disable()
         yield

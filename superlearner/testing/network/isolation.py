@@ -11,7 +11,6 @@ import dis
 import enum
 import io
 import itertools
-import operator
 import pickle
 import random
 import sys
@@ -120,6 +119,8 @@ class ProcessGlobals:
     def refresh(self) -> None:
         """Note the attributes that the classes have now, outside of all members."""
         self._classes = {cls: dict(vars(cls)) for cls in self._classes}
+        self._attributes = [vars(cls).values() for cls in self._classes]
+        self._snapshot = [*itertools.chain(*self._attributes)]
 
     def fresh(self) -> Globals:
         """Return the values with which a member starts."""
@@ -133,14 +134,19 @@ class ProcessGlobals:
     def leave(self, own: Globals) -> None:
         """Undo `enter`, and take over the class attributes that the member has set for the first time."""
         self.enter(own)
+        try:
+            if [*itertools.chain(*self._attributes)] == self._snapshot:  # compares by identity first
+                return
+        except Exception:  # noqa: S110 - a new attribute that cannot be compared
+            pass
         for cls, before in self._classes.items():
-            now = vars(cls)
-            if len(now) != len(before) or not all(map(operator.is_, now.values(), before.values())):
-                for name in {*now, *before}:
-                    if not name.startswith("__") and now.get(name, _ABSENT) is not before.get(name, _ABSENT):
-                        variable = _Variable(cls, name)
-                        own[variable] = variable.swap(before.get(name, _ABSENT))
-                self._classes[cls] = dict(now)
+            for name in {*vars(cls), *before}:
+                if not name.startswith("__") and vars(cls).get(name, _ABSENT) is not before.get(
+                    name, _ABSENT
+                ):
+                    variable = _Variable(cls, name)
+                    own[variable] = variable.swap(before.get(name, _ABSENT))
+        self.refresh()
 
     def _note(self, holder: Any, name: str, *, assigned: bool = False) -> None:
         variable = _Variable(holder, name)

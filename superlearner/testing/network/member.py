@@ -23,7 +23,7 @@ from superlearner.otp._kernel import Kernel
 from superlearner.otp._pid import Pid
 from superlearner.otp._process import Process, Sender, is_async
 from superlearner.otp._server import ServerProcess
-from superlearner.otp.messages import Reply, find_error
+from superlearner.otp.messages import Reply
 from superlearner.testing.failure import is_own_file
 from superlearner.testing.network.isolation import Frozen, Shared
 from superlearner.testing.virtual.environment import Environment, SimulatedEnvironment, current
@@ -171,7 +171,7 @@ class Instance(_Loop):
         self.kernel.warned_classes.add(self.server.behaviour)
         #: How many timers in a row have set an immediate one, and whether the one that is firing has.
         self._spins, self._spun = 0, False
-        self._observer: tuple[_Loop, Process] | None = None
+        self._observer: tuple[_Loop, Process, Sender] | None = None
         #: The monitors that other members hold on processes here.
         self._watchers: dict[OnDown, None] = {}
 
@@ -244,7 +244,8 @@ class Instance(_Loop):
         """Fire the next timer, early if necessary; `due` has found it."""
         due, _, call = heappop(self._timers)
         self.member.offset = max(self.member.offset, due - self.world.time)
-        self.world.timer_fired(self, call.callback, call.args)
+        if self.world.recorder is not None:
+            self.world.recorder.timer(self.member.name, call.callback, call.args)
         self._calls.append(call)
         self._spun = False
         self.run(int)
@@ -275,11 +276,6 @@ class Instance(_Loop):
         if event.kind == "process_exited" and event.pid != self.server.pid and "traceback" in event.detail:
             self.world.note(self.member.name, "error", event.detail["traceback"])
 
-    @property
-    def error(self) -> BaseException | None:
-        """The exception that has ended the member's process, if any."""
-        return find_error(self.server.reason)
-
     def stop(self) -> None:
         """End without running any of the user's code that could have an effect."""
         self.member.instance, self.member.next_serial = None, self.kernel.next_serial
@@ -300,9 +296,8 @@ class Instance(_Loop):
             loop = _Loop(self.member)
             process = Process(loop.create_kernel(), id="", parent=self.server.parent, path=None, behaviour="")
             process.pid = self.server.pid
-            self._observer = loop, process
-        loop, process = self._observer
-        sender = Sender(self.kernel.outside, loop.create_future())
+            self._observer = loop, process, Sender(self.kernel.outside, loop.create_future())
+        loop, process, sender = self._observer
         self.member.readings, offset = 0, self.member.offset
         current.environment = self.silent
         _set_running_loop(loop)
@@ -313,7 +308,7 @@ class Instance(_Loop):
             self.world.globals.leave(self.globals)
             _set_running_loop(None)
             current.environment, self.member.offset = None, offset
-            if loop._calls or loop._timers:  # noqa: SLF001
+            if loop._calls or loop._timers or sender.answered:  # noqa: SLF001
                 self._observer = None
                 loop.process.die()
         if isinstance(result, Reply):

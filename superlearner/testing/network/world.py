@@ -21,7 +21,7 @@ from superlearner.core.supervision.restart import is_normal
 from superlearner.errors import NoProcess
 from superlearner.otp._gateway import SandboxAddress
 from superlearner.otp._process import Sender
-from superlearner.otp.messages import normalize_reason, one_line
+from superlearner.otp.messages import find_error, normalize_reason, one_line
 from superlearner.testing.failure import Failure
 from superlearner.testing.network import violations
 from superlearner.testing.network.isolation import Frozen, ProcessGlobals
@@ -114,7 +114,7 @@ class World:
         self._sleeping = False
         self._background_error = ""
         self._turns: list[float] | None = None
-        self._let_through: Callable[[], None] = _nothing
+        self._let_through: Callable[[], None] = lambda: None
 
     # -- What properties read
 
@@ -332,7 +332,8 @@ class World:
             instance.member.finished = True
             self._stop(instance)
         elif server.dead:
-            self.crashed(name, instance.error or RuntimeError(f"it exited with {one_line(server.reason)}"))
+            error = find_error(server.reason) or RuntimeError(f"it exited with {one_line(server.reason)}")
+            self.crashed(name, error)
 
     def _stop(self, instance: Instance) -> None:
         self.pending.pop(instance.member.name, None)
@@ -471,7 +472,7 @@ class World:
         self.groups = ()
 
     def _wait(self, _step: NetworkStep) -> None:
-        pass
+        """Do nothing: the time has passed already."""
 
     def _stabilize(self, _step: NetworkStep) -> None:
         """End all faults: lose what is overdue if that is allowed, and restart all members that may not stay down."""
@@ -542,11 +543,6 @@ class World:
         self._printed_in = self._id
         self.note(member, "print", text)
 
-    def timer_fired(self, instance: Instance, callback: Any, args: tuple[Any, ...]) -> None:
-        """Record a timer."""
-        if self.recorder is not None:
-            self.recorder.timer(instance.member.name, callback, args)
-
     def note(self, member: str, kind: EffectKind, text: str) -> None:
         """Record something that a member did."""
         if self.recorder is not None:
@@ -606,7 +602,3 @@ class World:
             self.violation, self.failure = violations.violation_of(
                 self, name, error, member, self._background_error
             )
-
-
-def _nothing() -> None:
-    pass
