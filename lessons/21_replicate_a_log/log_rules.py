@@ -204,7 +204,7 @@ def leader_appends(run: World) -> None:
 
 
 def logs_match(run: World) -> None:
-    """Require that entries come from leaders, and that two logs with the same entry agree on all before it."""
+    """Require that entries come from leaders, and two logs with the same entry agree on all before it."""
     record = record_of(run)
     for name, _, now, kept in record.changes:
         for index in range(kept + 1, len(now.log) + 1):
@@ -292,7 +292,7 @@ def leader_stays(run: World) -> None:
 
 
 def commits_agree(run: World) -> None:
-    """Require that all nodes commit the same entry at each index, and that none takes a commit back."""
+    """Require that all nodes commit the same entry at each index, and none takes a commit back."""
     record = record_of(run)
     for name, before, now, kept in record.changes:
         was = before.commit if before else 0

@@ -118,7 +118,7 @@ def follows_the_winner(run: World) -> None:
 
 
 def term_never_decreases(run: World) -> None:
-    """Require that a term only rises, and that a restart keeps the highest one in which a message was sent."""
+    """Require that a term only rises, and a restart keeps the highest one in which a message was sent."""
     record: _Record = run.memo["record"]
     for name, before in record.changed.items():
         term, (spoke, step) = record.status[name].term, record.spoke.get(name, (-inf, 0))

@@ -196,11 +196,8 @@ def _mismatches(mistakes: tuple[Mistake, ...], seen: Observation) -> Iterator[Mi
         rules = (one for one in (*run.network.always, *run.network.eventually) if name_of(one) == name)
         text = next((inspect.getdoc(getattr(one, "func", one)) for one in rules), None) or ""
         _, stated, rule = " ".join(text.partition("\n\n")[0].split()).partition("Require that ")
-        rule = (
-            rule.replace(", and that ", ", and ")
-            if stated
-            else _BUILT_IN.get(name, f"{name.replace('_', ' ')}.")
-        )
+        if not stated:
+            rule = _BUILT_IN.get(name, f"{name.replace('_', ' ')}.")
         yield Mismatch(rule[0].upper() + rule[1:], "", run.violation.message)
     elif any(mistake.found(seen) is not None for mistake in mistakes):  # a crash that the lesson explains
         yield Mismatch("No handler raises an exception.", "", seen.answers["traces"][0].run.violation.message)
