@@ -254,7 +254,7 @@ def over_time(seen):
         for place, (at, step, lines) in enumerate(steps)
     ]
     heading = f"What your supervisor did in each step ({'real' if seen.run.real else 'simulated'})"
-    return [Trace(heading, rows, picture=lambda: lifelines(seen, number))]
+    return [Trace(heading, rows, visual=lambda: lifelines(seen, number))]
 
 
 def lifelines(seen, number):

@@ -40,7 +40,7 @@ def traces(report, finding, *, real):
         rows = one_payment(report, finding.payment)
     else:
         rows = timeline(report) if finding.calls_until is None else last_calls(report, finding.calls_until)
-    return [Trace(heading, [*rows, *finding.afterwards], picture=lambda: [chart(report, finding)])]
+    return [Trace(heading, [*rows, *finding.afterwards], visual=lambda: [chart(report, finding)])]
 
 
 def timeline(report):

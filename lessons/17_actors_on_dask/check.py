@@ -416,7 +416,7 @@ def show_run(trial, found, heading, headline):
     steps = [(step["at"] - view["steps"][0]["at"], "·", step["text"]) for step in view["steps"]]
     cut = [(None, "", f"({len(steps) - ROWS} earlier steps omitted)")] * (len(steps) > ROWS)
     trial.answers["trace"], trial.output = (
-        Trace(heading, cut + steps[-ROWS:], picture=view),
+        Trace(heading, cut + steps[-ROWS:], visual=view),
         found.output.rstrip(),
     )
 

@@ -269,7 +269,7 @@ def ring_chart(seen):
         return []
     bars = Series("", list(broken.counts), list(broken.counts.values()), "bars")
     rows = [(None, "·", f"{server}: {count:,}") for server, count in broken.counts.items()]
-    return [Trace(broken.counted, rows, picture=lambda: [Plot(broken.counted, [bars], y_label="keys")])]
+    return [Trace(broken.counted, rows, visual=lambda: [Plot(broken.counted, [bars], y_label="keys")])]
 
 
 OWNERS = "return {key: owner(key) for key in keys}"

@@ -247,7 +247,7 @@ class Trace:
     #: A run of a `superlearner.testing.Network`, which opens in the debugger instead.
     run: Any = field(default=None, repr=False, compare=False)
     #: Drawn in place of the recorded replay: another replay's view, or a function that returns a list of `Plot`.
-    picture: Any = field(default=None, repr=False, compare=False)
+    visual: Any = field(default=None, repr=False, compare=False)
 
 
 @immutable

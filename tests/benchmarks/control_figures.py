@@ -12,7 +12,7 @@ from superlearner.core.control.events import (
     CreateRequested,
     InstanceStarted,
     InstanceStopped,
-    MoveRequested,
+    MigrationRequested,
     NodeJoined,
     NodeSampled,
     Quiesced,
@@ -55,7 +55,7 @@ class Machine:
             CheckpointStored(id, record.epoch, 1, _SIZE, (str(record.node),), cause="checkpoint", at=2.0)
         )
         self.tell(NodeSampled(f"node-{n % self.nodes}", cpu=n % 10 / 10, cause="sample", at=2.0))
-        self.tell(MoveRequested(id, cause=f"move-{id}", at=3.0))
+        self.tell(MigrationRequested(id, cause=f"move-{id}", at=3.0))
         assert self.state.sandboxes[id].epoch == record.epoch + 1, "it has moved"
 
 

@@ -24,7 +24,7 @@ from superlearner.cluster.node.replicator import Replicator
 from superlearner.cluster.node.state_copies import changed_block
 from superlearner.cluster.storage.checkpoint_files import CheckpointFiles
 from superlearner.cluster.storage.state_dir import StateDirectory
-from superlearner.core.control.saved_registry import KeptSandbox
+from superlearner.core.control.saved_registry import SavedSandbox
 from superlearner.core.durability.checkpoints import CheckpointStore, CheckpointVersion
 from superlearner.core.durability.replies import why_not_durable
 from superlearner.core.durability.segments import identify
@@ -271,7 +271,7 @@ def test_the_state_directory_has_what_no_other_node_takes(tmp_path, reachable):
         async with Node(tmp_path) as alpha, Node(tmp_path) as beta:
             directory = StateDirectory(tmp_path)
             directory.folder("shop").parent.mkdir()
-            directory.save_sandbox(KeptSandbox(SandboxSpec("shop"), epoch=1))
+            directory.save_sandbox(SavedSandbox(SandboxSpec("shop"), epoch=1))
             alpha.writer = CheckpointWriter(alpha, CheckpointFiles(tmp_path), retry=1)
             peers = [("beta", beta.server.address)]
             if not reachable:
@@ -290,7 +290,7 @@ def test_a_checkpoint_counts_as_stored_only_with_the_newest_application(tmp_path
 
     async def work():
         async with Node(tmp_path) as alpha:
-            directory, before = StateDirectory(tmp_path), KeptSandbox(SandboxSpec("shop", b"old"), epoch=1)
+            directory, before = StateDirectory(tmp_path), SavedSandbox(SandboxSpec("shop", b"old"), epoch=1)
             directory.folder("shop").parent.mkdir()
             alpha.writer = CheckpointWriter(alpha, CheckpointFiles(tmp_path), retry=1)
             directory.save_sandbox(before)
@@ -313,7 +313,7 @@ def test_a_checkpoint_counts_as_stored_only_with_the_newest_application(tmp_path
 def test_no_epoch_begins_twice_though_the_disk_was_full_when_it_began(tmp_path):
     directory = StateDirectory(tmp_path)
     directory.lock()
-    directory.save_sandbox(KeptSandbox(SandboxSpec("shop", b""), epoch=3))
+    directory.save_sandbox(SavedSandbox(SandboxSpec("shop", b""), epoch=3))
     CheckpointFiles(tmp_path).put(CheckpointVersion.of("shop", 4, 1, b"state"), keep=3)
     (kept,) = directory.load_sandboxes()
     assert kept.epoch == 4

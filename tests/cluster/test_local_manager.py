@@ -343,7 +343,7 @@ class TestAStateDirectory:
         def full(self, kept):
             raise OSError(28, "No space left on device")
 
-        monkeypatch.setattr(LocalPlane, "must_keep", False)  # as in the shared cluster
+        monkeypatch.setattr(LocalPlane, "must_save", False)  # as in the shared cluster
         with sl.LocalSandboxManager(tmp_path) as manager:
             with monkeypatch.context() as disk, awaiting(manager, "alert_firing", sandbox="shop") as firing:
                 for save in ("save_sandbox", "save_group"):

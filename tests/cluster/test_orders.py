@@ -16,7 +16,7 @@ from superlearner.core.control.events import (
     InstanceRestarted,
     InstanceStarted,
     InstanceStopped,
-    MoveRequested,
+    MigrationRequested,
     NodeJoined,
     QuiesceFailed,
 )
@@ -143,9 +143,9 @@ def test_a_move_begins_once_its_target_is_prepared_or_cannot_be(monkeypatch, pre
             await Requests(plane).move("shop", node)
         expected = ("tcp://b", "expect")
         assert done == [
-            *(expected, (MoveRequested, "beta")),
-            *(expected, (MoveRequested, "auto")),
-            (MoveRequested, "gamma"),
+            *(expected, (MigrationRequested, "beta")),
+            *(expected, (MigrationRequested, "auto")),
+            (MigrationRequested, "gamma"),
         ]
 
     run(work())

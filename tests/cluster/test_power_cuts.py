@@ -26,7 +26,7 @@ from superlearner.cluster.storage.connection_file import find_connection
 from superlearner.cluster.storage.file_format import checkpoint_name, stored_versions
 from superlearner.cluster.storage.staged_files import StagedFiles
 from superlearner.cluster.storage.state_dir import StateDirectory
-from superlearner.core.control.saved_registry import KeptGroup, KeptSandbox
+from superlearner.core.control.saved_registry import SavedGroup, SavedSandbox
 from superlearner.core.durability.checkpoints import CheckpointVersion, TornCheckpoint, choose
 from superlearner.core.durability.segments import identify
 from superlearner.core.spec import GroupSpec, SandboxSpec
@@ -101,7 +101,7 @@ def locked(path):
 @pytest.fixture
 def files(disk):
     with locked(disk.state) as directory:
-        directory.save_sandbox(KeptSandbox(SandboxSpec("shop"), 1))
+        directory.save_sandbox(SavedSandbox(SandboxSpec("shop"), 1))
     return CheckpointFiles(disk.state)
 
 
@@ -168,8 +168,8 @@ def test_a_directory_that_has_disappeared_is_an_error(disk, files):
 
 def test_specs_and_groups_are_replaced_only_by_synced_files(disk, tmp_path):
     def save(directory, number):
-        directory.save_sandbox(KeptSandbox(SandboxSpec("shop"), number))
-        directory.save_group(KeptGroup(GroupSpec("site"), reason=number))
+        directory.save_sandbox(SavedSandbox(SandboxSpec("shop"), number))
+        directory.save_group(SavedGroup(GroupSpec("site"), reason=number))
 
     def loaded(path):
         with locked(path) as directory:
@@ -190,14 +190,14 @@ def test_specs_and_groups_are_replaced_only_by_synced_files(disk, tmp_path):
 
 
 def test_a_spec_whose_sync_failed_is_reported_and_written_again(disk):
-    kept = KeptSandbox(SandboxSpec("shop"), 1)
+    kept = SavedSandbox(SandboxSpec("shop"), 1)
     with locked(disk.state) as directory:
         registry, disk.error = RegistryFiles(directory), OSError(errno.EIO, "Input/output error")
         registry.save(kept)
-        wait_until(lambda: registry.unwritten(KeptSandbox))
+        wait_until(lambda: registry.unwritten(SavedSandbox))
         disk.error = None
         registry.save_unwritten()
-    assert not registry.unwritten(KeptSandbox)
+    assert not registry.unwritten(SavedSandbox)
     assert StateDirectory(disk.cut()).load_sandboxes() == [kept]
 
 

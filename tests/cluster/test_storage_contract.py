@@ -22,7 +22,7 @@ from superlearner.cluster.storage.bucket_checkpoints import BucketCheckpoints
 from superlearner.cluster.storage.bucket_registry import BucketRegistry
 from superlearner.cluster.storage.checkpoint_files import CheckpointFiles
 from superlearner.cluster.storage.state_dir import StateDirectory
-from superlearner.core.control.saved_registry import KeptGroup, KeptSandbox
+from superlearner.core.control.saved_registry import SavedGroup, SavedSandbox
 from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.durability.segments import identify, size_of
 from superlearner.core.spec import GroupSpec, SandboxSpec
@@ -53,7 +53,7 @@ class Place:
         return registry
 
     def start(self, registry, epoch, spec=SHOP):
-        registry.save_sandbox(KeptSandbox(spec, epoch))
+        registry.save_sandbox(SavedSandbox(spec, epoch))
         if not isinstance(self.location, Bucket):
             return CheckpointFiles(self.location, self.states)
         registry.saved().result()
@@ -140,14 +140,14 @@ def contents(versions):
 
 
 def test_the_next_run_finds_sandboxes_groups_and_the_cluster_id(place):
-    first, group = place.registry(), KeptGroup(GroupSpec("tills"), ("shop",))
+    first, group = place.registry(), SavedGroup(GroupSpec("tills"), ("shop",))
     place.start(first, 1).put(place.version(1, 1), 3)
     first.save_sandbox(
-        reloaded := KeptSandbox(replace(SHOP, application=b"version 2"), 4, "failed", ("why", 1))
+        reloaded := SavedSandbox(replace(SHOP, application=b"version 2"), 4, "failed", ("why", 1))
     )
-    first.save_sandbox(idle := KeptSandbox(SandboxSpec("idle"), 1))
+    first.save_sandbox(idle := SavedSandbox(SandboxSpec("idle"), 1))
     first.save_group(group)
-    first.save_group(KeptGroup(GroupSpec("gone")))
+    first.save_group(SavedGroup(GroupSpec("gone")))
     first.forget_group("gone")
     cluster_id = first.cluster_id()
     first.close()
@@ -355,7 +355,7 @@ def test_one_upload_neither_stops_renewals_nor_outlives_its_sandbox(store, proxy
         return None
 
     proxy.fault = fault
-    registry.save_sandbox(KeptSandbox(replace(SHOP, application=bytes(2**20)), 1))
+    registry.save_sandbox(SavedSandbox(replace(SHOP, application=bytes(2**20)), 1))
     saved = registry.saved()
     wait_until(lambda: any("/spec-" in request for request in proxy.requests))
     before = registry.owned_until
@@ -501,7 +501,7 @@ def test_a_failed_upload_commits_nothing_and_old_objects_are_deleted(store, prox
     for seq in range(2, 6):
         files.put(store.version(1, seq, 200_000), 2)
     files.sync("shop")
-    registry.save_sandbox(KeptSandbox(replace(SHOP, application=b"version 2"), 1))
+    registry.save_sandbox(SavedSandbox(replace(SHOP, application=b"version 2"), 1))
     registry.saved().result()
     wait_until(lambda: store.names() == ["1-4.checkpoint", "1-5.checkpoint", "head", "spec"])
     registry.forget("shop", 1)

@@ -64,7 +64,9 @@ class Sim(Driver):
         spec = instruction.spec
         group = self.state._groups.by_id.get(spec.group or "")
         work = self.state._registry.entries[spec.id]
-        asked = instruction.on_trial or work.fresh or any(waiter.verb == "restart" for waiter in work.waiters)
+        asked = (
+            instruction.tentative or work.fresh or any(waiter.verb == "restart" for waiter in work.waiters)
+        )
         if group is None or group.spec.strategy == "one_for_one" or asked:
             return
         before = list(group.members)[: list(group.members).index(spec.id)]
@@ -127,7 +129,7 @@ class Sim(Driver):
         assert set(self.instances) == set(wanted), f"{self.instances}\n{wanted}\n{story}"
         for key, living in self.instances.items():
             assert living.node == wanted[key].node
-            assert not living.on_trial, (
+            assert not living.tentative, (
                 f"{key} does not know that it is the owner\n{self.state.story(key[0])}"
             )
             assert living.status == "serving", f"{key}: {living}\n{self.state.story(key[0])}"

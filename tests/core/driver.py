@@ -24,38 +24,38 @@ from superlearner.core.control.events import (
     InstanceStarted,
     InstanceStartFailed,
     InstanceStopped,
-    MoveRequested,
+    MigrationRequested,
     NodeJoined,
     NodeLost,
     NodeSampled,
     Quiesced,
     QuiesceFailed,
+    RegistryRestored,
     ResetRequested,
     RestartRequested,
-    RunRemembered,
     TimerFired,
 )
 from superlearner.core.control.instructions import (
-    Answer,
+    AbandonNode,
     DropCheckpoints,
     ForgetGroup,
-    GiveUpNode,
     GrantLease,
-    KeepGroup,
-    KeepSandbox,
     QuiesceInstance,
-    Record,
+    RecordEvent,
     Refuse,
     Rejoin,
+    Reply,
     RestartInstance,
     ResumeInstance,
+    SaveGroup,
+    SaveSandbox,
     SetPeers,
     SetTimer,
     StartInstance,
     StopInstance,
 )
 from superlearner.core.control.machine import ControlState
-from superlearner.core.control.saved_registry import KeptGroup, KeptSandbox
+from superlearner.core.control.saved_registry import SavedGroup, SavedSandbox
 from superlearner.core.spec import GroupSpec, SandboxSpec
 
 REQUESTS = (
@@ -63,7 +63,7 @@ REQUESTS = (
     DestroyRequested,
     ResetRequested,
     RestartRequested,
-    MoveRequested,
+    MigrationRequested,
     DrainRequested,
     GroupCreateRequested,
     GroupDestroyRequested,
@@ -80,7 +80,7 @@ class Living:
     peers: tuple = ()
     seq: int = 0
     #: It stores nothing until it is told its peers.
-    on_trial: bool = False
+    tentative: bool = False
 
 
 class Driver:
@@ -102,8 +102,8 @@ class Driver:
         self.values: dict[str, Any] = {}
         self.records: list[Any] = []
         #: What the next run of the control plane will know.
-        self.kept: dict[str, KeptSandbox] = {}
-        self.kept_groups: dict[str, KeptGroup] = {}
+        self.kept: dict[str, SavedSandbox] = {}
+        self.kept_groups: dict[str, SavedGroup] = {}
 
     # -- The machine --
 
@@ -118,9 +118,9 @@ class Driver:
 
     def _take(self, instruction):
         match instruction:
-            case Record(event):
+            case RecordEvent(event):
                 self.records.append(event)
-            case Answer(cause, value) | Refuse(cause, value):
+            case Reply(cause, value) | Refuse(cause, value):
                 self.answers[cause] += 1
                 self.values[cause] = value
             case SetTimer(token, _delay):
@@ -141,21 +141,21 @@ class Driver:
             case SetPeers():
                 living = self.instances.get((instruction.sandbox, instruction.epoch))
                 if living is not None:
-                    living.peers, living.on_trial = instruction.peers, False
+                    living.peers, living.tentative = instruction.peers, False
             case DropCheckpoints():
                 self.dropped.append(instruction)
                 self.kept.pop(instruction.sandbox, None)
-            case KeepSandbox(kept):
+            case SaveSandbox(kept):
                 self.kept[kept.spec.id] = kept
-            case KeepGroup(kept):
+            case SaveGroup(kept):
                 self.kept_groups[kept.spec.id] = kept
             case ForgetGroup(group):
                 del self.kept_groups[group]
             case StartInstance():
                 spec = self.state.sandboxes[instruction.spec.id].spec
-                self.kept[spec.id] = KeptSandbox(spec, instruction.epoch)
+                self.kept[spec.id] = SavedSandbox(spec, instruction.epoch)
                 self.orders.append(instruction)
-            case GiveUpNode() | GrantLease() | Rejoin():
+            case AbandonNode() | GrantLease() | Rejoin():
                 pass  # nothing is under way to a node here
             case StopInstance() | RestartInstance() | QuiesceInstance():
                 self.orders.append(instruction)
@@ -188,7 +188,7 @@ class Driver:
         return cause
 
     def move(self, sandbox, node="auto"):
-        self.tell(MoveRequested(sandbox, node, cause=self.cause(), at=self.at()))
+        self.tell(MigrationRequested(sandbox, node, cause=self.cause(), at=self.at()))
 
     def drain(self, node):
         cause = self.cause()
@@ -226,7 +226,7 @@ class Driver:
         for name in list(self.nodes):
             self.join(name)
         remembered = tuple(self.kept.values()), tuple(self.kept_groups.values())
-        self.tell(RunRemembered(*remembered, checkpointed, cause=self.cause(), at=self.at()))
+        self.tell(RegistryRestored(*remembered, checkpointed, cause=self.cause(), at=self.at()))
 
     def sample(self, name, **measured):
         self.tell(NodeSampled(name, **measured, cause=self.cause(), at=self.at()))
@@ -247,7 +247,7 @@ class Driver:
             case StartInstance() if well:
                 key = (order.spec.id, order.epoch)
                 assert key not in self.instances, "an epoch was used twice"
-                self.instances[key] = Living(node, peers=order.peers, on_trial=order.on_trial)
+                self.instances[key] = Living(node, peers=order.peers, tentative=order.tentative)
                 self.reports.append(InstanceStarted(*self._who(order), pid=next(self.count), **common))
             case StartInstance():
                 self.reports.append(InstanceStartFailed(*self._who(order), "no luck", **common))
@@ -308,7 +308,7 @@ class Driver:
 
     def checkpoint(self, key):
         living = self.instances[key]
-        if living.on_trial:
+        if living.tentative:
             return
         living.seq += 1
         nodes = (living.node, *(peer for peer, _address in living.peers))

@@ -10,12 +10,12 @@ from driver import Driver
 
 from superlearner.core.control.events import (
     ApplicationReplaced,
+    HeartbeatReceived,
     NodeForgotten,
-    NodeHeard,
     NodeJoined,
     TimerFired,
 )
-from superlearner.core.control.instructions import GiveUpNode, Rejoin, SetTimer
+from superlearner.core.control.instructions import AbandonNode, Rejoin, SetTimer
 from superlearner.core.control.machine import ControlState
 from superlearner.core.control.records import ControlPolicy
 from superlearner.core.spec import Checkpoint, Resources
@@ -101,7 +101,7 @@ class Leased(Driver):
         match instruction:
             case SetTimer(token, delay):
                 self.due[token] = self.now + delay
-            case GiveUpNode(node, address) if self.nodes.get(node) == address:
+            case AbandonNode(node, address) if self.nodes.get(node) == address:
                 self._vanish(node)  # it has stopped everything past its lease
         super()._take(instruction)
 
@@ -125,7 +125,7 @@ class Leased(Driver):
         """Let each node that is not silent ask for its lease; one that was given up joins anew."""
         for name in [name for name in self.nodes if name not in self.silent]:
             who = (name, self.nodes[name], self.lives[name])
-            out = self.tell(NodeHeard(*who, next(self.count), cause=self.cause(), at=self.now))
+            out = self.tell(HeartbeatReceived(*who, next(self.count), cause=self.cause(), at=self.now))
             if any(isinstance(instruction, Rejoin) for instruction in out):
                 self._vanish(name)
                 self.lives[name] += 1

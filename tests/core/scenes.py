@@ -6,10 +6,10 @@ from collections.abc import Callable
 
 from driver import Driver
 
-from superlearner.core.control.events import CreateRequested, InstanceStopped, NodeJoined, RunRemembered
+from superlearner.core.control.events import CreateRequested, InstanceStopped, NodeJoined, RegistryRestored
 from superlearner.core.control.machine import ControlState
 from superlearner.core.control.records import ControlPolicy
-from superlearner.core.control.saved_registry import KeptGroup, KeptSandbox
+from superlearner.core.control.saved_registry import SavedGroup, SavedSandbox
 from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.scheduling.rebalance import plan
 from superlearner.core.spec import GroupSpec, Resources, SandboxSpec
@@ -122,15 +122,15 @@ def remembered_twice(machine: Machine) -> None:
     cluster.create("bank")
     cluster.rest()
     sandboxes = [
-        KeptSandbox(SandboxSpec(id, group=group), epoch)
+        SavedSandbox(SandboxSpec(id, group=group), epoch)
         for epoch, (id, group) in enumerate(
             [("shop", "web"), ("bank", None), ("game", "back"), ("farm", "back"), ("mill", "gone")], start=3
         )
     ]
-    sandboxes.append(KeptSandbox(SandboxSpec("mint", group="back"), 9, "stopped", "normal"))
-    groups = (KeptGroup(GroupSpec("web"), ("shop",)), KeptGroup(GroupSpec("back"), ("farm",), failed=True))
+    sandboxes.append(SavedSandbox(SandboxSpec("mint", group="back"), 9, "stopped", "normal"))
+    groups = (SavedGroup(GroupSpec("web"), ("shop",)), SavedGroup(GroupSpec("back"), ("farm",), failed=True))
     for _ in range(2):
-        cluster.tell(RunRemembered(tuple(sandboxes), groups, cause=cluster.cause(), at=cluster.at()))
+        cluster.tell(RegistryRestored(tuple(sandboxes), groups, cause=cluster.cause(), at=cluster.at()))
         cluster.settle()
     cluster.restart_group("back")
     cluster.settle()

@@ -16,9 +16,9 @@ from superlearner.core.supervision.events import (
 )
 from superlearner.core.supervision.instructions import (
     Decide,
-    End,
+    ExitSupervisor,
     GiveUp,
-    Record,
+    RecordEvent,
     Refuse,
     Retry,
     StartChild,
@@ -43,7 +43,7 @@ class World:
         self.done: list[str] = []
         self.retries: deque = deque()
         self.decisions: deque = deque()
-        self.records: list[Record] = []
+        self.records: list[RecordEvent] = []
         self.times: list[float] = []
         self.refused = None
         self.ended = None
@@ -82,12 +82,12 @@ class World:
                     self.retries.append(key)
                 case Decide(key):
                     self.decisions.append(key)
-                case Record() as record:
+                case RecordEvent() as record:
                     self.records.append(record)
                     self.times.append(self.at)
                 case Refuse(error):
                     self.refused = error
-                case GiveUp(reason) | End(reason):
+                case GiveUp(reason) | ExitSupervisor(reason):
                     self.ended = reason
                     assert not queue
 

@@ -12,13 +12,13 @@ from superlearner.core.health.alert_rules import (
     Flaps,
     LostStates,
     NodeFacts,
-    PlannedEnds,
+    PlannedShutdowns,
     SandboxFacts,
     UnsavedStates,
     conditions,
     of_failed_nodes,
 )
-from superlearner.core.health.alerts import AlertBook, Condition, Subject
+from superlearner.core.health.alerts import AlertManager, Condition, Subject
 from superlearner.core.health.scores import (
     SAMPLES,
     Score,
@@ -129,7 +129,7 @@ def test_flapping_is_more_than_so_many_failures_within_the_window(times, most, w
 
 
 def test_workers_that_are_closed_as_planned_are_no_failures():
-    flaps, ends = Flaps(most=1, window=600.0), PlannedEnds()
+    flaps, ends = Flaps(most=1, window=600.0), PlannedShutdowns()
 
     def happens(kind, cause, **fields):
         event = Event(kind, at=1.0, cause=cause, **fields)
@@ -156,14 +156,14 @@ def test_workers_that_are_closed_as_planned_are_no_failures():
 def test_a_planned_end_alarms_only_if_nothing_replaces_the_worker():
     nodes = [NodeFacts("a", reachable=False, planned=True)]
     found = conditions(nodes, [SandboxFacts("s", "lost", planned=True)])
-    book = AlertBook()
+    book = AlertManager()
     assert book.judge(found, 5.0).due == 5.0 + REPLACED_WITHIN
     assert len(book.judge(found, 5.0 + REPLACED_WITHIN).fired) == 2
     assert node_score(nodes[0], [], LIMITS).score is None
 
 
 def test_a_worker_that_is_known_to_be_closed_has_not_failed_however_it_ends():
-    flaps, ends = Flaps(most=0, window=600.0), PlannedEnds()
+    flaps, ends = Flaps(most=0, window=600.0), PlannedShutdowns()
 
     def happens(kind, **fields):
         event = Event(kind, at=1.0, cause="end", **fields)
@@ -295,7 +295,7 @@ def test_a_worker_that_cannot_join_is_critical():
 
 
 def test_an_alert_waits_fires_and_is_resolved():
-    book = AlertBook({"resource_exhaustion": 10.0}, prefix="local-")
+    book = AlertManager({"resource_exhaustion": 10.0}, prefix="local-")
     assert book.judge([wrong()], 0.0) == ((), (), 10.0)
     assert [alert.state for alert in book.active] == ["pending"]
     assert book.judge([wrong(says="Still.")], 9.9).fired == ()
@@ -309,7 +309,7 @@ def test_an_alert_waits_fires_and_is_resolved():
 
 
 def test_an_alert_that_becomes_critical_fires_again_as_the_same_alert():
-    book = AlertBook()
+    book = AlertManager()
     (first,) = book.judge([wrong()], 0.0).fired
     book.acknowledge(first.id, "ann", 1.0)
     (worse,) = book.judge([wrong(severity="critical", says="Worse.")], 2.0).fired
@@ -317,7 +317,7 @@ def test_an_alert_that_becomes_critical_fires_again_as_the_same_alert():
     assert (worse.severity, worse.summary) == ("critical", "Worse.")
     assert book.judge([wrong(severity="critical")], 3.0).fired == ()
     assert book.judge([wrong()], 4.0).fired == (), "it is better, which is no alarm"
-    other = AlertBook()
+    other = AlertManager()
     other.recall(
         [
             first.as_event("alert_firing", 0.0),
@@ -329,14 +329,14 @@ def test_an_alert_that_becomes_critical_fires_again_as_the_same_alert():
 
 
 def test_one_that_was_only_pending_is_forgotten():
-    book = AlertBook({"resource_exhaustion": 10.0})
+    book = AlertManager({"resource_exhaustion": 10.0})
     book.judge([wrong()], 0.0)
     assert book.judge([], 5.0) == ((), (), None)
     assert (book.active, book.over) == ([], [])
 
 
 def test_who_acknowledges_an_alert_does_not_acknowledge_the_next_one():
-    book = AlertBook()
+    book = AlertManager()
     (fired,) = book.judge([wrong()], 0.0).fired
     known = book.acknowledge(fired.id, "ann", 1.0, "I am on it.")
     assert (known.state, known.acknowledged.by) == ("firing", "ann")
@@ -354,7 +354,7 @@ def test_who_acknowledges_an_alert_does_not_acknowledge_the_next_one():
 
 
 def test_an_event_of_a_sandbox_says_where_it_is():
-    book = AlertBook()
+    book = AlertManager()
     (fired,) = book.judge(
         [Condition(Subject("sandbox_failure", sandbox="s"), "critical", "No.", "beta")], 0.0
     ).fired
@@ -365,7 +365,7 @@ def test_an_event_of_a_sandbox_says_where_it_is():
 
 def test_another_book_goes_on_from_the_events_of_the_first():
     """But for what was only pending, which no event tells: such a one is forgotten, also when it is acknowledged."""
-    book, events = AlertBook({"flapping": 10.0}), [Event("node_lost", node="a")]
+    book, events = AlertManager({"flapping": 10.0}), [Event("node_lost", node="a")]
 
     def judge(found, at):
         judged = book.judge(found, at)
@@ -378,12 +378,12 @@ def test_another_book_goes_on_from_the_events_of_the_first():
         known = book.acknowledge(alert.id, "ann", 2.0)
         events.append(known.as_event("alert_acknowledged", 2.0))
     judge([wrong("b"), wrong("c", rule="flapping"), box], 3.0)
-    other = AlertBook()
+    other = AlertManager()
     other.recall(events)
     assert other.active == [alert for alert in book.active if alert.state == "firing"]
     assert other.over == book.over
     assert other.judge([wrong("b"), wrong("d")], 4.0).fired[0].id == "resource_exhaustion-5"
-    lost = AlertBook()
+    lost = AlertManager()
     lost.recall([event for event in events if event.kind != "alert_firing"])
     assert (lost.active, lost.over) == ([], [])
 
@@ -393,7 +393,7 @@ steps = st.lists(st.tuples(st.floats(0.1, 9.0), st.sets(st.sampled_from("abc")))
 
 @given(steps, st.floats(0.0, 10.0), st.integers(1, 5))
 def test_an_alert_fires_when_its_condition_has_held_without_a_gap_for_the_wait(steps, wait, kept):
-    book, now = AlertBook({"resource_exhaustion": wait}, kept), 0.0
+    book, now = AlertManager({"resource_exhaustion": wait}, kept), 0.0
     began: dict[str, float] = {}
     firing: set[str] = set()
     for step, names in steps:
@@ -415,7 +415,7 @@ def test_an_alert_fires_when_its_condition_has_held_without_a_gap_for_the_wait(s
 
 @pytest.mark.parametrize(("severity", "health"), [("warning", "healthy"), ("critical", "degraded")])
 def test_a_cluster_with_a_critical_alert_is_not_healthy(severity, health):
-    book = AlertBook()
+    book = AlertManager()
     fired = book.judge([wrong(severity=severity)], 0.0).fired
     assert ClusterSnapshot(alerts=fired).status().cluster_health == health
 

@@ -15,23 +15,23 @@ from superlearner.core.control.events import (
     InstanceStarted,
     InstanceStartFailed,
     InstanceStopped,
-    MoveRequested,
+    MigrationRequested,
     NodeJoined,
     NodeLost,
     NodeSampled,
     Quiesced,
     QuiesceFailed,
+    RegistryRestored,
     RestartRequested,
-    RunRemembered,
     TimerFired,
 )
 from superlearner.core.control.instructions import (
-    Answer,
+    AbandonNode,
     DropCheckpoints,
-    GiveUpNode,
     QuiesceInstance,
-    Record,
+    RecordEvent,
     Refuse,
+    Reply,
     RestartInstance,
     ResumeInstance,
     SetPeers,
@@ -41,7 +41,7 @@ from superlearner.core.control.instructions import (
 )
 from superlearner.core.control.machine import ControlState
 from superlearner.core.control.records import ControlPolicy
-from superlearner.core.control.saved_registry import KeptSandbox
+from superlearner.core.control.saved_registry import SavedSandbox
 from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.info import CheckpointInfo, Migration, MoveInfo
 from superlearner.core.scheduling.placement import Domain
@@ -89,11 +89,11 @@ def errors(out):
 
 
 def kinds(out):
-    return [i.event.kind for i in out if isinstance(i, Record)]
+    return [i.event.kind for i in out if isinstance(i, RecordEvent)]
 
 
 def effects(out):
-    return [i for i in out if not isinstance(i, Record | GiveUpNode)]
+    return [i for i in out if not isinstance(i, RecordEvent | AbandonNode)]
 
 
 # -- Creating ---------------------------------------------------------------------------------------
@@ -196,7 +196,7 @@ def test_a_checkpoint_from_elsewhere_gets_an_epoch_that_no_store_here_takes_for_
 
 
 def remembered(epoch, **kept):
-    return RunRemembered((KeptSandbox(SandboxSpec("shop"), epoch, **kept),), **WHY)
+    return RegistryRestored((SavedSandbox(SandboxSpec("shop"), epoch, **kept),), **WHY)
 
 
 def test_a_sandbox_of_an_earlier_run_starts_again_above_its_last_epoch():
@@ -588,7 +588,7 @@ def test_a_destroyed_sandbox_is_answered_when_nothing_is_left():
     assert not sim.answers[sim.asked[-1]]
     sim.perform(0)
     out = sim.tell(sim.reports.pop())
-    assert [type(i) for i in out] == [DropCheckpoints, Record, Answer, Answer]
+    assert [type(i) for i in out] == [DropCheckpoints, RecordEvent, Reply, Reply]
     assert out[0] == DropCheckpoints("shop", tuple(sim.nodes.values()), 1)
     assert not sim.state.sandboxes
 
@@ -641,7 +641,7 @@ def test_epochs_go_on_after_destruction_even_when_its_tombstone_is_forgotten():
 def moving(*nodes, until="start", **options):
     """``shop`` on its way from alpha to beta: told to rest, or its new instance being started."""
     sim = running(*(nodes or ("alpha", "beta")), **options)
-    sim.tell(MoveRequested("shop", "beta", cause="move", at=100.0))
+    sim.tell(MigrationRequested("shop", "beta", cause="move", at=100.0))
     if until == "start":
         sim.perform(0)
         sim.deliver(0)
@@ -653,14 +653,14 @@ def test_a_move_rests_starts_flips_and_stops_the_old_instance():
     assert shop(sim).status == "migrating"
     assert sim.orders == [QuiesceInstance.match(node="alpha", epoch=1)]
     out = sim.tell(Quiesced("shop", 1, 4, 77, cause="move", at=101.0))
-    assert effects(out) == [StartInstance.match(node="beta", epoch=2, on_trial=True)]
+    assert effects(out) == [StartInstance.match(node="beta", epoch=2, tentative=True)]
     assert effects(out)[0].sources[0][0] == "alpha"
     assert shop(sim).node == "alpha", "the old one is the owner until the new one serves"
     out = sim.tell(InstanceStarted("shop", "beta", 2, 9, (1, 4), cause="move", at=103.5))
     assert effects(out) == [
         SetPeers.match(node="beta", epoch=2),
         StopInstance.match(node="alpha", epoch=1),
-        Answer.match(cause="move"),
+        Reply.match(cause="move"),
     ]
     assert sim.values["move"] == Migration(
         "shop", "alpha", "beta", 2, {"quiesce": 1.0, "start": 2.5}, bytes=77, pause=3.5
@@ -683,7 +683,7 @@ def test_a_move_is_complete_when_nothing_is_left_of_the_old_instance():
     sim.tell(InstanceStarted("shop", "beta", 2, 9, (1, 4), cause="move", at=103.5))
     assert shop(sim).moved.buffered is None
     out = sim.tell(InstanceStopped("shop", 1, 3, cause="move", at=104.0))
-    (complete,) = [i.event for i in out if isinstance(i, Record)]
+    (complete,) = [i.event for i in out if isinstance(i, RecordEvent)]
     assert (complete.kind, complete.detail["buffered"]) == ("move_completed", 3)
     assert shop(sim).moved.phases == {"quiesce": 1.0, "start": 2.5, "resume": 0.5}
     assert shop(sim).moved.buffered == 3
@@ -695,7 +695,7 @@ def test_a_sandbox_that_was_started_again_since_its_move_does_not_tell_that_it_i
     sim.tell(InstanceStarted("shop", "beta", 2, 9, (1, 4), cause="move", at=103.5))
     sim.lose("beta")
     out = sim.tell(InstanceStopped("shop", 1, 3, cause="move", at=104.0))
-    assert not [i.event for i in out if isinstance(i, Record) and i.event.kind == "move_completed"]
+    assert not [i.event for i in out if isinstance(i, RecordEvent) and i.event.kind == "move_completed"]
 
 
 def test_how_far_a_move_is_can_be_seen_while_it_is_under_way():
@@ -703,7 +703,7 @@ def test_how_far_a_move_is_can_be_seen_while_it_is_under_way():
     assert sim.state.move_of("shop") == MoveInfo("alpha", "beta", "quiesce", since=100.0)
     out = sim.tell(Quiesced("shop", 1, 4, 77, cause="move", at=101.0))
     assert sim.state.move_of("shop") == MoveInfo("alpha", "beta", "start", since=101.0, bytes=77)
-    (copying,) = [i.event for i in out if isinstance(i, Record)]
+    (copying,) = [i.event for i in out if isinstance(i, RecordEvent)]
     assert (copying.kind, copying.detail) == ("sandbox_copying", {"target": "beta", "bytes": 77})
     sim.tell(InstanceStarted("shop", "beta", 2, 9, (1, 4), cause="move", at=103.5))
     assert sim.state.move_of("shop") is None
@@ -735,10 +735,10 @@ def test_only_an_instance_that_is_started_for_a_move_is_on_trial_and_the_owner_i
     sim = moving()
     sim.lose("alpha")
     sim.perform(0)
-    assert sim.instances["shop", 2].on_trial
+    assert sim.instances["shop", 2].tentative
     assert SetPeers.match(epoch=2) in sim.tell(sim.reports.pop()), "also when the source was lost on the way"
     sim.tell(InstanceExited("shop", 2, "crash", **WHY))
-    assert not next(order for order in sim.orders if isinstance(order, StartInstance)).on_trial
+    assert not next(order for order in sim.orders if isinstance(order, StartInstance)).tentative
 
 
 def test_a_move_under_way_refuses_another():

@@ -9,13 +9,13 @@ from superlearner.core.control.events import (
     InstanceExited,
     InstanceStartFailed,
     NodeJoined,
+    RegistryRestored,
     RestartRequested,
-    RunRemembered,
 )
-from superlearner.core.control.instructions import Answer, Record, SetTimer, StartInstance, StopInstance
+from superlearner.core.control.instructions import RecordEvent, Reply, SetTimer, StartInstance, StopInstance
 from superlearner.core.control.machine import ControlState
 from superlearner.core.control.records import ControlPolicy
-from superlearner.core.control.saved_registry import KeptGroup, KeptSandbox
+from superlearner.core.control.saved_registry import SavedGroup, SavedSandbox
 from superlearner.core.info import GroupInfo
 from superlearner.core.spec import GroupSpec, Resources, SandboxSpec
 from superlearner.core.supervision.restart import Backoff
@@ -214,7 +214,7 @@ def test_a_move_whose_source_is_lost_is_given_up_as_the_group_comes_first():
     assert sim.values[sim.asked[-1]].code == "move_failed"
     sim.rest()
     assert set(statuses(sim).values()) == {"running"}
-    assert not any(living.on_trial for living in sim.instances.values())
+    assert not any(living.tentative for living in sim.instances.values())
 
 
 @pytest.mark.parametrize("until", ["rest", "start"])
@@ -582,14 +582,14 @@ def test_a_group_that_had_given_up_stays_so_in_the_next_run_until_it_is_restarte
 def test_a_run_that_ends_while_a_group_gives_up_leaves_no_member_running_in_the_next():
     sim = group(ids=())
     known = (
-        KeptSandbox(SandboxSpec("db", group="back"), 3),
-        KeptSandbox(SandboxSpec("web", group="gone"), 5),
+        SavedSandbox(SandboxSpec("db", group="back"), 3),
+        SavedSandbox(SandboxSpec("web", group="gone"), 5),
     )
     groups = (
-        KeptGroup(GroupSpec("back"), ("db",), failed=True, reason="'db' ended"),
-        KeptGroup(GroupSpec("shop")),
+        SavedGroup(GroupSpec("back"), ("db",), failed=True, reason="'db' ended"),
+        SavedGroup(GroupSpec("shop")),
     )
-    sim.tell(RunRemembered(known, groups, **WHY))
+    sim.tell(RegistryRestored(known, groups, **WHY))
     assert statuses(sim) == {"db": "failed", "web": "restarting"}
     assert "restart_group('back')" in sim.state.sandboxes["db"].reason
     assert sim.state.sandboxes["web"].spec.group is None, "its group is not known"
@@ -736,5 +736,5 @@ def test_the_story_of_a_group_has_one_cause():
     sim.rest()
     of_it = {event.kind for event in sim.records if event.cause == "the crash"}
     assert {"group_restarting", "sandbox_exited", "sandbox_restarting", "sandbox_restarted"} <= of_it
-    assert Record not in map(type, sim.orders)
-    assert not [order for order in sim.orders if isinstance(order, StopInstance | SetTimer | Answer)]
+    assert RecordEvent not in map(type, sim.orders)
+    assert not [order for order in sim.orders if isinstance(order, StopInstance | SetTimer | Reply)]

@@ -219,7 +219,7 @@ def test_a_late_copy_of_an_older_checkpoint_changes_nothing():
 
 
 def test_an_instance_on_trial_stores_nothing_before_it_is_the_owner():
-    node = running(on_trial=True, checkpoint=DURABLE)
+    node = running(tentative=True, checkpoint=DURABLE)
     save(node)
     assert node.store.newest("shop") == []
     assert node.of(to_do.SettleReplies)[0].trouble == "this instance is not the owner yet"
@@ -232,7 +232,7 @@ def test_an_instance_on_trial_stores_nothing_before_it_is_the_owner():
 
 
 def test_the_end_of_a_trial_without_any_checkpoint_stores_nothing():
-    node = running(on_trial=True)
+    node = running(tentative=True)
     node.run(node.state.checkpoints.end_trial())
     assert node.done == []
 

@@ -8,11 +8,11 @@ from superlearner.core.control.events import (
     CheckpointStored,
     CreateRequested,
     DestroyRequested,
+    HeartbeatReceived,
     InstanceStarted,
     InstanceStopped,
-    MoveRequested,
+    MigrationRequested,
     NodeForgotten,
-    NodeHeard,
     NodeJoined,
     NodeLost,
     Quiesced,
@@ -21,10 +21,10 @@ from superlearner.core.control.events import (
     WorkerRemoved,
 )
 from superlearner.core.control.instructions import (
+    AbandonNode,
     ForgetNode,
-    GiveUpNode,
     GrantLease,
-    Record,
+    RecordEvent,
     Refuse,
     Rejoin,
     ResumeInstance,
@@ -63,7 +63,7 @@ class Cluster:
         out = self.state.handle(kind(*fields, cause="test", at=self.now, **more))
         self.state.validate()
         self.timers += [(self.now + i.delay, i.token) for i in out if isinstance(i, SetTimer)]
-        self.records += [i.event for i in out if isinstance(i, Record)]
+        self.records += [i.event for i in out if isinstance(i, RecordEvent)]
         for forget in of(ForgetNode, out):
             out += self.tell(NodeForgotten, forget.node)
         return out
@@ -72,7 +72,7 @@ class Cluster:
         return self.tell(NodeJoined, node, f"tcp://{node}", incarnation=incarnation)
 
     def hear(self, *nodes, incarnation=1):
-        return [i for n in nodes for i in self.tell(NodeHeard, n, f"tcp://{n}", incarnation, 7)]
+        return [i for n in nodes for i in self.tell(HeartbeatReceived, n, f"tcp://{n}", incarnation, 7)]
 
     def lose(self, node):
         return self.tell(NodeLost, node, f"tcp://{node}")
@@ -151,7 +151,7 @@ def test_a_suspected_node_that_speaks_in_time_has_recovered():
     assert cluster.state.nodes["alpha"].suspected
     assert cluster.state.reach == (1, 2)
     assert cluster.hear("alpha") == [
-        Record(cluster.records[-1]),
+        RecordEvent(cluster.records[-1]),
         GrantLease("alpha", "tcp://alpha", 7),
     ]
     assert cluster.kinds()[-1] == "node_recovered"
@@ -161,8 +161,8 @@ def test_a_suspected_node_that_speaks_in_time_has_recovered():
 
 def test_a_node_that_was_given_up_must_join_anew():
     cluster = Cluster("alpha", "beta", "gamma")
-    given_up = of(GiveUpNode, cluster.wait(LEASE + 0.2, "beta", "gamma"))
-    assert given_up == [GiveUpNode("alpha", "tcp://alpha")]
+    given_up = of(AbandonNode, cluster.wait(LEASE + 0.2, "beta", "gamma"))
+    assert given_up == [AbandonNode("alpha", "tcp://alpha")]
     assert cluster.hear("alpha") == [Rejoin("alpha", "tcp://alpha", 1)]
     cluster.join("alpha", incarnation=2)
     assert cluster.hear("alpha", incarnation=2) == [GrantLease("alpha", "tcp://alpha", 7)]
@@ -194,7 +194,7 @@ def test_a_late_word_of_a_process_that_was_seen_to_end_is_not_its_nodes_return()
     process(cluster, 2)
     assert not cluster.state.has_exited("alpha", 2)
     cluster.run("shop", "beta")
-    cluster.tell(MoveRequested, "shop", "alpha")
+    cluster.tell(MigrationRequested, "shop", "alpha")
     cluster.tell(Quiesced, "shop", 1, 1)
     assert process(cluster, 1, incarnation=2) == [], "the move to the living process goes on"
     assert cluster.state.nodes["alpha"].address == "tcp://alpha:2"
@@ -262,7 +262,7 @@ def test_a_control_plane_that_always_lags_still_replaces_a_silent_node():
 
 def test_a_renewer_keeps_the_lease_of_a_blocked_worker_until_dask_removes_it():
     cluster = Cluster("alpha", "beta", "gamma")
-    request = (NodeHeard, "alpha", "tcp://alpha", 1, 7, True)
+    request = (HeartbeatReceived, "alpha", "tcp://alpha", 1, 7, True)
     for _ in range(6):
         assert cluster.tell(*request) == [GrantLease("alpha", "tcp://alpha", 7, renewer=True)]
         cluster.wait(1.0, "beta", "gamma")
@@ -272,7 +272,7 @@ def test_a_renewer_keeps_the_lease_of_a_blocked_worker_until_dask_removes_it():
 
 
 def test_a_renewer_that_overtakes_a_join_does_not_fence_the_node():
-    assert Cluster("alpha").tell(NodeHeard, "alpha", "tcp://alpha", 2, 7, True) == []
+    assert Cluster("alpha").tell(HeartbeatReceived, "alpha", "tcp://alpha", 2, 7, True) == []
 
 
 def test_a_lost_node_leaves_no_timer():
@@ -300,7 +300,7 @@ def test_without_a_majority_nothing_is_created_or_moved():
     cluster.lose("beta")
     assert of(Refuse, cluster.run("bank")) == []
     cluster.lose("gamma")
-    for request in ((CreateRequested, SandboxSpec("third")), (MoveRequested, "shop", "auto")):
+    for request in ((CreateRequested, SandboxSpec("third")), (MigrationRequested, "shop", "auto")):
         (refused,) = of(Refuse, cluster.tell(*request))
         assert refused.error.args == NoQuorum(1, 3).args
     assert cluster.state.sandboxes["shop"].status == "running", "what holds a lease goes on"
@@ -422,7 +422,7 @@ def test_a_suspected_node_gets_nothing_new():
 def test_a_move_whose_quorum_is_lost_while_it_comes_to_rest_is_rolled_back():
     cluster = Cluster("alpha", "beta", "gamma")
     cluster.run("shop", "alpha")
-    cluster.tell(MoveRequested, "shop", "beta")
+    cluster.tell(MigrationRequested, "shop", "beta")
     cluster.wait(LEASE / 2 + 0.1, "alpha")
     out = cluster.state.handle(Quiesced("shop", 1, 1, 10, cause="test", at=cluster.now))
     assert of(StartInstance, out) == []
@@ -477,6 +477,6 @@ def test_a_start_expects_the_newest_checkpoint_that_a_living_node_holds():
     (start,) = of(StartInstance, cluster.lose("alpha"))
     assert start.expects == (1, 4), "the newer one was lost with its only holder"
     cluster.started("shop")
-    cluster.tell(MoveRequested, "shop", "gamma" if start.node == "beta" else "beta")
+    cluster.tell(MigrationRequested, "shop", "gamma" if start.node == "beta" else "beta")
     out = cluster.state.handle(Quiesced("shop", 2, 7, 10, cause="test", at=cluster.now))
     assert [i.expects for i in of(StartInstance, out)] == [(2, 7)]

@@ -26,8 +26,8 @@ def test_a_fact_that_cannot_be_in_this_phase_is_a_bug_whose_message_names_both()
     sim.create("shop")
     sim.rest()
     work = sim.state._registry.entries["shop"]
-    with pytest.raises(InvalidTransition, match="'shop' in the phase 'running' by BackoffOver"):
-        sim.state._lifecycle.apply(work, facts.BackoffOver(), ControlEvent(cause="test", at=1.0))
+    with pytest.raises(InvalidTransition, match="'shop' in the phase 'running' by BackoffElapsed"):
+        sim.state._lifecycle.apply(work, facts.BackoffElapsed(), ControlEvent(cause="test", at=1.0))
     assert sim.state.sandboxes["shop"].status == "running"
 
 

@@ -36,7 +36,7 @@ def start(node):
 
 
 def test_migration_does_not_fall_back():
-    node = holding(version(1, 2), version(1, 1), on_trial=True, exact=(1, 2))
+    node = holding(version(1, 2), version(1, 1), tentative=True, exact=(1, 2))
     node.outcomes[decisions.StartHost] = [StartFailed("locked")]
     with pytest.raises(StartFailed, match="checkpoint 2 of epoch 1 could not be restored: locked"):
         start(node)
@@ -44,11 +44,11 @@ def test_migration_does_not_fall_back():
 
 
 def test_migration_uses_a_later_checkpoint_only_if_the_final_one_was_evicted():
-    node = Node(on_trial=True, expects=(1, 2), exact=(1, 2))
+    node = Node(tentative=True, expects=(1, 2), exact=(1, 2))
     node.store.put(version(1, 2))
     node.store.put(version(1, 3))
     assert start(node) == [1, 2]
-    assert start(holding(version(1, 3), version(1, 1), on_trial=True, exact=(1, 2))) == [1, 3]
+    assert start(holding(version(1, 3), version(1, 1), tentative=True, exact=(1, 2))) == [1, 3]
 
 
 def test_chosen_checkpoint_has_no_substitute():

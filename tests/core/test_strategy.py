@@ -21,7 +21,7 @@ from superlearner.core.supervision.events import (
     StopRequested,
     TerminateRequested,
 )
-from superlearner.core.supervision.instructions import Record, StartChild
+from superlearner.core.supervision.instructions import RecordEvent, StartChild
 from superlearner.errors import (
     AlreadyPresent,
     AlreadyStarted,
@@ -347,10 +347,10 @@ def test_whatever_happens_the_books_agree_with_the_world(strategy, restarts, max
 def test_a_restart_that_is_nobodys_fault_takes_nothing_from_the_budget():
     w = World(SupervisorSpec((worker("a"),), max_restarts=0))
     out = w.state.handle(ChildExited("a", "noconnection", counts=False))
-    assert [type(i) for i in out] == [Record, StartChild]
+    assert [type(i) for i in out] == [RecordEvent, StartChild]
     assert out[0].detail["budget_left"] == 0
     w.state.handle(ChildStartFailed("a", "no node"))
-    assert [type(i) for i in w.state.handle(RetryDue("a", counts=False))] == [Record, StartChild]
+    assert [type(i) for i in w.state.handle(RetryDue("a", counts=False))] == [RecordEvent, StartChild]
 
 
 def test_a_try_of_its_own_is_void_when_a_child_is_started_with_others():

@@ -38,7 +38,7 @@ from superlearner.cluster.storage.connection_file import (
 )
 from superlearner.cluster.storage.journal import Journal, read_broken_off
 from superlearner.cluster.storage.state_dir import StateDirectory
-from superlearner.core.control.saved_registry import KeptSandbox
+from superlearner.core.control.saved_registry import SavedSandbox
 from superlearner.core.health.alerts import Alert
 from superlearner.core.history import Event
 from superlearner.core.info import NodeInfo
@@ -198,7 +198,7 @@ def test_stopping_a_cluster_asks_in_a_terminal_before_it_deletes_sandboxes(own_f
     directory = StateDirectory(state_path())
     shop = directory.folder("shop")
     shop.parent.mkdir(parents=True)
-    directory.save_sandbox(KeptSandbox(SandboxSpec("shop", b""), epoch=1))
+    directory.save_sandbox(SavedSandbox(SandboxSpec("shop", b""), epoch=1))
     monkeypatch.setattr(
         "superlearner.cli.cluster.sys", SimpleNamespace(stdin=SimpleNamespace(isatty=lambda: True))
     )
@@ -238,7 +238,7 @@ def test_a_stop_tells_the_ages_of_the_states_of_its_own_cluster(own_folders, tmp
     for id, folder in (("another", state_path()), ("shop", tmp_path / "cluster")):
         directory = StateDirectory(folder)
         directory.folder(id).parent.mkdir(parents=True)
-        directory.save_sandbox(KeptSandbox(SandboxSpec(id, b""), epoch=3))
+        directory.save_sandbox(SavedSandbox(SandboxSpec(id, b""), epoch=3))
     with subprocess.Popen(["sleep", "1000"]) as cluster:
         began = psutil.Process(cluster.pid).create_time()
         path, state = connection_path(), str(tmp_path / "cluster")
@@ -251,7 +251,7 @@ def test_a_stop_tells_the_ages_of_the_states_of_its_own_cluster(own_folders, tmp
 def test_a_cluster_that_ends_with_its_command_keeps_its_sandboxes(own_folders, monkeypatch, capsys):
     directory = StateDirectory(state_path())
     directory.folder("shop").parent.mkdir(parents=True)
-    directory.save_sandbox(KeptSandbox(SandboxSpec("shop", b""), epoch=3))
+    directory.save_sandbox(SavedSandbox(SandboxSpec("shop", b""), epoch=3))
     directory.folder("hall").mkdir()
     lacks = [{"skipped": {"Till": word}} for word in ("a file", "a lock")]
     with closing(Journal(journal_path())) as journal:

@@ -199,14 +199,14 @@ class Node:
         id: str = "shop",
         epoch: int = 1,
         peers: Any = (),
-        on_trial: bool = False,
+        tentative: bool = False,
         above: int = 0,
         expects: tuple[int, int] | None = None,
         **options: Any,
     ) -> Box:
         spec = SandboxSpec(id, dumps(counter_app() if app is None else app), **options)
         order = StartInstance(
-            spec, self.node, "", epoch, peers=peers, on_trial=on_trial, above=above, expects=expects
+            spec, self.node, "", epoch, peers=peers, tentative=tentative, above=above, expects=expects
         )
         box = Box(Instance(order, self))
         self._boxes.append(box)

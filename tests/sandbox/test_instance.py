@@ -389,7 +389,7 @@ async def test_pids_never_repeat_over_restarts(node):
 async def test_an_instance_on_trial_stores_nothing_until_it_is_told_that_it_is_the_owner(node):
     owner = await node.start(peers=[("beta", "b")])
     await owner.instance.checkpoint()
-    trial = await node.start(epoch=2, peers=[("beta", "b")], on_trial=True)
+    trial = await node.start(epoch=2, peers=[("beta", "b")], tentative=True)
     stored = await trial.instance.checkpoint()
     assert (stored["epoch"], stored["nodes"]) == (2, [])
     assert node.checkpoints.epoch("shop") == 1, "the owner is not fenced off"
@@ -404,7 +404,7 @@ async def test_an_instance_on_trial_stores_nothing_until_it_is_told_that_it_is_t
 
 @on_a_node
 async def test_a_request_of_its_own_epoch_tells_an_instance_that_it_is_the_owner(node):
-    trial = await node.start(epoch=2, on_trial=True)
+    trial = await node.start(epoch=2, tentative=True)
     stale = await trial.ask("call", "counter", "value", epoch=1)
     assert stale[1] == 2
     await trial.instance.checkpoint()
@@ -419,7 +419,7 @@ async def test_an_instance_on_trial_whose_host_dies_starts_again_from_what_it_be
     owner = await node.start(checkpoint=BY_HAND)
     await owner.call("increment")
     await owner.instance.checkpoint()
-    trial = await node.start(epoch=2, on_trial=True)
+    trial = await node.start(epoch=2, tentative=True)
     os.kill(trial.instance._host.pid, signal.SIGKILL)
     restarted = await node.heard("instance_restarted")
     assert restarted["restored"] == [1, 1]
@@ -480,7 +480,7 @@ async def test_the_new_instance_of_a_move_asks_nobody_for_what_its_node_has(node
     await owner.call("increment")
     saved = await owner.instance.quiesce()
     asked.clear()
-    trial = await node.start(epoch=2, on_trial=True, expects=(saved["epoch"], saved["seq"]))
+    trial = await node.start(epoch=2, tentative=True, expects=(saved["epoch"], saved["seq"]))
     assert await trial.call("value") == 1
     assert asked == []
 
@@ -812,7 +812,7 @@ async def test_a_host_that_dies_before_its_first_checkpoint_does_not_come_back_w
         return newest
 
     node.fetch = fetch
-    box = await node.start(epoch=2, on_trial=True, expects=newest[0].version, checkpoint=BY_HAND)
+    box = await node.start(epoch=2, tentative=True, expects=newest[0].version, checkpoint=BY_HAND)
     os.kill(box.instance._host.pid, signal.SIGKILL)
     restarted = await node.heard("instance_restarted")
     assert restarted["restored"] == list(newest[0].version)

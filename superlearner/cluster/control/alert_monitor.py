@@ -27,13 +27,13 @@ from superlearner.core.health.alert_rules import (
     Flaps,
     LostStates,
     NodeFacts,
-    PlannedEnds,
+    PlannedShutdowns,
     SandboxFacts,
     conditions,
     of_disk,
     of_failed_nodes,
 )
-from superlearner.core.health.alerts import Alert, AlertBook, Condition
+from superlearner.core.health.alerts import Alert, AlertManager, Condition
 from superlearner.core.health.bottlenecks import Bottlenecks, Resource, bottlenecks, of_node, of_sandbox
 from superlearner.core.health.scores import SAMPLES, ClusterScore, cluster_score, node_score, sandbox_score
 from superlearner.core.health.state_loss import DelayedCheckpoints
@@ -110,7 +110,7 @@ class AlertMonitor:
         self._plane = plane
         self._interval = float(setting.get("alerts.interval"))
         waits = {"resource_exhaustion": float(setting.get("alerts.resource-wait"))}
-        self.book = AlertBook(waits, setting.get("alerts.keep"), prefix=prefix)  # type: ignore[arg-type]
+        self.book = AlertManager(waits, setting.get("alerts.keep"), prefix=prefix)  # type: ignore[arg-type]
         self.book.recall(plane.log)
         self._show_alerts()
         self._flaps = Flaps(setting.get("alerts.flapping-most"), float(setting.get("alerts.flapping-window")))
@@ -120,7 +120,7 @@ class AlertMonitor:
             self._lost.note(event)
             self._delayed.note(event)
         #: Worker shutdowns that were requested.
-        self.planned = PlannedEnds()
+        self.planned = PlannedShutdowns()
         #: Disk problems at the last check.
         self._disk_conditions: list[Condition] = []
         url = setting.get("alerts.webhook")

@@ -47,20 +47,20 @@ from superlearner.core.control.events import (
     NodeSampled,
 )
 from superlearner.core.control.instructions import (
-    Answer,
+    AbandonNode,
     DropCheckpoints,
     ForgetGroup,
     ForgetNode,
-    GiveUpNode,
     GrantLease,
-    KeepGroup,
-    KeepSandbox,
     QuiesceInstance,
-    Record,
+    RecordEvent,
     Refuse,
     Rejoin,
+    Reply,
     RestartInstance,
     ResumeInstance,
+    SaveGroup,
+    SaveSandbox,
     SetPeers,
     SetTimer,
     StartInstance,
@@ -371,7 +371,7 @@ class ControlDriver(Effects):
     # -- Events and instructions -------------------------------------------------------------------
 
     async def ask(self, event: ControlEvent) -> Any:
-        """Handle a request; return the value of its `Answer`, or raise the error of its refusal."""
+        """Handle a request; return the value of its `Reply`, or raise the error of its refusal."""
         if isinstance(event, CreateRequested) and event.spec.checkpoint.fsync:
             self._require_directory(event.spec.id)
         future: asyncio.Future[Any] = self._loop.create_future()
@@ -490,7 +490,7 @@ class ControlDriver(Effects):
             self._save_application(event)
         for instruction in instructions:
             match instruction:
-                case Record(logged):
+                case RecordEvent(logged):
                     events.append(logged)
                     if logged.kind == "node_lost" and logged.node in self.known:
                         self.known[logged.node]["reason"] = logged.reason
@@ -515,21 +515,21 @@ class ControlDriver(Effects):
                 case Rejoin():
                     number = instruction.incarnation
                     self.send_to_node(instruction.address, LEASE_OP, verb="rejoin", number=number)
-                case GiveUpNode(node, address):
+                case AbandonNode(node, address):
                     self.abandon(address)
                     if not (isinstance(event, NodeJoined) and event.address == address):
                         self._announce_lost(node, address)
                 case ForgetNode(node):
                     self._loop.call_soon(self.forget, node)  # after its loss has been recorded
-                case KeepSandbox(kept):
-                    self._save_sandbox(kept)
-                case KeepGroup(kept):
-                    self._save_group(kept)
+                case SaveSandbox(saved):
+                    self._save_sandbox(saved)
+                case SaveGroup(saved):
+                    self._save_group(saved)
                 case ForgetGroup(group):
                     self._forget_group(group)
                 case SetTimer(token, delay):
                     self._set_timer(token, delay)
-                case Answer(cause, value):
+                case Reply(cause, value):
                     self._spawn(self._respond(cause, before, value=value))
                 case Refuse(cause, error):
                     self._spawn(self._respond(cause, before, error=error))

@@ -28,7 +28,7 @@ from superlearner.core.control.events import (
     InstanceStopped,
     Quiesced,
     QuiesceFailed,
-    RunRemembered,
+    RegistryRestored,
     TimerFired,
 )
 from superlearner.core.control.instructions import (
@@ -43,7 +43,7 @@ from superlearner.core.control.instructions import (
 )
 from superlearner.core.control.machine import ControlState
 from superlearner.core.control.records import ControlPolicy
-from superlearner.core.control.saved_registry import KeptGroup, KeptSandbox
+from superlearner.core.control.saved_registry import SavedGroup, SavedSandbox
 from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.health.alert_rules import of_outdated, of_registry, of_store, of_unreadable
 from superlearner.core.health.alerts import Condition
@@ -64,7 +64,7 @@ class Effects:
 
     nodes: NodeClient
     #: Whether creating a sandbox fails if it cannot be saved in the state directory.
-    must_keep = False
+    must_save = False
 
     def __init__(self, directory: Registry | None = None) -> None:
         self.use_directory(directory)
@@ -145,8 +145,8 @@ class Effects:
         if refused is not None:
             self._start_failed(i.spec.id, i.node, i.epoch, refused, i.cause)
             return
-        if self._files is not None and (why := self._files.save(KeptSandbox(self._asked(i.spec), i.epoch))):
-            if self.must_keep and self.state.sandboxes[i.spec.id].status == "starting":
+        if self._files is not None and (why := self._files.save(SavedSandbox(self._asked(i.spec), i.epoch))):
+            if self.must_save and self.state.sandboxes[i.spec.id].status == "starting":
                 self._start_failed(i.spec.id, i.node, i.epoch, why, i.cause)
                 return
             # Start it anyway: a full disk must not prevent restarts.
@@ -174,13 +174,13 @@ class Effects:
         During a store outage, a start requested by a client fails, while a failover waits for recovery.
         """
         id = i.spec.id
-        patient = not i.on_trial and i.cause not in self._waiting
+        patient = not i.tentative and i.cause not in self._waiting
         self._fencing[id, i.epoch] = asyncio.current_task()
         try:
             while True:
                 try:
                     await asyncio.wrap_future(store.saved())
-                    fenced = store.fence(id, None if i.on_trial else i.epoch)
+                    fenced = store.fence(id, None if i.tentative else i.epoch)
                     return replace(i, stored=await asyncio.wrap_future(fenced))
                 except OSError:
                     if not patient:
@@ -242,12 +242,12 @@ class Effects:
         if left is not None and left.version < version:
             del self._left[sandbox]
 
-    def restore_sandboxes(self, sandboxes: Iterable[KeptSandbox], groups: Iterable[KeptGroup] = ()) -> None:
+    def restore_sandboxes(self, sandboxes: Iterable[SavedSandbox], groups: Iterable[SavedGroup] = ()) -> None:
         """Restore the sandboxes and groups of an earlier run; requests to a sandbox wait until it runs."""
         cause = self.new_cause("remembered")
-        kept = tuple(sandboxes)
-        checkpointed = frozenset(filter(self._was_checkpointed, (one.spec.id for one in kept)))
-        self.handle(RunRemembered(kept, tuple(groups), checkpointed, cause=cause, at=self.now()))
+        saved = tuple(sandboxes)
+        checkpointed = frozenset(filter(self._was_checkpointed, (one.spec.id for one in saved)))
+        self.handle(RegistryRestored(saved, tuple(groups), checkpointed, cause=cause, at=self.now()))
 
     def _was_checkpointed(self, sandbox: str) -> bool:
         directory = self._directory
@@ -288,20 +288,20 @@ class Effects:
         record = self.state.sandboxes.get(event.sandbox)
         if record is None or record.spec.application != event.application:
             return
-        self._save_sandbox(KeptSandbox(record.spec, record.epoch))
+        self._save_sandbox(SavedSandbox(record.spec, record.epoch))
 
     def _asked(self, spec: SandboxSpec) -> SandboxSpec:
         """Return a sandbox's spec as the user requested it; the spec of an instance may differ."""
         record = self.state.sandboxes.get(spec.id)
         return spec if record is None else record.spec
 
-    def _save_sandbox(self, kept: KeptSandbox) -> None:
-        if self._files is not None and (why := self._files.save(kept)):
-            self._report_not_saved(kept.spec.id, why)
+    def _save_sandbox(self, saved: SavedSandbox) -> None:
+        if self._files is not None and (why := self._files.save(saved)):
+            self._report_not_saved(saved.spec.id, why)
 
-    def _save_group(self, kept: KeptGroup) -> None:
-        if self._files is not None and (why := self._files.save(kept)):
-            detail = {"group": kept.spec.id}
+    def _save_group(self, saved: SavedGroup) -> None:
+        if self._files is not None and (why := self._files.save(saved)):
+            detail = {"group": saved.spec.id}
             self.record(Event("group_not_kept", at=self.now(), reason=why, detail=detail))
 
     def _forget_group(self, group: str) -> None:
@@ -315,7 +315,7 @@ class Effects:
         self._files.save_unwritten()
         store = self._store
         return [
-            *of_registry(self._files.unwritten(KeptSandbox), self._files.unwritten(KeptGroup)),
+            *of_registry(self._files.unwritten(SavedSandbox), self._files.unwritten(SavedGroup)),
             *(() if store is None else of_store(store.path, store.failure, expired=store.expired)),
             *of_unreadable(self._directory.unreadable),
             *of_outdated(

@@ -93,7 +93,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         self._takes_over = takes_over
         if launcher is None and isinstance(state, str):  # no daemon keeps this cluster's journal
             self._journal_path, self._takes_over = str(Path(state) / "journal.sqlite"), True
-            self.must_keep = True
+            self.must_save = True
         self.launcher = launcher
 
     async def start(self, scheduler: Scheduler) -> None:

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from superlearner.cluster.storage.interfaces import Registry
-from superlearner.core.control.saved_registry import KeptGroup, KeptSandbox
+from superlearner.core.control.saved_registry import SavedGroup, SavedSandbox
 
-Kept = KeptSandbox | KeptGroup
+Saved = SavedSandbox | SavedGroup
 
 
 class RegistryFiles:
@@ -14,19 +14,19 @@ class RegistryFiles:
     def __init__(self, directory: Registry) -> None:
         self._directory = directory
         #: The desired content of each file, by type and id.
-        self._wanted: dict[tuple[type[Kept], str], Kept] = {}
+        self._wanted: dict[tuple[type[Saved], str], Saved] = {}
         #: The errors of failed writes.
-        self._unwritten: dict[tuple[type[Kept], str], OSError] = {}
+        self._unwritten: dict[tuple[type[Saved], str], OSError] = {}
 
-    def save(self, kept: Kept) -> str | None:
+    def save(self, saved: Saved) -> str | None:
         """Write a sandbox or group; on failure return the reason, and `save_unwritten` retries."""
-        key = type(kept), kept.spec.id
-        self._wanted[key] = kept
+        key = type(saved), saved.spec.id
+        self._wanted[key] = saved
         try:
-            if isinstance(kept, KeptSandbox):
-                self._directory.save_sandbox(kept)
+            if isinstance(saved, SavedSandbox):
+                self._directory.save_sandbox(saved)
             else:
-                self._directory.save_group(kept)
+                self._directory.save_group(saved)
         except OSError as error:
             self._unwritten[key] = error
             return self._reason(error)
@@ -38,11 +38,11 @@ class RegistryFiles:
         for key in self._failures():
             self.save(self._wanted[key])
 
-    def unwritten(self, kind: type[Kept]) -> dict[str, str]:
+    def unwritten(self, kind: type[Saved]) -> dict[str, str]:
         """Return the reason for each failed write of this kind, by id."""
         return {id: self._reason(error) for (of, id), error in self._failures().items() if of is kind}
 
-    def _failures(self) -> dict[tuple[type[Kept], str], OSError]:
+    def _failures(self) -> dict[tuple[type[Saved], str], OSError]:
         failures = self._directory.unsynced() | self._unwritten
         return {key: error for key, error in failures.items() if key in self._wanted}
 
@@ -51,14 +51,14 @@ class RegistryFiles:
 
     def forget_sandbox(self, sandbox: str, epoch: int) -> None:
         """Delete all files of a sandbox, unless an epoch later than `epoch` has begun."""
-        kept = self._wanted.get((KeptSandbox, sandbox))
-        if isinstance(kept, KeptSandbox) and kept.epoch <= epoch:
-            del self._wanted[KeptSandbox, sandbox]
-            self._unwritten.pop((KeptSandbox, sandbox), None)
+        saved = self._wanted.get((SavedSandbox, sandbox))
+        if isinstance(saved, SavedSandbox) and saved.epoch <= epoch:
+            del self._wanted[SavedSandbox, sandbox]
+            self._unwritten.pop((SavedSandbox, sandbox), None)
         self._directory.forget(sandbox, epoch)
 
     def forget_group(self, group: str) -> None:
         """Delete the file of a group."""
-        self._wanted.pop((KeptGroup, group), None)
-        self._unwritten.pop((KeptGroup, group), None)
+        self._wanted.pop((SavedGroup, group), None)
+        self._unwritten.pop((SavedGroup, group), None)
         self._directory.forget_group(group)

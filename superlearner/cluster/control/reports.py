@@ -9,10 +9,10 @@ from superlearner.core.control.events import (
     ApplicationReplaced,
     CheckpointStored,
     ControlEvent,
+    HeartbeatReceived,
     InstanceExited,
     InstanceRestarted,
     InstanceStarted,
-    NodeHeard,
     NodeJoined,
 )
 from superlearner.core.scheduling.placement import Domain
@@ -39,7 +39,7 @@ def control_event(kind: str, fields: Mapping[str, Any], cause: str, at: float) -
             return NodeJoined(*who, cause=cause, at=at)
         case "node_heard" | "renewer_heard":
             who = [*of("node", "address", "incarnation", "number"), kind == "renewer_heard"]
-            return NodeHeard(*who, cause=cause, at=at)
+            return HeartbeatReceived(*who, cause=cause, at=at)
         case "instance_started":
             started = [*of("sandbox", "node", "epoch", "pid"), *restored(fields)]
             return InstanceStarted(*started, cause=fields["cause"], at=at)

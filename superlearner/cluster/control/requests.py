@@ -34,7 +34,7 @@ from superlearner.core.control.events import (
     GroupCreateRequested,
     GroupDestroyRequested,
     GroupRestartRequested,
-    MoveRequested,
+    MigrationRequested,
     ResetRequested,
     RestartRequested,
 )
@@ -332,7 +332,7 @@ class Requests:
         target = self._plane.state.move_target(sandbox, node)
         if target is not None:
             await self._plane.expect(target, sandbox)  # before callers have to wait
-        moved: Migration = await self._ask("move", MoveRequested, sandbox, node)
+        moved: Migration = await self._ask("move", MigrationRequested, sandbox, node)
         return moved
 
     async def checkpoint(self, sandbox: str) -> dict[str, Any]:

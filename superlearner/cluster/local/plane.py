@@ -15,7 +15,7 @@ from superlearner.cluster.node.sandbox_actor import SandboxActor
 from superlearner.cluster.storage.state_dir import StateDirectory, UnfinishedMove
 from superlearner.core.control.instructions import StartInstance
 from superlearner.core.control.records import ControlPolicy
-from superlearner.core.control.saved_registry import KeptSandbox
+from superlearner.core.control.saved_registry import SavedSandbox
 from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.history import Event
 from superlearner.core.info import SandboxInfo
@@ -45,7 +45,7 @@ class LocalPlane(ControlDriver):
     """Runs the control machine with `LocalNode` as its only node; without a `directory`, all state is in memory."""
 
     requests: LocalRequests
-    must_keep = True
+    must_save = True
     has_disks = True
     prefix = f"{LOCAL}-"
     _directory: StateDirectory | None
@@ -57,7 +57,7 @@ class LocalPlane(ControlDriver):
         #: Promotions whose outcome is unknown, by sandbox.
         self.unfinished_moves: dict[str, UnfinishedMove] = {}
         #: Sandboxes that may run in a cluster; they must not start here until that is known.
-        self.undecided: dict[str, KeptSandbox] = {}
+        self.undecided: dict[str, SavedSandbox] = {}
 
     async def open(self) -> None:
         """Start the node, then the sandboxes in the state directory; stop everything if that fails."""

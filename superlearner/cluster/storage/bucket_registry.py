@@ -26,7 +26,7 @@ from superlearner._util.clocks import monotonic
 from superlearner.cluster.storage.bucket import Bucket
 from superlearner.cluster.storage.bucket_checkpoints import ROOT, on_head, read_head
 from superlearner.cluster.storage.file_format import sealed, unsealed
-from superlearner.core.control.saved_registry import KeptGroup, KeptSandbox
+from superlearner.core.control.saved_registry import SavedGroup, SavedSandbox
 from superlearner.core.durability import conditional_writes as rules
 from superlearner.core.durability.conditional_writes import Head, NotOwner, Requests, Root, Tagged
 from superlearner.core.durability.retention import Version
@@ -50,7 +50,7 @@ class Entry(NamedTuple):
     #: The key of its spec.
     spec: str
     epoch: int
-    #: `KeptSandbox.down` and `KeptSandbox.reason`, pickled.
+    #: `SavedSandbox.down` and `SavedSandbox.reason`, pickled.
     status: bytes
 
 
@@ -174,19 +174,19 @@ class BucketRegistry:
         """Return the id of the cluster, which is created with the store."""
         return str(self._cluster_id)
 
-    def load_sandboxes(self) -> list[KeptSandbox]:
+    def load_sandboxes(self) -> list[SavedSandbox]:
         """Return the stored sandboxes, by id."""
         readable = sorted((id, entry) for id, entry in self._entries.items() if id in self._specs)
         return [
-            KeptSandbox(self._specs[id], entry.epoch, *pickle.loads(entry.status)) for id, entry in readable
+            SavedSandbox(self._specs[id], entry.epoch, *pickle.loads(entry.status)) for id, entry in readable
         ]
 
-    def load_groups(self) -> list[KeptGroup]:
+    def load_groups(self) -> list[SavedGroup]:
         """Return the stored groups, by id; list damaged ones in `unreadable_groups`."""
         found = []
         for id, data in sorted(self._groups.items()):
             try:
-                found.append(KeptGroup(*pickle.loads(data)))
+                found.append(SavedGroup(*pickle.loads(data)))
             except Exception as error:  # of another version
                 self.unreadable_groups.append((id, f"{self.path}/{ROOT}: {error}"))
         return found
@@ -209,7 +209,7 @@ class BucketRegistry:
         head = None if entry is None else read_head(self._bucket, entry.folder)
         return [CheckpointInfo(*one.version, one.size, one.at) for one in (head.versions if head else ())]
 
-    def save_sandbox(self, kept: KeptSandbox) -> None:
+    def save_sandbox(self, kept: SavedSandbox) -> None:
         """Store a sandbox's spec, epoch and status."""
         id = kept.spec.id
         with self._changed:
@@ -248,7 +248,7 @@ class BucketRegistry:
             self._set_aside.append(folder := self._entries.pop(sandbox).folder)
         return f"{self.path}/{folder}"
 
-    def save_group(self, kept: KeptGroup) -> None:
+    def save_group(self, kept: SavedGroup) -> None:
         """Store a group's spec, members and status."""
         with self._changed:
             self._groups[kept.spec.id] = pickle.dumps(tuple(kept))
@@ -260,7 +260,7 @@ class BucketRegistry:
             self._groups.pop(group, None)
             self._change()
 
-    def unsynced(self) -> dict[tuple[type[KeptSandbox | KeptGroup], str], OSError]:
+    def unsynced(self) -> dict[tuple[type[SavedSandbox | SavedGroup], str], OSError]:
         """Return nothing: failed commits are retried here, and reported by `failure`."""
         return {}
 

@@ -6,7 +6,7 @@ import os
 from collections.abc import Container
 from typing import Protocol
 
-from superlearner.core.control.saved_registry import KeptGroup, KeptSandbox
+from superlearner.core.control.saved_registry import SavedGroup, SavedSandbox
 from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.durability.retention import Version
 from superlearner.core.info import CheckpointInfo
@@ -40,10 +40,10 @@ class Registry(Protocol):
     def cluster_id(self) -> str:
         """Return the id of the cluster, which stays the same from run to run."""
 
-    def load_sandboxes(self) -> list[KeptSandbox]:
+    def load_sandboxes(self) -> list[SavedSandbox]:
         """Return the stored sandboxes, by id."""
 
-    def load_groups(self) -> list[KeptGroup]:
+    def load_groups(self) -> list[SavedGroup]:
         """Return the stored groups, by id."""
 
     def ids(self) -> list[str]:
@@ -58,10 +58,10 @@ class Registry(Protocol):
     def checkpoints(self, sandbox: str) -> list[CheckpointInfo]:
         """List a sandbox's checkpoints, newest first, without reading their states; blocking and thread-safe."""
 
-    def save_sandbox(self, kept: KeptSandbox) -> None:
+    def save_sandbox(self, kept: SavedSandbox) -> None:
         """Store a sandbox's spec, epoch and status."""
 
-    def save_group(self, kept: KeptGroup) -> None:
+    def save_group(self, kept: SavedGroup) -> None:
         """Store a group's spec, members and status."""
 
     def forget(self, sandbox: str, epoch: int | None) -> None:
@@ -73,7 +73,7 @@ class Registry(Protocol):
     def set_aside(self, sandbox: str) -> Location | None:
         """Preserve an unreadable sandbox's data when its id is reused; return its new location, if there is any."""
 
-    def unsynced(self) -> dict[tuple[type[KeptSandbox | KeptGroup], str], OSError]:
+    def unsynced(self) -> dict[tuple[type[SavedSandbox | SavedGroup], str], OSError]:
         """Return the sandboxes and groups that have to be saved again, with the reason."""
 
 

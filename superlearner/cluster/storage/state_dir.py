@@ -32,7 +32,7 @@ from superlearner._util.paths import local_path
 from superlearner.cluster.storage.file_format import checkpoint_name, open_private, stored_versions
 from superlearner.cluster.storage.staged_files import StagedFiles, read_newest, recover
 from superlearner.cluster.wire.processes import machine_id
-from superlearner.core.control.saved_registry import KeptGroup, KeptSandbox
+from superlearner.core.control.saved_registry import SavedGroup, SavedSandbox
 from superlearner.core.info import CheckpointInfo
 from superlearner.core.spec import validate_id
 from superlearner.errors import InvalidSpec, SuperlearnerError
@@ -130,7 +130,7 @@ class StateDirectory:
 
     # -- Sandboxes -----------------------------------------------------------------------------------
 
-    def save_sandbox(self, kept: KeptSandbox) -> None:
+    def save_sandbox(self, kept: SavedSandbox) -> None:
         """Store a sandbox's spec, epoch and status."""
         folder = self.folder(kept.spec.id)
         self._epochs[kept.spec.id] = kept.epoch
@@ -146,17 +146,19 @@ class StateDirectory:
                     self._files.remove(folder / SPEC, keep_as=folder / _OLD_SPEC)
             raise
 
-    def unsynced(self) -> dict[tuple[type[KeptSandbox | KeptGroup], str], OSError]:
+    def unsynced(self) -> dict[tuple[type[SavedSandbox | SavedGroup], str], OSError]:
         """Return why the last sync of a sandbox or group failed, by type and id; it has to be saved again."""
         return {
-            (KeptGroup, path.name) if path.parent == self._groups else (KeptSandbox, path.parent.name): error
+            (SavedGroup, path.name)
+            if path.parent == self._groups
+            else (SavedSandbox, path.parent.name): error
             for path, error in self._files.failures.copy().items()
             if path.parent == self._groups or path.name == SPEC
         }
 
-    def load_sandboxes(self) -> list[KeptSandbox]:
+    def load_sandboxes(self) -> list[SavedSandbox]:
         """Return the stored sandboxes, by id; list damaged ones in `unreadable`."""
-        found: list[KeptSandbox] = []
+        found: list[SavedSandbox] = []
         for folder in self.folders():
             try:
                 kept = self._load_spec(folder)
@@ -172,7 +174,7 @@ class StateDirectory:
             found.append(kept._replace(epoch=epoch))
         return found
 
-    def _load_spec(self, folder: Path) -> KeptSandbox:
+    def _load_spec(self, folder: Path) -> SavedSandbox:
         try:
             return _read_spec(folder / SPEC)
         except (FileNotFoundError, SuperlearnerError):
@@ -210,16 +212,16 @@ class StateDirectory:
                 found.append(CheckpointInfo(*version, status.st_size, status.st_mtime))
         return found
 
-    def save_group(self, kept: KeptGroup) -> None:
+    def save_group(self, kept: SavedGroup) -> None:
         """Store a group's spec, members and status."""
         self._files.write(self._groups / validate_id(kept.spec.id), pickle.dumps(tuple(kept)))
 
-    def load_groups(self) -> list[KeptGroup]:
+    def load_groups(self) -> list[SavedGroup]:
         """Return the stored groups, by id; list damaged ones in `unreadable_groups`."""
-        found: list[KeptGroup] = []
+        found: list[SavedGroup] = []
         for path in sorted(self._groups.glob("[!.]*")):
             try:
-                found.append(KeptGroup(*pickle.loads(read_newest(path))))
+                found.append(SavedGroup(*pickle.loads(read_newest(path))))
             except Exception as error:  # damaged, or of another version
                 self.unreadable_groups.append((path.name, _why_unreadable(path, error)))
         return found
@@ -276,8 +278,8 @@ class StateDirectory:
         return sorted(folder for folder in self._sandboxes.iterdir() if folder.is_dir())
 
 
-def _read_spec(path: Path) -> KeptSandbox:
-    return KeptSandbox(*pickle.loads(read_newest(path)))
+def _read_spec(path: Path) -> SavedSandbox:
+    return SavedSandbox(*pickle.loads(read_newest(path)))
 
 
 def _why_unreadable(path: Path, error: Exception) -> str:

@@ -10,8 +10,8 @@ from dataclasses import replace
 from itertools import islice
 
 from superlearner.core.control.events import ControlEvent, DrainRequested
-from superlearner.core.control.facts import MoveWanted
-from superlearner.core.control.instructions import Answer, Refuse
+from superlearner.core.control.facts import MigrateCommand
+from superlearner.core.control.instructions import Refuse, Reply
 from superlearner.core.control.nodes import Nodes
 from superlearner.core.control.outbox import Outbox
 from superlearner.core.control.records import Drain
@@ -58,7 +58,7 @@ class Drains:
             elif not here and not self._registry.by_target.at(name):
                 del self._active[name]
                 self._outbox.record("node_drained", event, node=name, detail={"moved": list(drain.tries)})
-                self._outbox.add(Answer(drain.cause, tuple(drain.tries)))
+                self._outbox.add(Reply(drain.cause, tuple(drain.tries)))
             else:
                 self._move_away(name, drain, here, event)
 
@@ -75,7 +75,7 @@ class Drains:
             if drain.tries[sandbox] <= MAX_ATTEMPTS:
                 cause = f"{drain.cause} {sandbox}#{drain.tries[sandbox]}"
                 self._lifecycle.apply(
-                    entries[sandbox], MoveWanted("auto"), ControlEvent(cause=cause, at=event.at)
+                    entries[sandbox], MigrateCommand("auto"), ControlEvent(cause=cause, at=event.at)
                 )
                 moving += 1
             if entries[sandbox].move is None:

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from superlearner._util.immutable import immutable
-from superlearner.core.control.saved_registry import KeptGroup, KeptSandbox
+from superlearner.core.control.saved_registry import SavedGroup, SavedSandbox
 from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.scheduling.placement import Domain
 from superlearner.core.spec import GroupSpec, SandboxSpec
@@ -41,7 +41,7 @@ class NodeJoined(ControlEvent):
 
 
 @immutable
-class NodeHeard(ControlEvent):
+class HeartbeatReceived(ControlEvent):
     """A heartbeat: a node requests its lease, which it counts from the time of sending."""
 
     node: str
@@ -103,7 +103,7 @@ class CreateRequested(ControlEvent):
 
 
 @immutable
-class RunRemembered(ControlEvent):
+class RegistryRestored(ControlEvent):
     """The saved registry of an earlier run of the control plane is restored.
 
     There is no reply: each sandbox starts, stays lost until a node can take it, or fails, as after any restart. Those
@@ -111,8 +111,8 @@ class RunRemembered(ControlEvent):
     standalone.
     """
 
-    sandboxes: tuple[KeptSandbox, ...]
-    groups: tuple[KeptGroup, ...] = ()
+    sandboxes: tuple[SavedSandbox, ...]
+    groups: tuple[SavedGroup, ...] = ()
     #: The ids of the sandboxes that had stored a checkpoint.
     checkpointed: frozenset[str] = frozenset()
 
@@ -141,7 +141,7 @@ class ResetRequested(ControlEvent):
 
 
 @immutable
-class MoveRequested(ControlEvent):
+class MigrationRequested(ControlEvent):
     """A client requests the migration of a running sandbox."""
 
     sandbox: str

@@ -17,7 +17,7 @@ class Started(NamedTuple):
     restored_at: float | None
 
 
-class NotStarted(NamedTuple):
+class FailedToStart(NamedTuple):
     """The awaited instance could not start, and has been cleaned up."""
 
     reason: Any
@@ -48,7 +48,7 @@ class OwnerQuiesced(NamedTuple):
     size: int
 
 
-class OwnerNotQuiesced(NamedTuple):
+class FailedToQuiesce(NamedTuple):
     """The owner could not be quiesced for its migration."""
 
     reason: Any
@@ -76,28 +76,28 @@ class NodeAvailable(NamedTuple):
     """A node may have room for a lost sandbox."""
 
 
-class BackoffOver(NamedTuple):
+class BackoffElapsed(NamedTuple):
     """The backoff before the next start has elapsed."""
 
 
-class RestartWanted(NamedTuple):
+class RestartCommand(NamedTuple):
     """A client requested a restart."""
 
 
-class MoveWanted(NamedTuple):
+class MigrateCommand(NamedTuple):
     """A client or a drain requested a migration."""
 
     #: A node's name, or ``"auto"``.
     node: str
 
 
-class DestroyWanted(NamedTuple):
+class DestroyCommand(NamedTuple):
     """A client requested that the sandbox, or its group, be destroyed."""
 
     reason: str
 
 
-class GroupStops(NamedTuple):
+class GroupStopCommand(NamedTuple):
     """The sandbox's group stops it, to restart it later or to give up."""
 
     reason: str
@@ -105,18 +105,18 @@ class GroupStops(NamedTuple):
 
 Fact: TypeAlias = (
     Started
-    | NotStarted
+    | FailedToStart
     | HostRestarted
     | OwnerExited
     | OwnerQuiesced
-    | OwnerNotQuiesced
+    | FailedToQuiesce
     | InstanceGone
     | OwnerLost
     | TargetLost
     | NodeAvailable
-    | BackoffOver
-    | RestartWanted
-    | MoveWanted
-    | DestroyWanted
-    | GroupStops
+    | BackoffElapsed
+    | RestartCommand
+    | MigrateCommand
+    | DestroyCommand
+    | GroupStopCommand
 )

@@ -16,13 +16,13 @@ from typing import Any, Literal, NamedTuple, TypeAlias
 
 from superlearner.core.childspec import ChildSpec, SupervisorSpec
 from superlearner.core.control.events import ControlEvent
-from superlearner.core.control.facts import DestroyWanted, GroupStops
+from superlearner.core.control.facts import DestroyCommand, GroupStopCommand
 from superlearner.core.control.instructions import (
-    Answer,
     ForgetGroup,
-    KeepGroup,
-    KeepSandbox,
     Refuse,
+    Reply,
+    SaveGroup,
+    SaveSandbox,
     StartInstance,
 )
 from superlearner.core.control.migrations import Migrations
@@ -30,7 +30,7 @@ from superlearner.core.control.outbox import Outbox
 from superlearner.core.control.records import OWNED, SandboxEntry, Waiter
 from superlearner.core.control.registry import Registry
 from superlearner.core.control.sandboxes import Sandboxes, explain
-from superlearner.core.control.saved_registry import KeptGroup, KeptSandbox
+from superlearner.core.control.saved_registry import SavedGroup, SavedSandbox
 from superlearner.core.control.standalone import StandaloneRestarter
 from superlearner.core.control.transitions import Lifecycle
 from superlearner.core.info import GroupInfo
@@ -50,7 +50,14 @@ from superlearner.core.supervision.events import (
     StopRequested,
     SupervisorEvent,
 )
-from superlearner.core.supervision.instructions import End, GiveUp, Record, Retry, StartChild, StopChild
+from superlearner.core.supervision.instructions import (
+    ExitSupervisor,
+    GiveUp,
+    RecordEvent,
+    Retry,
+    StartChild,
+    StopChild,
+)
 from superlearner.core.supervision.instructions import Instruction as Decision
 from superlearner.core.supervision.instructions import Refuse as RefuseStart
 from superlearner.core.supervision.restart import should_restart
@@ -124,9 +131,9 @@ class Group:
         return self.starting or self.spec.strategy != "one_for_one"
 
     @property
-    def kept(self) -> KeptGroup:
+    def saved(self) -> SavedGroup:
         """The group as it is saved for the next run of the control plane."""
-        return KeptGroup(self.spec, tuple(self.members), self.status == "failed", self.reason)
+        return SavedGroup(self.spec, tuple(self.members), self.status == "failed", self.reason)
 
     @property
     def info(self) -> GroupInfo:
@@ -160,7 +167,7 @@ class Group:
     def keep(self) -> None:
         """Save the group for the next run of the control plane."""
         if not self.destroying:
-            self._outbox.add(KeepGroup(self.kept))
+            self._outbox.add(SaveGroup(self.saved))
 
     # -- Requests for the whole group --
 
@@ -311,26 +318,26 @@ class Group:
         match step:
             case StopChild(key):
                 self._lifecycle.apply(
-                    entries[str(key)], GroupStops(f"group {self.spec.id!r} restarts"), event
+                    entries[str(key)], GroupStopCommand(f"group {self.spec.id!r} restarts"), event
                 )
                 self.ending = str(key)
             case StartChild(key):
                 self._start(entries[str(key)], event)
             case Retry(key):
                 self._retry(entries[str(key)], event)
-            case Record("restart_scheduled", key, reason, detail):
+            case RecordEvent("restart_scheduled", key, reason, detail):
                 self.restarts += 1
                 detail = {"group": self.spec.id, "member": key, **detail}
                 self._outbox.record("group_restarting", event, reason=reason, detail=detail)
-            case Record("supervisor_gave_up", key, reason):
+            case RecordEvent("supervisor_gave_up", key, reason):
                 budget = f"{self.spec.max_restarts} restarts in {self.spec.max_seconds:g} s"
                 self.reason = f"{key!r} ended once more than {budget} allow: {reason}"
             case RefuseStart(error):
                 self._start_refused(error, event)
-            case GiveUp() | End():
+            case GiveUp() | ExitSupervisor():
                 self._end(step, event)
             case Remove(key):
-                self._lifecycle.apply(entries[key], DestroyWanted("its group was destroyed"), event)
+                self._lifecycle.apply(entries[key], DestroyCommand("its group was destroyed"), event)
                 self.ending = key
             case _:
                 pass  # other records of the supervisor repeat the events of the members
@@ -357,7 +364,7 @@ class Group:
             self._outbox.record("group_destroyed", event, detail={"group": self.spec.id})
             self._outbox.add(ForgetGroup(self.spec.id))
             for cause in self.destroy_requests:
-                self._outbox.add(Answer(cause))
+                self._outbox.add(Reply(cause))
             return False
         self.starting = False
         self._reply_to_restarts()
@@ -483,7 +490,7 @@ class Group:
             entry = self._registry.entries[key]
             self._registry.set(entry, "held")
             if not entry.fresh:
-                self._outbox.add(KeepSandbox(KeptSandbox(entry.record.spec, entry.highest_epoch)))
+                self._outbox.add(SaveSandbox(SavedSandbox(entry.record.spec, entry.highest_epoch)))
             entry.avoid.clear()
             self.inbox.append(Pending(StartRequested(child_of(entry.record.spec)), event.cause))
 
@@ -493,7 +500,7 @@ class Group:
             entry = self._registry.entries[key]
             if entry.phase in OWNED:  # it was starting, so the supervisor did not stop it
                 self.starts.pop(key, None)
-                self._lifecycle.apply(entry, GroupStops(f"group {self.spec.id!r} has given up"), event)
+                self._lifecycle.apply(entry, GroupStopCommand(f"group {self.spec.id!r} has given up"), event)
                 self.ending = key
                 self.todo.appendleft(step)
                 return
@@ -523,7 +530,7 @@ class Group:
     def _reply_to_restarts(self, error: SuperlearnerError | None = None) -> None:
         causes, self.restart_requests = self.restart_requests, []
         for cause in causes:
-            self._outbox.add(Answer(cause, self.info) if error is None else Refuse(cause, error))
+            self._outbox.add(Reply(cause, self.info) if error is None else Refuse(cause, error))
 
 
 def supervisor_of(spec: GroupSpec, children: tuple[ChildSpec, ...] = ()) -> SupervisorState:

@@ -12,13 +12,13 @@ from superlearner.core.control.events import (
     GroupRestartRequested,
 )
 from superlearner.core.control.group import Group
-from superlearner.core.control.instructions import Answer, Refuse
+from superlearner.core.control.instructions import Refuse, Reply
 from superlearner.core.control.migrations import Migrations
 from superlearner.core.control.nodes import Nodes
 from superlearner.core.control.outbox import Outbox
 from superlearner.core.control.registry import Registry
 from superlearner.core.control.sandboxes import Sandboxes
-from superlearner.core.control.saved_registry import KeptGroup, KeptSandbox
+from superlearner.core.control.saved_registry import SavedGroup, SavedSandbox
 from superlearner.core.control.standalone import StandaloneRestarter
 from superlearner.core.control.transitions import Lifecycle
 from superlearner.core.spec import GroupSpec, SandboxSpec
@@ -79,7 +79,7 @@ class Groups:
         detail = {"group": spec.id, "strategy": spec.strategy}
         self._outbox.record("group_created", event, detail=detail)
         group.keep()
-        self._outbox.add(Answer(event.cause, group.info))
+        self._outbox.add(Reply(event.cause, group.info))
 
     def destroy(self, event: GroupDestroyRequested) -> None:
         """Destroy a group with its members; a second request waits for the first."""
@@ -101,22 +101,22 @@ class Groups:
 
     # -- An earlier run --
 
-    def restore(self, kept: KeptGroup, sandboxes: Iterable[KeptSandbox], event: ControlEvent) -> None:
+    def restore(self, saved: SavedGroup, sandboxes: Iterable[SavedSandbox], event: ControlEvent) -> None:
         """Restore a group of an earlier run of the control plane, and start the members that were running."""
-        spec = kept.spec
+        spec = saved.spec
         group = self._new(spec)
         group.cause = event.cause
-        if kept.failed:
-            group.status, group.reason = "failed", kept.reason
-        places = {id: place for place, id in enumerate(kept.members)}
+        if saved.failed:
+            group.status, group.reason = "failed", saved.reason
+        places = {id: place for place, id in enumerate(saved.members)}
         down = set()
         for sandbox in sorted(sandboxes, key=lambda sandbox: places.get(sandbox.spec.id, len(places))):
             known = sandbox
-            if known.down is None and kept.failed:
+            if known.down is None and saved.failed:
                 known = sandbox._replace(down="failed", reason=group.failure)
             elif known.down is None and known.spec.restart == "temporary":
                 # It exited with the earlier run and is not restarted, as after the loss of its node.
-                ended = KeptSandbox(
+                ended = SavedSandbox(
                     known.spec.without_group(), known.epoch, "failed", "the control plane ended"
                 )
                 self._sandboxes.restore(ended, event, self._standalone)
@@ -128,7 +128,7 @@ class Groups:
         detail = {"group": spec.id, "strategy": spec.strategy, "status": group.status}
         self._outbox.record("group_restored", event, reason=group.reason, detail=detail)
         group.keep()
-        if not kept.failed:
+        if not saved.failed:
             group.resume(frozenset(down), event)
 
     def _new(self, spec: GroupSpec) -> Group:

@@ -14,7 +14,7 @@ instruction         always results in one of
 the others          nothing
 ==================  ===================================================================================
 
-The instructions of one list are executed in order. An `Answer` or `Refuse` is sent once those before it are
+The instructions of one list are executed in order. An `Reply` or `Refuse` is sent once those before it are
 complete, except for starts, stops and restarts, whose outcome is an event.
 """
 
@@ -25,7 +25,7 @@ from dataclasses import field
 from typing import Any
 
 from superlearner._util.immutable import immutable
-from superlearner.core.control.saved_registry import KeptGroup, KeptSandbox
+from superlearner.core.control.saved_registry import SavedGroup, SavedSandbox
 from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.history import Event
 from superlearner.core.spec import SandboxSpec
@@ -82,7 +82,7 @@ class StartInstance(Instruction):
     seed: CheckpointVersion | None = None
     #: The target of a migration, which stores no checkpoints before its first `SetPeers`: after a rollback, they would
     #: fence off the owner, whose epoch is lower.
-    on_trial: bool = False
+    tentative: bool = False
     #: A later incarnation of the node ignores the order, since the sandbox may be elsewhere by then.
     incarnation: int = 1
     #: Checkpoints up to this epoch belong to an earlier sandbox with this id, or precede a reset.
@@ -185,7 +185,7 @@ class Rejoin(NodeInstruction):
 
 
 @immutable
-class GiveUpNode(NodeInstruction):
+class AbandonNode(NodeInstruction):
     """Stop waiting for responses from a node."""
 
 
@@ -207,17 +207,17 @@ class DropCheckpoints(Instruction):
 
 
 @immutable
-class KeepSandbox(Instruction):
+class SaveSandbox(Instruction):
     """Save a sandbox's status for the next run; a `StartInstance` is saved automatically."""
 
-    kept: KeptSandbox
+    saved: SavedSandbox
 
 
 @immutable
-class KeepGroup(Instruction):
+class SaveGroup(Instruction):
     """Save a group for the next run."""
 
-    kept: KeptGroup
+    saved: SavedGroup
 
 
 @immutable
@@ -236,14 +236,14 @@ class SetTimer(Instruction):
 
 
 @immutable
-class Record(Instruction):
+class RecordEvent(Instruction):
     """Append an event, without a sequence number, to the log."""
 
     event: Event
 
 
 @immutable
-class Answer(Instruction):
+class Reply(Instruction):
     """Reply that the request `cause` has succeeded."""
 
     cause: str

@@ -23,7 +23,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import NamedTuple
 
-from superlearner.core.control.events import NodeHeard, TimerFired
+from superlearner.core.control.events import HeartbeatReceived, TimerFired
 from superlearner.core.control.instructions import GrantLease, Rejoin
 from superlearner.core.control.nodes import Nodes
 from superlearner.core.control.outbox import Outbox
@@ -74,7 +74,7 @@ class Leases:
         for token in [token for token, check in self._checks.items() if check.node == name]:
             del self._checks[token]
 
-    def renew(self, event: NodeHeard) -> bool:
+    def renew(self, event: HeartbeatReceived) -> bool:
         """Extend a node's lease, or order a lost one to rejoin; return whether it had been suspected."""
         node = self._nodes.records.get(event.node)
         if node is None or (node.address, node.incarnation) != (event.address, event.incarnation):

@@ -35,7 +35,7 @@ from typing import Any
 
 from superlearner.core.control import events
 from superlearner.core.control.drains import Drains
-from superlearner.core.control.facts import BackoffOver
+from superlearner.core.control.facts import BackoffElapsed
 from superlearner.core.control.groups import Groups
 from superlearner.core.control.instructions import Addresses, Instruction
 from superlearner.core.control.leases import Leases
@@ -65,7 +65,7 @@ RETRIES = 8
 class ControlState:
     """The registry of a cluster and every decision about it.
 
-    >>> from superlearner.core.control.instructions import Answer, StartInstance
+    >>> from superlearner.core.control.instructions import Reply, StartInstance
     >>> from superlearner.core.spec import SandboxSpec
     >>> state = ControlState()
     >>> _ = state.handle(events.NodeJoined("alpha", "tcp://10.0.0.1:1", cause="join", at=0.0))
@@ -73,7 +73,7 @@ class ControlState:
     >>> got[0] == StartInstance.match(node="alpha", epoch=1)
     True
     >>> got = state.handle(events.InstanceStarted("shop", "alpha", 1, pid=4711, cause="ask", at=1.2))
-    >>> got[-1] == Answer.match(cause="ask"), state.sandboxes["shop"].status
+    >>> got[-1] == Reply.match(cause="ask"), state.sandboxes["shop"].status
     (True, 'running')
     """
 
@@ -100,7 +100,7 @@ class ControlState:
         self.members = nodes.members
         self._handlers: dict[type[events.ControlEvent], Callable[[Any], None]] = {
             events.NodeJoined: node_events.joined,
-            events.NodeHeard: node_events.heard,
+            events.HeartbeatReceived: node_events.heard,
             events.WorkerRemoved: node_events.removed,
             events.NodeForgotten: node_events.forgotten,
             events.NodeLost: node_events.lost,
@@ -109,8 +109,8 @@ class ControlState:
             events.DestroyRequested: requests.destroy,
             events.RestartRequested: requests.restart,
             events.ResetRequested: requests.reset,
-            events.MoveRequested: requests.move,
-            events.RunRemembered: requests.restore,
+            events.MigrationRequested: requests.move,
+            events.RegistryRestored: requests.restore,
             events.DrainRequested: drains.begin,
             events.GroupCreateRequested: groups.create,
             events.GroupDestroyRequested: groups.destroy,
@@ -151,7 +151,7 @@ class ControlState:
         """Start a sandbox whose backoff has elapsed, or check a lease; an obsolete timer changes nothing."""
         sandbox = self._registry.timers.get(event.token)
         if sandbox is not None:
-            self._lifecycle.apply(self._registry.entries[sandbox], BackoffOver(), event)
+            self._lifecycle.apply(self._registry.entries[sandbox], BackoffElapsed(), event)
         else:
             self._node_events.lease_timer(event)
 

@@ -10,8 +10,8 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from superlearner.core.control.events import ControlEvent, InstanceStopped
-from superlearner.core.control.facts import MoveWanted, OwnerQuiesced, Started
-from superlearner.core.control.instructions import Answer, QuiesceInstance, Refuse, ResumeInstance
+from superlearner.core.control.facts import MigrateCommand, OwnerQuiesced, Started
+from superlearner.core.control.instructions import QuiesceInstance, Refuse, Reply, ResumeInstance
 from superlearner.core.control.nodes import Nodes
 from superlearner.core.control.outbox import Outbox
 from superlearner.core.control.records import Move, Phase, SandboxEntry
@@ -33,7 +33,7 @@ class Migrations:
     _sandboxes: Sandboxes
     _outbox: Outbox
 
-    def begin(self, entry: SandboxEntry, fact: MoveWanted, event: ControlEvent) -> None:
+    def begin(self, entry: SandboxEntry, fact: MigrateCommand, event: ControlEvent) -> None:
         """Choose a target and quiesce the owner, or reject the request without changing anything."""
         error: SuperlearnerError
         here = str(entry.record.node)
@@ -92,7 +92,7 @@ class Migrations:
             sources=sources,
             peers=peers,
             expects=fact.version,
-            on_trial=True,
+            tentative=True,
         )
 
     def finish(self, entry: SandboxEntry, fact: Started, event: ControlEvent) -> None:
@@ -108,7 +108,7 @@ class Migrations:
         entry.moved_from = (old_epoch, event.at)
         self._sandboxes.stop_instance(entry, old_epoch, move.source, event, f"moved to {move.target}")
         entry.move = None
-        self._outbox.add(Answer(move.cause, migration))
+        self._outbox.add(Reply(move.cause, migration))
 
     def old_instance_stopped(self, entry: SandboxEntry, event: InstanceStopped) -> None:
         """Record how many buffered requests the old instance has forwarded to the new one."""
@@ -164,7 +164,7 @@ class Migrations:
             if failure is None:
                 migration = _migration(entry, move, event.at)
                 self._registry.set(entry, moved=migration)
-                self._outbox.add(Answer(move.cause, migration))
+                self._outbox.add(Reply(move.cause, migration))
             else:
                 self._outbox.add(Refuse(move.cause, MoveFailed(entry.id, failure, stays=False)))
 

@@ -6,8 +6,8 @@ from dataclasses import dataclass, replace
 
 from superlearner.core.control.events import (
     ControlEvent,
+    HeartbeatReceived,
     NodeForgotten,
-    NodeHeard,
     NodeJoined,
     NodeLost,
     NodeSampled,
@@ -15,7 +15,7 @@ from superlearner.core.control.events import (
     WorkerRemoved,
 )
 from superlearner.core.control.facts import InstanceGone, OwnerLost, TargetLost
-from superlearner.core.control.instructions import ForgetNode, GiveUpNode
+from superlearner.core.control.instructions import AbandonNode, ForgetNode
 from superlearner.core.control.leases import Leases
 from superlearner.core.control.nodes import Nodes
 from superlearner.core.control.outbox import Outbox
@@ -83,7 +83,7 @@ class NodeEvents:
         name, entries = node.name, self._registry.entries
         self._nodes.remove(name)
         self._leases.unwatch(name)
-        self._outbox.add(GiveUpNode(name, node.address))
+        self._outbox.add(AbandonNode(name, node.address))
         reason = f"node {name!r} was lost: {why}"
         carried = self._registry.by_node.at(name)
         detail = {"address": node.address, "sandboxes": len(carried)}
@@ -116,7 +116,7 @@ class NodeEvents:
             self._outbox.record("node_forgotten", event, node=event.node)
             self._lifecycle.start_lost(event)
 
-    def heard(self, event: NodeHeard) -> None:
+    def heard(self, event: HeartbeatReceived) -> None:
         """Extend a node's lease."""
         if self._leases.renew(event):
             self._lifecycle.start_lost(event)  # the node may be the one that was missing for the quorum

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from superlearner.core.control.events import ControlEvent
-from superlearner.core.control.instructions import Answer, Instruction, Record, Refuse, SetTimer
+from superlearner.core.control.instructions import Instruction, RecordEvent, Refuse, Reply, SetTimer
 from superlearner.core.control.records import SandboxEntry
 from superlearner.core.history import Event
 from superlearner.errors import SuperlearnerError
@@ -36,13 +36,13 @@ class Outbox:
             fields.setdefault("node", entry.record.node)
             fields.setdefault("epoch", entry.record.epoch)
             fields["sandbox"] = entry.id
-        self.add(Record(Event(kind, at=event.at, cause=event.cause, **fields)))
+        self.add(RecordEvent(Event(kind, at=event.at, cause=event.cause, **fields)))
 
     def answer(self, entry: SandboxEntry, value: Any = None) -> None:
         """Reply to all requests that wait for this sandbox."""
         waiters, entry.waiters = entry.waiters, []
         for waiter in waiters:
-            self.add(Answer(waiter.cause, value))
+            self.add(Reply(waiter.cause, value))
 
     def refuse(self, entry: SandboxEntry, errors: Mapping[str, SuperlearnerError]) -> None:
         """Fail the waiting requests that have an error for their verb; the others keep waiting."""

@@ -4,7 +4,7 @@
 report             owner           awaited               stopping        stale
 =================  ==============  ====================  ==============  =======================
 started            (twice)         `Started`             stopped again   stopped
-start failed       `OwnerExited`         `NotStarted`          `InstanceGone`  (late)
+start failed       `OwnerExited`         `FailedToStart`          `InstanceGone`  (late)
 restarted          `HostRestarted` kept until `Started`  (late)          (late)
 exited             `OwnerExited`         kept until `Started`  (late)          (late)
 stopped            `OwnerExited`         (late)                `InstanceGone`  (late)
@@ -30,11 +30,11 @@ from superlearner.core.control.events import (
     QuiesceFailed,
 )
 from superlearner.core.control.facts import (
+    FailedToQuiesce,
+    FailedToStart,
     HostRestarted,
     InstanceGone,
-    NotStarted,
     OwnerExited,
-    OwnerNotQuiesced,
     OwnerQuiesced,
     Started,
 )
@@ -126,7 +126,7 @@ class Reports:
                 case Role.OWNER:  # the node may be the cause
                     self._lifecycle.apply(entry, OwnerExited(event.reason, gave_up=True), event)
                 case Role.AWAITED:
-                    self._lifecycle.apply(entry, NotStarted(event.reason), event)
+                    self._lifecycle.apply(entry, FailedToStart(event.reason), event)
                 case Role.STOPPING:
                     self._lifecycle.apply(entry, InstanceGone(event.epoch), event)
 
@@ -177,7 +177,7 @@ class Reports:
         """Roll back a migration."""
         entry = self._quiescing(event)
         if entry is not None:
-            self._lifecycle.apply(entry, OwnerNotQuiesced(event.reason), event)
+            self._lifecycle.apply(entry, FailedToQuiesce(event.reason), event)
 
     def _quiescing(self, event: Quiesced | QuiesceFailed) -> SandboxEntry | None:
         """Return the sandbox if the event belongs to its current migration, not to an earlier one."""

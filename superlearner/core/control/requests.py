@@ -7,12 +7,12 @@ from dataclasses import dataclass, replace
 from superlearner.core.control.events import (
     CreateRequested,
     DestroyRequested,
-    MoveRequested,
+    MigrationRequested,
+    RegistryRestored,
     ResetRequested,
     RestartRequested,
-    RunRemembered,
 )
-from superlearner.core.control.facts import DestroyWanted, MoveWanted, RestartWanted
+from superlearner.core.control.facts import DestroyCommand, MigrateCommand, RestartCommand
 from superlearner.core.control.groups import Groups
 from superlearner.core.control.instructions import Refuse
 from superlearner.core.control.nodes import Nodes
@@ -86,7 +86,7 @@ class Requests:
             self._outbox.add(Refuse(event.cause, NoSandbox(event.sandbox)))
             return
         entry.waiters.append(Waiter("destroy", event.cause))
-        self._lifecycle.apply(entry, DestroyWanted("it was destroyed"), event)
+        self._lifecycle.apply(entry, DestroyCommand("it was destroyed"), event)
 
     def restart(self, event: RestartRequested) -> None:
         """Restart a sandbox, whether it runs or is down."""
@@ -94,7 +94,7 @@ class Requests:
         if entry is None or entry.phase == "destroying":
             self._outbox.add(Refuse(event.cause, NoSandbox(event.sandbox)))
         else:
-            self._lifecycle.apply(entry, RestartWanted(), event)
+            self._lifecycle.apply(entry, RestartCommand(), event)
 
     def reset(self, event: ResetRequested) -> None:
         """Start a sandbox that is down from scratch, or from a chosen checkpoint; restart its group if that failed."""
@@ -119,9 +119,9 @@ class Requests:
         if entry.group is not None and (group := self._groups.by_id[entry.group]).status == "failed":
             group.restart(event)
         else:
-            self._lifecycle.apply(entry, RestartWanted(), event)
+            self._lifecycle.apply(entry, RestartCommand(), event)
 
-    def move(self, event: MoveRequested) -> None:
+    def move(self, event: MigrationRequested) -> None:
         """Migrate a running sandbox."""
         entry = self._registry.entries.get(event.sandbox)
         if entry is None or entry.phase == "destroying":
@@ -129,20 +129,22 @@ class Requests:
         elif (refusal := self._nodes.no_quorum) is not None:
             self._outbox.add(Refuse(event.cause, refusal))
         else:
-            self._lifecycle.apply(entry, MoveWanted(event.node), event)
+            self._lifecycle.apply(entry, MigrateCommand(event.node), event)
 
-    def restore(self, event: RunRemembered) -> None:
+    def restore(self, event: RegistryRestored) -> None:
         """Restore the groups of an earlier run with their members, then the other sandboxes; skip known ones."""
-        new = {kept.spec.id: kept for kept in event.sandboxes if kept.spec.id not in self._registry.entries}
+        new = {
+            saved.spec.id: saved for saved in event.sandboxes if saved.spec.id not in self._registry.entries
+        }
         for group in event.groups:
             if group.spec.id not in self._groups.by_id:
-                members = [kept for kept in new.values() if kept.spec.group == group.spec.id]
-                for kept in members:
-                    del new[kept.spec.id]
+                members = [saved for saved in new.values() if saved.spec.group == group.spec.id]
+                for saved in members:
+                    del new[saved.spec.id]
                 self._groups.restore(group, members, event)
-        for kept in new.values():
+        for saved in new.values():
             entry = self._sandboxes.restore(
-                kept._replace(spec=kept.spec.without_group()), event, self._standalone
+                saved._replace(spec=saved.spec.without_group()), event, self._standalone
             )
-            if kept.down is None:
+            if saved.down is None:
                 self._standalone.start_due(entry, event)

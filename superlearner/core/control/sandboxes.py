@@ -8,12 +8,12 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import Any, Literal
 
-from superlearner.core.control.events import ControlEvent, RunRemembered
+from superlearner.core.control.events import ControlEvent, RegistryRestored
 from superlearner.core.control.instructions import (
     Addresses,
     DropCheckpoints,
-    KeepSandbox,
     RestartInstance,
+    SaveSandbox,
     StartInstance,
     StopInstance,
 )
@@ -23,7 +23,7 @@ from superlearner.core.control.records import OWNED, NodeRecord, Phase, SandboxE
 from superlearner.core.control.registry import Registry
 from superlearner.core.control.replicas import Replicas
 from superlearner.core.control.restarter import Restarter
-from superlearner.core.control.saved_registry import KeptSandbox
+from superlearner.core.control.saved_registry import SavedSandbox
 from superlearner.core.durability.checkpoints import ANY_VERSION
 from superlearner.core.scheduling.placement import Placement
 from superlearner.core.spec import SandboxSpec
@@ -103,7 +103,7 @@ class Sandboxes:
         sources: Addresses,
         peers: Addresses,
         expects: tuple[int, int] | None,
-        on_trial: bool = False,
+        tentative: bool = False,
     ) -> None:
         """Order a node to start an instance of a sandbox."""
         spec = entry.record.spec
@@ -120,12 +120,12 @@ class Sandboxes:
                 first_serial=(epoch - 1) * SERIALS + 1,
                 cause=event.cause,
                 seed=entry.seed,
-                on_trial=on_trial,
+                tentative=tentative,
                 incarnation=node.incarnation,
                 above=entry.above,
                 expects=expects,
                 floor=entry.floor,
-                exact=expects if on_trial else chosen,
+                exact=expects if tentative else chosen,
             )
         )
 
@@ -190,26 +190,26 @@ class Sandboxes:
         self._outbox.record(kind, event, entry, reason=reason, detail=detail)
         error = sandbox_failure(entry.id, reason)
         self._outbox.refuse(entry, {"create": error, "restart": error})
-        self._outbox.add(KeepSandbox(KeptSandbox(entry.record.spec, entry.highest_epoch, status, reason)))
+        self._outbox.add(SaveSandbox(SavedSandbox(entry.record.spec, entry.highest_epoch, status, reason)))
 
     def restore(
-        self, kept: KeptSandbox, event: ControlEvent, restarter: Restarter, phase: Phase = "waiting"
+        self, saved: SavedSandbox, event: ControlEvent, restarter: Restarter, phase: Phase = "waiting"
     ) -> SandboxEntry:
         """Add a sandbox of an earlier run of the control plane: down as it was, or ready to start."""
-        spec = kept.spec
-        before = max(self._registry.last_epoch(spec.id), kept.epoch)
+        spec = saved.spec
+        before = max(self._registry.last_epoch(spec.id), saved.epoch)
         reason = "it was there before"
         record = SandboxRecord(
             spec.id, spec, "restarting", None, None, before, created_at=event.at, reason=reason
         )
         entry = SandboxEntry(record, phase, self.new_intensity(), before, restarter, fresh=False)
-        if is_state_lost(kept.reason):
+        if is_state_lost(saved.reason):
             entry.floor = (before + 1, 0)  # above every checkpoint that is left: none of them was enough
-        elif isinstance(event, RunRemembered) and spec.id in event.checkpointed:
+        elif isinstance(event, RegistryRestored) and spec.id in event.checkpointed:
             entry.floor = ANY_VERSION
         self._registry.enter(entry)
-        if kept.down is not None:
-            self.leave_down(entry, event, kept.reason, failed=kept.down == "failed")
+        if saved.down is not None:
+            self.leave_down(entry, event, saved.reason, failed=saved.down == "failed")
         return entry
 
     def discard_state(self, entry: SandboxEntry, event: ControlEvent) -> None:

@@ -7,7 +7,7 @@ from typing import Any, Literal, NamedTuple
 from superlearner.core.spec import GroupSpec, SandboxSpec
 
 
-class KeptSandbox(NamedTuple):
+class SavedSandbox(NamedTuple):
     """A saved sandbox."""
 
     #: The spec that it was created with, and its newest application.
@@ -19,7 +19,7 @@ class KeptSandbox(NamedTuple):
     reason: Any = None
 
 
-class KeptGroup(NamedTuple):
+class SavedGroup(NamedTuple):
     """A saved group."""
 
     spec: GroupSpec

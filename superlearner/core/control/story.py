@@ -7,7 +7,7 @@ from dataclasses import fields
 from typing import Any
 
 from superlearner.core.control.events import ControlEvent
-from superlearner.core.control.instructions import Instruction, Record
+from superlearner.core.control.instructions import Instruction, RecordEvent
 from superlearner.core.spec import SandboxSpec
 
 
@@ -43,8 +43,8 @@ def _concerns(item: Any, sandbox: str) -> bool:
 
 def _brief(item: Any) -> str:
     """Return an event or an instruction with the fields that differ from their defaults, a spec as its id."""
-    if isinstance(item, Record):
-        return f"Record({item.event.kind})"
+    if isinstance(item, RecordEvent):
+        return f"RecordEvent({item.event.kind})"
     words = []
     for field in fields(item):
         value = getattr(item, field.name)

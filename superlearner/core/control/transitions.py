@@ -20,20 +20,20 @@ from typing import Any, TypeAlias
 
 from superlearner.core.control.events import ControlEvent
 from superlearner.core.control.facts import (
-    BackoffOver,
-    DestroyWanted,
+    BackoffElapsed,
+    DestroyCommand,
     Fact,
-    GroupStops,
+    FailedToQuiesce,
+    FailedToStart,
+    GroupStopCommand,
     HostRestarted,
     InstanceGone,
-    MoveWanted,
+    MigrateCommand,
     NodeAvailable,
-    NotStarted,
     OwnerExited,
     OwnerLost,
-    OwnerNotQuiesced,
     OwnerQuiesced,
-    RestartWanted,
+    RestartCommand,
     Started,
     TargetLost,
 )
@@ -103,7 +103,7 @@ class Lifecycle:
         self._migrations.finish(entry, fact, event)
         self._outbox.answer(entry, entry.record)
 
-    def fail_to_start(self, entry: SandboxEntry, fact: NotStarted, event: ControlEvent) -> None:
+    def fail_to_start(self, entry: SandboxEntry, fact: FailedToStart, event: ControlEvent) -> None:
         """Reject a creation, or retry a restart on another node."""
         self._migrations.end_adopted(entry, event, str(fact.reason))
         node = str(entry.record.node)
@@ -119,7 +119,7 @@ class Lifecycle:
         _avoid(entry, event, node, f"it could not start there: {fact.reason}")
         entry.restarter.ended(entry, event, fact.reason)
 
-    def fail_to_move(self, entry: SandboxEntry, fact: NotStarted, event: ControlEvent) -> None:
+    def fail_to_move(self, entry: SandboxEntry, fact: FailedToStart, event: ControlEvent) -> None:
         """Roll back a migration whose new instance could not start."""
         assert entry.move is not None
         entry.move.epoch = 0  # the new instance is gone, so it needs no stop
@@ -203,41 +203,41 @@ class Lifecycle:
             self._migrations.start_target(entry, fact, event)
 
     def cancel_move(
-        self, entry: SandboxEntry, fact: OwnerNotQuiesced | TargetLost, event: ControlEvent
+        self, entry: SandboxEntry, fact: FailedToQuiesce | TargetLost, event: ControlEvent
     ) -> None:
         """Roll back a migration; the owner resumes."""
         self._migrations.roll_back(entry, event, fact.reason)
 
-    def begin_move(self, entry: SandboxEntry, fact: MoveWanted, event: ControlEvent) -> None:
+    def begin_move(self, entry: SandboxEntry, fact: MigrateCommand, event: ControlEvent) -> None:
         """Begin a migration."""
         self._migrations.begin(entry, fact, event)
 
-    def refuse_move(self, entry: SandboxEntry, fact: MoveWanted, event: ControlEvent) -> None:
+    def refuse_move(self, entry: SandboxEntry, fact: MigrateCommand, event: ControlEvent) -> None:
         """Reject the migration of a sandbox that is not running."""
         self._migrations.refuse(entry, event, MoveFailed(entry.id, f"it is {entry.status}"))
 
     # -- Starts and restarts --
 
-    def start(self, entry: SandboxEntry, fact: NodeAvailable | BackoffOver, event: ControlEvent) -> None:
+    def start(self, entry: SandboxEntry, fact: NodeAvailable | BackoffElapsed, event: ControlEvent) -> None:
         """Restart the sandbox now, if its restarter can."""
         entry.restarter.start_due(entry, event)
 
-    def start_on_request(self, entry: SandboxEntry, fact: RestartWanted, event: ControlEvent) -> None:
+    def start_on_request(self, entry: SandboxEntry, fact: RestartCommand, event: ControlEvent) -> None:
         """Start a sandbox that is down."""
         entry.restarter.restart_requested(entry, event, Waiter("restart", event.cause))
 
-    def restart(self, entry: SandboxEntry, fact: RestartWanted, event: ControlEvent) -> None:
+    def restart(self, entry: SandboxEntry, fact: RestartCommand, event: ControlEvent) -> None:
         """Restart the OS process of a running instance."""
         entry.waiters.append(Waiter("restart", event.cause))
         self._sandboxes.restart_host(entry, event)
 
-    def await_start(self, entry: SandboxEntry, fact: RestartWanted, event: ControlEvent) -> None:
+    def await_start(self, entry: SandboxEntry, fact: RestartCommand, event: ControlEvent) -> None:
         """Reply once the sandbox runs: the start or migration in progress counts as the restart."""
         entry.waiters.append(Waiter("restart", event.cause))
 
     # -- Stops --
 
-    def stop_for_group(self, entry: SandboxEntry, fact: GroupStops, event: ControlEvent) -> None:
+    def stop_for_group(self, entry: SandboxEntry, fact: GroupStopCommand, event: ControlEvent) -> None:
         """Stop the instance; its group decides when it restarts."""
         node = str(entry.record.node)
         self._outbox.record("sandbox_exited", event, entry, reason=fact.reason, detail={"gave_up": False})
@@ -245,19 +245,19 @@ class Lifecycle:
         self._sandboxes.leave_node(entry, fact.reason, "held")
         entry.prefer = node
 
-    def stop_moving_for_group(self, entry: SandboxEntry, fact: GroupStops, event: ControlEvent) -> None:
+    def stop_moving_for_group(self, entry: SandboxEntry, fact: GroupStopCommand, event: ControlEvent) -> None:
         """Roll back the migration, then stop the owner."""
         self._migrations.roll_back(entry, event, fact.reason, resume=False)
         self.stop_for_group(entry, fact, event)
 
-    def destroy(self, entry: SandboxEntry, fact: DestroyWanted, event: ControlEvent) -> None:
+    def destroy(self, entry: SandboxEntry, fact: DestroyCommand, event: ControlEvent) -> None:
         """Destroy the sandbox and its checkpoints."""
         self._migrations.end_adopted(entry, event, fact.reason)
         errors = {"create": StartFailed(fact.reason, entry.id), "restart": NoSandbox(entry.id)}
         self._outbox.refuse(entry, errors)
         self._sandboxes.destroy(entry, event)
 
-    def destroy_moving(self, entry: SandboxEntry, fact: DestroyWanted, event: ControlEvent) -> None:
+    def destroy_moving(self, entry: SandboxEntry, fact: DestroyCommand, event: ControlEvent) -> None:
         """Roll back the migration, then destroy the sandbox."""
         self._migrations.roll_back(entry, event, fact.reason, resume=False)
         self.destroy(entry, fact, event)
@@ -301,7 +301,7 @@ CHANGES: dict[type[Fact], dict[str, Change]] = {
         "starting": Lifecycle.serve,
         "moving": Lifecycle.finish_move,
     },
-    NotStarted: {
+    FailedToStart: {
         "starting": Lifecycle.fail_to_start,
         "moving": Lifecycle.fail_to_move,
     },
@@ -321,33 +321,33 @@ CHANGES: dict[type[Fact], dict[str, Change]] = {
     TargetLost: {
         "quiescing moving": Lifecycle.cancel_move,
     },
-    OwnerNotQuiesced: {
+    FailedToQuiesce: {
         "quiescing": Lifecycle.cancel_move,
     },
     OwnerQuiesced: {
         "quiescing": Lifecycle.copy,
     },
-    MoveWanted: {
+    MigrateCommand: {
         "running": Lifecycle.begin_move,
         "starting rebooting quiescing moving waiting held lost stopped failed": Lifecycle.refuse_move,
     },
     NodeAvailable: {
         "lost failed": Lifecycle.start,
     },
-    BackoffOver: {
+    BackoffElapsed: {
         "waiting": Lifecycle.start,
     },
-    RestartWanted: {
+    RestartCommand: {
         "running": Lifecycle.restart,
         "stopped failed lost": Lifecycle.start_on_request,
         "starting rebooting quiescing moving waiting held": Lifecycle.await_start,
     },
-    GroupStops: {
+    GroupStopCommand: {
         "starting running rebooting": Lifecycle.stop_for_group,
         "quiescing moving": Lifecycle.stop_moving_for_group,
         "waiting held lost stopped failed": Lifecycle.unchanged,
     },
-    DestroyWanted: {
+    DestroyCommand: {
         "starting running rebooting waiting held lost stopped failed": Lifecycle.destroy,
         "quiescing moving": Lifecycle.destroy_moving,
         "destroying": Lifecycle.unchanged,

@@ -330,13 +330,13 @@ class LostStates:
 
 
 @dataclass(slots=True)
-class PlannedEnds:
+class PlannedShutdowns:
     """Nodes whose worker shuts down as planned, and the sandboxes that this has stopped, until they recover.
 
     Drains, ``remove_node``, ``client.restart()``, ``retire_workers`` and scaling down are planned. A shutdown that is
     announced stays planned however it ends: a worker that is too slow to close is killed.
 
-    >>> ends = PlannedEnds()
+    >>> ends = PlannedShutdowns()
     >>> ends.note(Event("node_lost", node="beta", reason="it has left", cause="e1"))
     >>> ends.note(Event("sandbox_lost", sandbox="shop", reason="no worker is connected", cause="e1"))
     >>> ends.nodes, ends.sandboxes
@@ -403,7 +403,7 @@ class Flaps:
     #: Nodes whose current silence has been counted.
     _silent: set[str | None] = field(default_factory=set)
 
-    def note(self, event: Event, planned: PlannedEnds | None = None) -> bool:
+    def note(self, event: Event, planned: PlannedShutdowns | None = None) -> bool:
         """Process an event; return whether it reports a failure that was not `planned`."""
         if event.kind == "node_recovered":
             self._silent.discard(event.node)

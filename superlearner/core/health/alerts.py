@@ -98,7 +98,7 @@ class Alert:
         return Event(kind, at=at, node=self.node, sandbox=self.sandbox, reason=self.summary, detail=detail)
 
 
-class Judgement(NamedTuple):
+class Evaluation(NamedTuple):
     """What an evaluation has changed, and when the next one is due."""
 
     #: Alerts that began to fire, or escalated from warning to critical.
@@ -139,15 +139,15 @@ def _cause(alert: Alert) -> tuple[str, str, bool]:
     return alert.rule, text, alert.acknowledged is not None
 
 
-class AlertBook:
+class AlertManager:
     """All alerts of a cluster. `waits` has the seconds that each rule's conditions must hold; by default 0.
 
     It retains `kept` resolved alerts, and starts its ids with `prefix`.
 
-    >>> book = AlertBook({"resource_exhaustion": 10.0})
+    >>> book = AlertManager({"resource_exhaustion": 10.0})
     >>> full = Condition(Subject("resource_exhaustion", "beta", resource="memory"), "warning", "beta is full.")
     >>> book.judge([full], at=0.0)
-    Judgement(fired=(), resolved=(), due=10.0)
+    Evaluation(fired=(), resolved=(), due=10.0)
     >>> [alert.state for alert in book.judge([full], at=10.0).fired]
     ['firing']
     >>> [alert.id for alert in book.judge([], at=12.0).resolved]
@@ -200,7 +200,7 @@ class AlertBook:
                 case "alert_resolved" if subject in self._active:
                     self._resolve(subject, event.at)
 
-    def judge(self, conditions: Iterable[Condition], at: float) -> Judgement:
+    def judge(self, conditions: Iterable[Condition], at: float) -> Evaluation:
         """Evaluate the alerts, given all conditions that hold at a time."""
         wrong = {condition.subject: condition for condition in conditions}
         resolved = tuple(self._resolve(subject, at) for subject in list(self._active) if subject not in wrong)
@@ -219,7 +219,7 @@ class AlertBook:
                 else:
                     due.append(ready)
             self._active[condition.subject] = alert
-        return Judgement(
+        return Evaluation(
             tuple(fired), tuple(alert for alert in resolved if alert is not None), min(due, default=None)
         )
 

@@ -46,7 +46,7 @@ class Checkpoints:
         self.peers: Addresses = order.peers
         #: While True, no checkpoint is stored: this instance does not own the sandbox yet, and a stored one would
         #: fence off the owner.
-        self.on_trial = order.on_trial
+        self.tentative = order.tentative
         #: What was last stored: ``epoch seq size nodes at``, and ``trouble`` if it has too few replicas.
         self.stored: dict[str, Any] | None = None
         #: The number of the newest checkpoint.
@@ -63,7 +63,7 @@ class Checkpoints:
     @property
     def has_own(self) -> bool:
         """Whether this instance has stored a checkpoint on its node."""
-        return self.seq > 0 and not self.on_trial
+        return self.seq > 0 and not self.tentative
 
     def keep(self, saved: Saved, at: float) -> Steps[CheckpointVersion]:
         """Number a checkpoint taken at Unix time `at`, and store it here; raise `StaleEpoch` if no longer the owner."""
@@ -78,7 +78,7 @@ class Checkpoints:
             manifest=saved.manifest,
             segments=saved.segments,
         )
-        if not self.on_trial:
+        if not self.tentative:
             yield StoreVersion(version)
         self._newest = version
         return version
@@ -151,7 +151,7 @@ class Checkpoints:
         written: bool = True,
     ) -> Steps[tuple[list[str], str | None]]:
         """Replicate to `to` (None: all peers); return the holders, and why the version is not durable."""
-        if self.on_trial:
+        if self.tentative:
             return [], "this instance is not the owner yet"
         peers = [node for node, _ in self.peers]
         replies_wait = self.durable and not reports
@@ -215,8 +215,8 @@ class Checkpoints:
 
     def end_trial(self) -> Steps[None]:
         """Store the newest version and all later ones: this instance has become the owner."""
-        if self.on_trial:
-            self.on_trial = False
+        if self.tentative:
+            self.tentative = False
             if self._newest is not None:
                 yield StoreVersion(self._newest)
                 yield from self.copy(self._newest)
@@ -224,7 +224,7 @@ class Checkpoints:
     def set_peers(self, peers: Sequence[tuple[str, str]]) -> Steps[None]:
         """Replicate to these nodes from now on, starting with the newest version. Only the owner is sent its peers."""
         before, self.peers = set(self.peers), tuple((node, address) for node, address in peers)
-        if self.on_trial:
+        if self.tentative:
             yield from self.end_trial()
         elif set(self.peers) - before and self._newest is not None:
             yield from self.copy(self._newest)

@@ -82,7 +82,7 @@ class Candidates:
         if found is None:
             versions = yield from self._everywhere()
             found = choose(v for v in versions if v.version == wanted)
-            if found is None and self._order.on_trial:
+            if found is None and self._order.tentative:
                 # Timers keep running on the source of a migration, so its later checkpoints may have evicted this one.
                 found = choose(v for v in versions if v.version > wanted)
         if found is None:
@@ -132,7 +132,7 @@ class Candidates:
     def _own(self) -> Steps[Sequence[CheckpointVersion]]:
         own = of_this_sandbox(self._order, (yield ReadVersions()))
         # An instance on trial stores nothing: its node has what it started from, or older versions.
-        unsure = self._order.expects is None and (self._first or self._checkpoints.on_trial)
+        unsure = self._order.expects is None and (self._first or self._checkpoints.tentative)
         outdated = bool(own) and own[0].version < (self._order.floor or ANY_VERSION)
         return [] if unsure or outdated or not suffice(self._order, own) else own
 

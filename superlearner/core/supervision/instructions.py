@@ -58,7 +58,7 @@ class GiveUp:
 
 
 @immutable
-class End:
+class ExitSupervisor:
     """Exit as requested; all children are stopped."""
 
     reason: Any
@@ -72,7 +72,7 @@ class Refuse:
 
 
 @immutable
-class Record:
+class RecordEvent:
     """Log an event; without a `key`, it is about the supervisor itself."""
 
     kind: str
@@ -82,5 +82,5 @@ class Record:
 
 
 Instruction: TypeAlias = (
-    StartChild | StopChild | StopTogether | Retry | Decide | GiveUp | End | Refuse | Record
+    StartChild | StopChild | StopTogether | Retry | Decide | GiveUp | ExitSupervisor | Refuse | RecordEvent
 )

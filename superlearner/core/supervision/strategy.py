@@ -24,10 +24,10 @@ from superlearner.core.childspec import AnySpec, SupervisorSpec, validate_signif
 from superlearner.core.supervision import events
 from superlearner.core.supervision.instructions import (
     Decide,
-    End,
+    ExitSupervisor,
     GiveUp,
     Instruction,
-    Record,
+    RecordEvent,
     Refuse,
     Retry,
     StartChild,
@@ -137,7 +137,7 @@ class SupervisorState:
             case events.DeleteRequested():
                 return self._delete(event)
             case events.StopRequested():
-                return self._end(End(event.reason))
+                return self._end(ExitSupervisor(event.reason))
             case events.SpecChanged():
                 return self._change(event)
             case events.Prune():
@@ -182,7 +182,7 @@ class SupervisorState:
 
     def _start_failed(self, event: events.ChildStartFailed) -> list[Instruction]:
         child = self._expect(event.key, event)
-        record = Record("start_failed", event.key, event.reason, {"restart": child.restarts})
+        record = RecordEvent("start_failed", event.key, event.reason, {"restart": child.restarts})
         if event.key in self._requested:
             self._requested.clear()
             if child.added and child.restarts == 0:
@@ -193,7 +193,7 @@ class SupervisorState:
         if self.phase == "starting":
             self.children[event.key] = replace(child, status="stopped")
             reason = ("shutdown", ("failed_to_start_child", event.key, event.reason))
-            return [record, *self._end(End(reason))]
+            return [record, *self._end(ExitSupervisor(reason))]
         # As in OTP, the siblings start with the retry, and have no restart of their own pending.
         for other in self._together & self.children.keys():
             if self.children[other].status == "restarting":
@@ -224,11 +224,11 @@ class SupervisorState:
             case "never":
                 return []
             case "any_significant":
-                return self._end(End("shutdown"))
+                return self._end(ExitSupervisor("shutdown"))
             case "all_significant":
                 # A child that waits for its restart counts as alive, as in OTP.
                 alive = any(c.spec.significant and c.status != "stopped" for c in self.children.values())
-                return [] if alive else self._end(End("shutdown"))
+                return [] if alive else self._end(ExitSupervisor("shutdown"))
         assert_never(self.spec.auto_shutdown)
 
     def _restart(self, child: Child, reason: Any, at: float, *, counts: bool) -> list[Instruction]:
@@ -259,7 +259,7 @@ class SupervisorState:
             "stops": [stop.key for stop in stops],
             "starts": [start.key for start in starts],
         }
-        return [Record("restart_scheduled", child.key, reason, detail), *stops, *starts]
+        return [RecordEvent("restart_scheduled", child.key, reason, detail), *stops, *starts]
 
     def _cancel_pending(self, keys: list[Hashable]) -> list[Hashable]:
         """Cancel the pending decisions of children that restart with a sibling; return those that remain."""
@@ -280,7 +280,7 @@ class SupervisorState:
             "why": "reached_max_restart_intensity",
         }
         self.children[child.key] = replace(child, status="stopped")
-        return [Record("supervisor_gave_up", child.key, reason, detail), *self._end(GiveUp("shutdown"))]
+        return [RecordEvent("supervisor_gave_up", child.key, reason, detail), *self._end(GiveUp("shutdown"))]
 
     def _affected(self, key: Hashable) -> list[Hashable]:
         """Return the other children that stop and start with `key`, in start order."""
@@ -319,18 +319,18 @@ class SupervisorState:
         if self.paused:
             return []
         self.paused = True
-        return [Record("supervision_paused")]
+        return [RecordEvent("supervision_paused")]
 
     def _postpone(self, child: Child, reason: Any) -> list[Instruction]:
         self.children[child.key] = replace(child, status="ended")
-        return [Record("decision_postponed", child.key, reason)]
+        return [RecordEvent("decision_postponed", child.key, reason)]
 
     def _unpause(self) -> list[Instruction]:
         if not self.paused:
             return []
         self.paused = False
         waiting = [Decide(key) for key, child in self.children.items() if child.status == "ended"]
-        return [Record("supervision_resumed", detail={"decides_on": [w.key for w in waiting]}), *waiting]
+        return [RecordEvent("supervision_resumed", detail={"decides_on": [w.key for w in waiting]}), *waiting]
 
     def _decide(self, event: events.DecisionDue) -> list[Instruction]:
         child = self.children.get(event.key)
@@ -359,7 +359,7 @@ class SupervisorState:
             self.children[event.key] = replace(child, status="stopped", pid=None, end=None)
         return []
 
-    def _end(self, last: End | GiveUp) -> list[Instruction]:
+    def _end(self, last: ExitSupervisor | GiveUp) -> list[Instruction]:
         self.phase = "ending"
         running = [c.key for c in reversed(self.children.values()) if c.status in {"running", "stopping"}]
         stops = [self._stop_instruction(key) for key in running]
@@ -433,7 +433,7 @@ class SupervisorState:
         # Earlier restarts still count if they fall within the new window.
         self.intensity = Intensity(self.spec.max_restarts, self.spec.max_seconds, self.intensity.restarts)
         self.adjusted = True
-        return [Record("supervisor_changed", detail={"before": before, "after": after})]
+        return [RecordEvent("supervisor_changed", detail={"before": before, "after": after})]
 
     def options(self) -> dict[str, Any]:
         """Return the options that may be changed while it runs, as `OptionsChanged` takes them."""

@@ -17,10 +17,10 @@ from superlearner.core.info import ChildCounts, ChildInfo
 from superlearner.core.supervision import events
 from superlearner.core.supervision.instructions import (
     Decide,
-    End,
+    ExitSupervisor,
     GiveUp,
     Instruction,
-    Record,
+    RecordEvent,
     Refuse,
     Retry,
     StartChild,
@@ -208,9 +208,9 @@ class SupervisorProcess(Process):
                     )
                 case Refuse(error):
                     raise error
-                case Record() as record:
+                case RecordEvent() as record:
                     self._record(record)
-                case GiveUp(reason) | End(reason):
+                case GiveUp(reason) | ExitSupervisor(reason):
                     raise Exit(reason)
                 case never:
                     assert_never(never)
@@ -218,16 +218,16 @@ class SupervisorProcess(Process):
     def _retires(self, remaining: deque[Instruction]) -> bool:
         """Return whether a child that is stopped before the `remaining` instructions is not meant to run again."""
         last = remaining[-1] if remaining else None
-        if not isinstance(last, End | GiveUp):
+        if not isinstance(last, ExitSupervisor | GiveUp):
             return not isinstance(last, StartChild)
         if self.retired is not None:
             return self.retired
         if self.path == () or self.outcome is None:
             return True  # the whole application exits, or this supervisor never started
-        auto_shutdown = isinstance(last, End) and self.status != "stopping"
+        auto_shutdown = isinstance(last, ExitSupervisor) and self.status != "stopping"
         return auto_shutdown and self.spec.restart != "permanent"
 
-    def _record(self, record: Record) -> None:
+    def _record(self, record: RecordEvent) -> None:
         process = self.running.get(record.key)
         if record.key is None:
             self.kernel.record(record.kind, self, cause=self._cause, detail=record.detail)

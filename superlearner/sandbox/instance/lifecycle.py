@@ -166,7 +166,7 @@ class Instance:
         `answer` receives ``[id, status, payload]``; see `superlearner.sandbox.protocol.statuses`. Successful responses
         to calls with the same `answer` may be batched: then id and payload are lists.
         """
-        if self._checkpoints.on_trial and Request(*frame).epoch == self.epoch:
+        if self._checkpoints.tentative and Request(*frame).epoch == self.epoch:
             # Clients only know this epoch if this instance is the owner, although `set_peers` has not arrived yet.
             self._confirm_owner()
             self._spawn(self._run(self._checkpoints.end_trial()))
@@ -308,7 +308,7 @@ class Instance:
         if self._stopping.is_set():
             await host.kill("it was stopped meanwhile")
         await host.started(self.spec.start_timeout)
-        if not self._checkpoints.on_trial:
+        if not self._checkpoints.tentative:
             host.write(["own"])
         return host.pid
 
@@ -318,7 +318,7 @@ class Instance:
 
     def _confirm_owner(self) -> None:
         """Notify the host on a migration's target that the migration is committed."""
-        if self._checkpoints.on_trial and self._host is not None:
+        if self._checkpoints.tentative and self._host is not None:
             self._host.write(["own"])
 
     def ping(self) -> None:

@@ -91,11 +91,11 @@ def picture_of(
     for trace in verdict.traces:
         if trace.run is not None:
             return ProtocolReplay(trace.run)
-        if isinstance(trace.picture, dict):
-            return Replay(trace.picture.copy)
-        if trace.picture is not None:
+        if isinstance(trace.visual, dict):
+            return Replay(trace.visual.copy)
+        if trace.visual is not None:
             with suppress(ImportError):  # charts are optional
-                return ChartReplay(trace.picture())
+                return ChartReplay(trace.visual())
             return None
     if (run := seen.run) is None or not verdict.evidence:
         return None

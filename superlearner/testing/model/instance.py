@@ -263,7 +263,7 @@ class SimulatedInstance:
 
         If the name of the call ends with ``*``, it is also the request id.
         """
-        if self.state.checkpoints.on_trial:
+        if self.state.checkpoints.tentative:
             self._spawn(self.state.checkpoints.end_trial())
         if self._requests == "hold":
             waits = Promise()

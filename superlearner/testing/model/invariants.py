@@ -11,7 +11,13 @@ from typing import TYPE_CHECKING
 
 from superlearner._util.immutable import immutable
 from superlearner.core.control.events import ControlEvent, NodeJoined, Quiesced, RestartRequested, TimerFired
-from superlearner.core.control.instructions import GiveUpNode, Instruction, Record, SetTimer, StartInstance
+from superlearner.core.control.instructions import (
+    AbandonNode,
+    Instruction,
+    RecordEvent,
+    SetTimer,
+    StartInstance,
+)
 from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.history import Event
 
@@ -105,14 +111,14 @@ class Checks:
             match instruction:
                 case StartInstance():
                     self._started(instruction)
-                    if isinstance(event, Quiesced) and instruction.on_trial:
+                    if isinstance(event, Quiesced) and instruction.tentative:
                         self._final[event.sandbox, instruction.epoch] = event.epoch, event.seq
-                case GiveUpNode(_, address):
+                case AbandonNode(_, address):
                     self._given_up[address] = self._cluster.virtual_time.now
                     self._replaced[address] = self._lives[address]
                     if isinstance(event, TimerFired):
                         self._check_lease_ended(address)
-                case Record(logged):
+                case RecordEvent(logged):
                     self._recorded(logged)
         if isinstance(event, NodeJoined):
             self._lives[event.address] = event.incarnation
@@ -157,13 +163,16 @@ class Checks:
         ended = {
             i.event.sandbox
             for i in out
-            if isinstance(i, Record) and i.event.kind in ("sandbox_exited", "start_failed")
+            if isinstance(i, RecordEvent) and i.event.kind in ("sandbox_exited", "start_failed")
         }
         for sandbox in filter(None, ended):
             again = any(
                 (isinstance(i, StartInstance) and i.spec.id == sandbox)
                 or (isinstance(i, SetTimer) and i.token.startswith(f"{sandbox}#"))
-                or (isinstance(i, Record) and (i.event.kind, i.event.sandbox) == ("sandbox_lost", sandbox))
+                or (
+                    isinstance(i, RecordEvent)
+                    and (i.event.kind, i.event.sandbox) == ("sandbox_lost", sandbox)
+                )
                 for i in out
             )
             if again:
@@ -221,7 +230,7 @@ class Checks:
             raise Violation(
                 MIGRATED, f"{instance.spec.id!r} starts from {instance.restored} instead of {final}"
             )
-        if not instance.state.checkpoints.on_trial:  # else its migration may have been rolled back
+        if not instance.state.checkpoints.tentative:  # else its migration may have been rolled back
             self.has_acknowledged_writes(instance)
 
     def has_acknowledged_writes(self, instance: SimulatedInstance) -> None:

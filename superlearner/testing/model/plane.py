@@ -11,12 +11,12 @@ from superlearner.core.control.events import (
     ControlEvent,
     CreateRequested,
     DestroyRequested,
+    HeartbeatReceived,
     InstanceRestarted,
     InstanceStartFailed,
     InstanceStopped,
-    MoveRequested,
+    MigrationRequested,
     NodeForgotten,
-    NodeHeard,
     NodeJoined,
     NodeLost,
     Quiesced,
@@ -27,16 +27,16 @@ from superlearner.core.control.events import (
     WorkerRemoved,
 )
 from superlearner.core.control.instructions import (
-    Answer,
+    AbandonNode,
     DropCheckpoints,
     ForgetNode,
-    GiveUpNode,
     GrantLease,
     InstanceInstruction,
     Instruction,
     QuiesceInstance,
     Refuse,
     Rejoin,
+    Reply,
     RestartInstance,
     ResumeInstance,
     SetPeers,
@@ -131,7 +131,9 @@ class SimulatedPlane:
 
     def _on_renewer(self, end: ConnectionEnd, node: str, address: str, incarnation: int, number: int) -> None:
         self._renewers[address] = end
-        self.handle(NodeHeard(node, address, incarnation, number, renewer=True, **self._cause("renewer")))
+        self.handle(
+            HeartbeatReceived(node, address, incarnation, number, renewer=True, **self._cause("renewer"))
+        )
 
     def _on_stream_closed(self, node: str, address: str) -> None:
         """Remove a worker, as Dask does."""
@@ -237,13 +239,13 @@ class SimulatedPlane:
                 self._send_order(instruction.address, "granted", instruction.number)
             case Rejoin():
                 self._send_order(instruction.address, "rejoin", instruction.incarnation)
-            case GiveUpNode():
+            case AbandonNode():
                 self._give_up(instruction.address)
             case ForgetNode(node):
                 self.process.call_later(0.0, self._forget, node)
             case SetTimer(token, delay):
                 self._timers[token] = self.process.call_later(delay, self._fire, token)
-            case Answer(cause, value):
+            case Reply(cause, value):
                 self.process.spawn(self._settle(cause, before, value=value))
             case Refuse(cause, error):
                 self.process.spawn(self._settle(cause, before, error=error))
@@ -357,7 +359,7 @@ class SimulatedPlane:
 _SAME_AS_REAL = {"instance_started", "instance_restarted", "instance_exited", "checkpoint_stored"}
 _REPORTS: dict[str, Any] = {
     "node_ready": NodeJoined,
-    "node_heard": NodeHeard,
+    "node_heard": HeartbeatReceived,
     "instance_start_failed": InstanceStartFailed,
 }
 _REQUESTS: dict[str, Any] = {
@@ -365,5 +367,5 @@ _REQUESTS: dict[str, Any] = {
     "destroy": DestroyRequested,
     "restart": RestartRequested,
     "reset": ResetRequested,
-    "move": MoveRequested,
+    "move": MigrationRequested,
 }

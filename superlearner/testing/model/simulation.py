@@ -9,7 +9,7 @@ from dataclasses import field
 from superlearner._util.immutable import immutable
 from superlearner.core.checking import shrinking
 from superlearner.core.control.events import ControlEvent
-from superlearner.core.control.instructions import Instruction, Record
+from superlearner.core.control.instructions import Instruction, RecordEvent
 from superlearner.core.history import Event
 from superlearner.testing.model.cluster import Parts, SimulatedCluster
 from superlearner.testing.model.invariants import Violation
@@ -68,7 +68,7 @@ def simulate(seed: int | Schedule, parts: Parts | None = None, *, trace: bool = 
     recorded: list[Event] = []
 
     def watch(event: ControlEvent, out: list[Instruction]) -> None:
-        recorded.extend(i.event for i in out if isinstance(i, Record))
+        recorded.extend(i.event for i in out if isinstance(i, RecordEvent))
         if trace:
             handled.append((cluster.virtual_time.now, event, out))
         cluster.checks.handled(event, out)
