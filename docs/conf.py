@@ -33,7 +33,7 @@ for package in (superlearner.testing, superlearner.views):
 
 
 #: Released names that still work; only their successors are documented.
-_FORMER_NAMES = {"heard_of", "lives", "pictures", "unheard"}
+_FORMER_NAMES = {"broken_off", "heard_of", "lives", "pictures", "unheard"}
 
 
 def _skip_member(app: Any, what: str, name: str, member: Any, skip: bool, options: Any) -> bool | None:

@@ -8,7 +8,7 @@ import detector_rules as detector
 from superlearner.errors import InvalidSpec
 from superlearner.teaching import ChartQuestion, Mistake, Prediction, Recall
 from superlearner.teaching.protocols import election
-from superlearner.teaching.protocols.runner import NODES, Scenario, Suite, broke, exercise
+from superlearner.teaching.protocols.runner import NODES, DirectedRun, Suite, broke, exercise
 
 # -- Directed runs, which measure costs or reach what the search finds too seldom
 
@@ -58,10 +58,10 @@ def detector_features(run):
 DETECTOR = Suite(
     detector.network,
     (
-        Scenario("a node crashes and restarts", crash, measures=True),
-        Scenario("one node never starts", absent),
-        Scenario("a partition comes and goes", split),
-        Scenario("links have brief glitches", glitches),
+        DirectedRun("a node crashes and restarts", crash, measures=True),
+        DirectedRun("one node never starts", absent),
+        DirectedRun("a partition comes and goes", split),
+        DirectedRun("links have brief glitches", glitches),
     ),
     runs=6,
     features=detector_features,
@@ -134,14 +134,14 @@ def election_features(run):
 
 
 SCENARIOS = (
-    Scenario("all five nodes start together, and nothing fails", lambda run: run.stabilize()),
-    Scenario(
+    DirectedRun("all five nodes start together, and nothing fails", lambda run: run.stabilize()),
+    DirectedRun(
         "nothing fails",
         calm,
         {"eventually": [election.leader_stays], "deadline": election.DEADLINE + election.LASTING},
         measures=True,
     ),
-    *[Scenario("two leaders crash in turn", failover, measures=True)] * 3,
+    *[DirectedRun("two leaders crash in turn", failover, measures=True)] * 3,
 )
 
 
@@ -150,7 +150,7 @@ VOTER = Suite(election.network, SCENARIOS, runs=200, features=election_features)
 
 DURABLE_VOTER = Suite(
     lambda voter: election.network(voter, disk=True),
-    (*SCENARIOS, Scenario("a voter restarts between two candidates", late_vote)),
+    (*SCENARIOS, DirectedRun("a voter restarts between two candidates", late_vote)),
     runs=250,
     features=election_features,
 )

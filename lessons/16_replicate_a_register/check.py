@@ -7,7 +7,15 @@ from register_rules import ACKNOWLEDGE, majority_network, register_network
 
 from superlearner.teaching import ChartQuestion, Mistake, Prediction, Recall
 from superlearner.teaching.protocols.register import perform
-from superlearner.teaching.protocols.runner import LATENCY, MAJORITY, NODES, Scenario, Suite, broke, exercise
+from superlearner.teaching.protocols.runner import (
+    LATENCY,
+    MAJORITY,
+    NODES,
+    DirectedRun,
+    Suite,
+    broke,
+    exercise,
+)
 
 #: Seconds in which `ask_majority` must return if no message to or from a majority is lost.
 PROMPT = 0.15
@@ -46,15 +54,15 @@ def outage(run, reachable, seconds):
 ASK_MAJORITY = Suite(
     majority_network,
     (
-        Scenario("nothing fails", ask),
+        DirectedRun("nothing fails", ask),
         *(
-            Scenario("two replicas are down", partial(ask, down=down), {"deadline": PROMPT})
+            DirectedRun("two replicas are down", partial(ask, down=down), {"deadline": PROMPT})
             for down in combinations(NODES, 2)
         ),
-        Scenario("all replies are equal", partial(ask, request=ACKNOWLEDGE)),
-        Scenario("two replicas stay down", leftovers, measures=True),
+        DirectedRun("all replies are equal", partial(ask, request=ACKNOWLEDGE)),
+        DirectedRun("two replicas stay down", leftovers, measures=True),
         *(
-            Scenario(
+            DirectedRun(
                 "only a minority is reachable at first",
                 partial(outage, reachable=up, seconds=s),
                 measures=True,
@@ -63,7 +71,7 @@ ASK_MAJORITY = Suite(
         ),
         # A timeout that keeps doubling cannot expire soon after both of these.
         *(
-            Scenario("an outage is long", partial(outage, reachable=(), seconds=seconds))
+            DirectedRun("an outage is long", partial(outage, reachable=(), seconds=seconds))
             for seconds in (17, 26)
         ),
     ),
@@ -141,11 +149,11 @@ def suite(*, atomic):
     countdown = [("bob", price) for price in range(12, 0, -1)]
     repeated = [("ann", 40), ("bob", 25), ("ann", 40), ("bob", 55), ("cy", 40)]
     scenarios = (
-        Scenario("nothing fails", calm, measures=True),
-        Scenario("two writers take turns", partial(in_turn, writes=repeated)),
-        Scenario("old requests arrive again", old_requests),
-        Scenario("a price is written again after a write of it has stalled", same_price),
-        Scenario("one client writes many times", partial(in_turn, writes=countdown)),
+        DirectedRun("nothing fails", calm, measures=True),
+        DirectedRun("two writers take turns", partial(in_turn, writes=repeated)),
+        DirectedRun("old requests arrive again", old_requests),
+        DirectedRun("a price is written again after a write of it has stalled", same_price),
+        DirectedRun("one client writes many times", partial(in_turn, writes=countdown)),
     )
     return Suite(partial(register_network, atomic=atomic), scenarios, runs=100, features=features)
 

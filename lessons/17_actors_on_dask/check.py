@@ -11,7 +11,7 @@ from superlearner.errors import NoSandbox
 from superlearner.teaching import Exercise, Mismatch, Mistake, Prediction, Recall
 from superlearner.teaching.check import Trace
 from superlearner.teaching.drills.nightly_job import Batch, Ledger, make_batches
-from superlearner.teaching.grading.trial import BrokenOff
+from superlearner.teaching.grading.trial import CheckAborted
 from superlearner.teaching.seeds import combined, seeded
 from superlearner.testing import explore
 from superlearner.views.replay.counterexample import view_of
@@ -449,7 +449,7 @@ def with_correct_ledgers(trial):
     for version in CORRECT:
         report = explored(trial, version, runs=20)
         if report.outcome in ("nondeterministic", "unsupported"):
-            raise BrokenOff(report.note)
+            raise CheckAborted(report.note)
         if (found := report.counterexample) is not None:
             show_run(trial, found, "The run that failed with a correct ledger (simulated)", found.summary)
             # Its text has the faults, the failing line with its values, and then how to reproduce it.
@@ -460,7 +460,7 @@ def with_correct_ledgers(trial):
             failure = "assert " + failure.rpartition("\nassert ")[2] if "\nassert " in failure else failure
             failure += second_amount(found)
             if not isinstance(found.error, AssertionError):
-                raise BrokenOff(f"With a correct ledger, your test raised an exception. {failure}")
+                raise CheckAborted(f"With a correct ledger, your test raised an exception. {failure}")
             rule = "Your test passes for any ledger that keeps the contract."
             trial.answers |= {
                 "problem": "false alarm",

@@ -16,7 +16,7 @@ import cloudpickle
 from superlearner.core.message_reports import message_text
 from superlearner.errors import NoConnection, ProcessDied
 from superlearner.teaching.drills.nightly_job import PATIENCE, Batch, kill_worker, true_totals, worker_holding
-from superlearner.teaching.grading.trial import BrokenOff
+from superlearner.teaching.grading.trial import CheckAborted
 
 __tracebackhide__ = True
 ACTOR = "takings"
@@ -144,9 +144,9 @@ class Job:
         self.trial, self.cluster, self.name = trial, trial.cluster, trial.sandbox(ACTOR).id
         prepared = trial.run(trial.given, self.cluster, self.name, timeout=PATIENCE)
         if not isinstance(prepared, tuple | list) or len(prepared) != 2 or not callable(prepared[1]):
-            raise BrokenOff("prepare must return two things: the actor, and the function for the task.")
+            raise CheckAborted("prepare must return two things: the actor, and the function for the task.")
         if self.name not in [info.id for info in self.cluster.sandboxes()]:
-            raise BrokenOff(
+            raise CheckAborted(
                 "prepare must create the actor with cluster.actor, under the name that it is given."
             )
         self.actor, self.task = prepared
@@ -219,7 +219,7 @@ class Job:
     def totals(self):
         totals = self.actor.totals().result(PATIENCE)
         if not isinstance(totals, dict):
-            raise BrokenOff(f"totals() must return a dict from show to takings, but returned {totals!r}.")
+            raise CheckAborted(f"totals() must return a dict from show to takings, but returned {totals!r}.")
         return totals
 
     def verify(self, batches):

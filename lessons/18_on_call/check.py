@@ -23,7 +23,7 @@ from superlearner.teaching.drills.rest import Api, open_api
 from superlearner.teaching.grading.comparable import comparable, short
 from superlearner.teaching.grading.learner_traceback import blank_line, line_of_error
 from superlearner.teaching.grading.recorder import local_names
-from superlearner.teaching.grading.trial import BrokenOff, silent
+from superlearner.teaching.grading.trial import CheckAborted, timed_out
 from superlearner.teaching.housekeeping.required_nodes import NODES, restore_nodes
 from superlearner.teaching.seeds import combined, seeded
 
@@ -148,7 +148,7 @@ def requests_made(heading, first, last):
         if len(rows) > first + last + 1:
             rows[first:-last] = [(None, "", f"({len(rows) - first - last} requests omitted)")]
         title = f"{heading} ({'real' if seen.run.real else 'simulated'})"
-        return [] if no_problem(seen) is not None and not seen.broken_off else [Trace(title, rows)]
+        return [] if no_problem(seen) is not None and not seen.aborted else [Trace(title, rows)]
 
     return traces
 
@@ -306,15 +306,15 @@ def run_runbook(trial, api, halls):
     """Return its answer. An exception is reported here, or it would be blamed on the halls, which crash too."""
     try:
         answer = trial.run(trial.given, api, halls, timeout=PATIENCE)
-    except BrokenOff:
+    except CheckAborted:
         raise
     except Exception as error:
         line = line_of_error(error, trial.given)
-        raise BrokenOff(f"Your runbook raised an exception in `{line}`. {Raised.of(error)}") from None
+        raise CheckAborted(f"Your runbook raised an exception in `{line}`. {Raised.of(error)}") from None
     match answer:
         case (str() | None as node, list() | tuple() | set() as buggy):
             return node, buggy
-    raise BrokenOff(f"mitigate must return a node or None, and a list of halls, but returned {answer!r}.")
+    raise CheckAborted(f"mitigate must return a node or None, and a list of halls, but returned {answer!r}.")
 
 
 def busy_api(cluster, shop, requests):
@@ -323,7 +323,9 @@ def busy_api(cluster, shop, requests):
 
     def busy(method, *request):
         if len(requests.calls) >= MOST_REQUESTS:
-            raise BrokenOff(f"Your runbook has sent {MOST_REQUESTS} requests. Does a loop in it never end?")
+            raise CheckAborted(
+                f"Your runbook has sent {MOST_REQUESTS} requests. Does a loop in it never end?"
+            )
         if any(box.id in shop.halls for box in cluster.sandboxes(node=shop.broken_node or "none")):
             shop.serve(returning=False)
         with nullcontext() if method == "GET" else shop.online_customers():
@@ -607,7 +609,7 @@ def upgrade(trial, steps):
         if steps == LAST_LIFE:
             measure_state(trial)
     except CallTimeout:
-        raise silent("Your hall did not reply", PATIENCE) from None
+        raise timed_out("Your hall did not reply", PATIENCE) from None
     except ReloadFailed as error:
         observed = f"{error.what()} The state was {state_of(sales)}"
         found = Mismatch(f"A reload succeeds {WHEN[phase]}.", "version 2 takes over", observed)
@@ -763,7 +765,7 @@ RELOAD = Exercise(
 
 def evacuations(trial):
     if not isinstance(trial.given, Operation):
-        raise BrokenOff("evacuate must be an operation. Is there an @operation(...) line above it?")
+        raise CheckAborted("evacuate must be an operation. Is there an @operation(...) line above it?")
     if blank_line(trial.given.execute):
         trial.answers["operation"] = ...
         return
@@ -805,7 +807,7 @@ def try_requests(trial, api):
         except RemoteFailure as error:
             if error.status >= 500:
                 why = trial.answers.get("raised", "Does it return an instance of its result model?")
-                raise BrokenOff(f"Your operation failed with status {error.status}. {why}") from None
+                raise CheckAborted(f"Your operation failed with status {error.status}. {why}") from None
             return error.status, None
         moved = (response or {}).get("moved")
         return 200, sorted(moved) if isinstance(moved, list) else None

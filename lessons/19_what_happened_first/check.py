@@ -7,7 +7,7 @@ from clock_rules import KIOSKS, lamport_network, vector_network
 
 from superlearner.teaching import ChartQuestion, Mistake, Prediction, Recall
 from superlearner.teaching.protocols.finale import Finale
-from superlearner.teaching.protocols.runner import Scenario, Suite, broke, exercise
+from superlearner.teaching.protocols.runner import DirectedRun, Suite, broke, exercise
 
 
 def taking_turns(request):
@@ -21,7 +21,7 @@ def taking_turns(request):
             run.sleep(0.1)
         return {"Bytes per message": fmean(sizes)}
 
-    return (Scenario("the kiosks take turns", script, measures=True),)
+    return (DirectedRun("the kiosks take turns", script, measures=True),)
 
 
 def features(run):

@@ -10,7 +10,7 @@ from gossip_rules import STADIUM, gossip_network, refund_network, refund_verdict
 from superlearner.errors import InvalidSpec
 from superlearner.teaching import ChartQuestion, Mistake, Prediction, Recall
 from superlearner.teaching.protocols.finale import Finale
-from superlearner.teaching.protocols.runner import NODES, Scenario, Suite, broke, exercise
+from superlearner.teaching.protocols.runner import NODES, DirectedRun, Suite, broke, exercise
 from superlearner.testing.network.run import NetworkRun
 
 # -- Directed runs, which measure costs or reach what the search finds too seldom
@@ -112,18 +112,21 @@ GOSSIP_SUITE = Suite(
     gossip_network,
     (
         # These come first, so that gossip without repair fails among five gates rather than 25.
-        Scenario("a gate is cut off", partial(cut_off, seconds=1)),
-        Scenario("a later refund overtakes a lost one", gap),
-        Scenario("25 gates have their rush hour", rush_hour, STADIUM, measures=True),
-        Scenario("a gate is cut off for a long time", partial(cut_off, seconds=40)),
-        Scenario("each gate refunds a ticket while it is cut off", each_alone),
-        Scenario("a gate dies after telling only one peer", origin_dies),
-        *(Scenario("two gates are dead", partial(each_alone, dead=dead)) for dead in combinations(NODES, 2)),
-        Scenario("gates restart when there is no news", quiet_restarts),
-        Scenario("a gate restarts after it has told everybody", informant_restarts),
-        Scenario("a gate restarts after it has passed on a dead gate's refund", only_witness_restarts),
-        Scenario("a gate restarts after each refund", repeated_restarts),
-        Scenario("a ticket is refunded at two gates", refunded_twice),
+        DirectedRun("a gate is cut off", partial(cut_off, seconds=1)),
+        DirectedRun("a later refund overtakes a lost one", gap),
+        DirectedRun("25 gates have their rush hour", rush_hour, STADIUM, measures=True),
+        DirectedRun("a gate is cut off for a long time", partial(cut_off, seconds=40)),
+        DirectedRun("each gate refunds a ticket while it is cut off", each_alone),
+        DirectedRun("a gate dies after telling only one peer", origin_dies),
+        *(
+            DirectedRun("two gates are dead", partial(each_alone, dead=dead))
+            for dead in combinations(NODES, 2)
+        ),
+        DirectedRun("gates restart when there is no news", quiet_restarts),
+        DirectedRun("a gate restarts after it has told everybody", informant_restarts),
+        DirectedRun("a gate restarts after it has passed on a dead gate's refund", only_witness_restarts),
+        DirectedRun("a gate restarts after each refund", repeated_restarts),
+        DirectedRun("a ticket is refunded at two gates", refunded_twice),
     ),
     runs=30,
     features=lambda run: ["dead gate"] * (len(run.states) < len(run.network.classes)),
@@ -140,7 +143,7 @@ def size_after(requests):
             run.sleep(0.1 * (number % 4 == 3))
         return {f"Bytes per message after {len(requests)} updates": size}
 
-    return Scenario("the gates take turns", script, measures=True)
+    return DirectedRun("the gates take turns", script, measures=True)
 
 
 def restart_between(before, after):
@@ -151,7 +154,7 @@ def restart_between(before, after):
                 run.sleep(0.1)
             run.restart("alpha")
 
-    return Scenario("a gate restarts between updates", script)
+    return DirectedRun("a gate restarts between updates", script)
 
 
 def merge_features(run):

@@ -25,7 +25,7 @@ import log_stories as stories
 from log_finale import FINALE
 
 from superlearner.teaching import ChartQuestion, Mistake, Prediction, Recall
-from superlearner.teaching.protocols.runner import NODES, Scenario, Suite, broke, exercise
+from superlearner.teaching.protocols.runner import NODES, DirectedRun, Suite, broke, exercise
 
 FIVE = {"nodes": NODES}
 #: For stories with long logs, whose repair may take longer than the deadline until stage four.
@@ -33,7 +33,7 @@ UNHURRIED = {"eventually": []}
 
 
 def story(title, script, options=None, *, measures=False, **arguments):
-    return Scenario(title, stories.told(script, **arguments), options or {}, measures)
+    return DirectedRun(title, stories.told(script, **arguments), options or {}, measures)
 
 
 def features(run):

@@ -8,7 +8,7 @@ import store_scenarios as play
 
 from superlearner.teaching import ChartQuestion, Mistake, Prediction, Recall
 from superlearner.teaching.protocols.finale import Finale
-from superlearner.teaching.protocols.runner import Scenario, Suite, broke, exercise
+from superlearner.teaching.protocols.runner import DirectedRun, Suite, broke, exercise
 
 CALM, TOGETHER = "nothing fails", "kiosks send requests together, and nothing fails"
 OVERWRITTEN, INHERITED = "a new leader overwrites two proposals", "a new leader inherits a proposal"
@@ -27,37 +27,37 @@ def suite(stage):
         "always": [*SAFE, rules.answered_in_time, *[rules.reads_write_nothing] * (stage >= 3)],
     }
     scenarios = [
-        Scenario(CALM, play.calm, calm, measures=True),
-        Scenario(TOGETHER, play.together, calm),
-        Scenario(OVERWRITTEN, play.overwritten),
-        Scenario(INHERITED, play.inherited),
-        Scenario(DEPOSED, play.deposed),
-        Scenario(DEPOSED_CAS, play.deposed_cas),
+        DirectedRun(CALM, play.calm, calm, measures=True),
+        DirectedRun(TOGETHER, play.together, calm),
+        DirectedRun(OVERWRITTEN, play.overwritten),
+        DirectedRun(INHERITED, play.inherited),
+        DirectedRun(DEPOSED, play.deposed),
+        DirectedRun(DEPOSED_CAS, play.deposed_cas),
     ]
     if stage >= 2:
         scenarios += [
-            Scenario(LOST, play.lost_reply),
-            Scenario(LOST_CAS, partial(play.lost_reply, operation=play.BUY)),
-            Scenario(RESTART, partial(play.lost_reply, restarts=True)),
-            Scenario(OLD_REQUEST, play.old_request),
-            Scenario(OLD_REFUSAL, play.old_refusal),
+            DirectedRun(LOST, play.lost_reply),
+            DirectedRun(LOST_CAS, partial(play.lost_reply, operation=play.BUY)),
+            DirectedRun(RESTART, partial(play.lost_reply, restarts=True)),
+            DirectedRun(OLD_REQUEST, play.old_request),
+            DirectedRun(OLD_REFUSAL, play.old_refusal),
         ]
     if stage >= 3:
-        scenarios += [Scenario(DEPOSED, play.overtaken), Scenario(BEHIND, play.behind)]
+        scenarios += [DirectedRun(DEPOSED, play.overtaken), DirectedRun(BEHIND, play.behind)]
     if stage == 4:
         scenarios += [
-            Scenario(
+            DirectedRun(
                 "there are many requests",
                 play.many,
                 {"eventually": [rules.operations_return, rules.has_a_leader, rules.stays_small]},
             ),
-            Scenario(LAGGING, play.lagging),
-            Scenario("an old snapshot arrives again", play.late_snapshot),
-            Scenario("a deposed leader gets a snapshot", play.conflicting),
-            Scenario("a voter restarts between two candidates", play.two_candidates),
+            DirectedRun(LAGGING, play.lagging),
+            DirectedRun("an old snapshot arrives again", play.late_snapshot),
+            DirectedRun("a deposed leader gets a snapshot", play.conflicting),
+            DirectedRun("a voter restarts between two candidates", play.two_candidates),
         ]
         scenarios += [
-            Scenario(title, partial(script, shift=shift))
+            DirectedRun(title, partial(script, shift=shift))
             for title, script in (
                 ("a follower is ahead of the leader's snapshot", play.ahead_of_the_snapshot),
                 ("the reply to a snapshot is lost", play.lost_acknowledgement),

@@ -17,7 +17,7 @@ from shard_rules import (
 from superlearner.teaching import ChartQuestion, Exercise, Mistake, Prediction, Recall
 from superlearner.teaching.check import Trace
 from superlearner.teaching.protocols.finale import Finale
-from superlearner.teaching.protocols.runner import Scenario, Suite, broke, exercise
+from superlearner.teaching.protocols.runner import DirectedRun, Suite, broke, exercise
 from superlearner.testing.network.run import NetworkRun
 from superlearner.views.panels.plot import Plot, Series
 
@@ -151,12 +151,14 @@ def overtaken(run, jazz, informed, faults, route=()):
 
 def at_each_message(title, route, *faults):
     """Return a run with these faults for each moment of a move. The search needs many long runs to find the same."""
-    return [Scenario(title, partial(interrupted, route=route, after=n, faults=faults)) for n in range(1, 6)]
+    return [
+        DirectedRun(title, partial(interrupted, route=route, after=n, faults=faults)) for n in range(1, 6)
+    ]
 
 
 def in_each_order(title, *faults):
     return [
-        Scenario(title, partial(overtaken, jazz=jazz, informed=informed, faults=faults))
+        DirectedRun(title, partial(overtaken, jazz=jazz, informed=informed, faults=faults))
         for jazz in ("alpha", "gamma")
         for informed in (["beta"], ["beta", "gamma"], SERVERS)
     ]
@@ -176,8 +178,8 @@ def lose_and_echo(run):
 ONCE, BOTH = [("beta",)], [("beta", "gamma")]
 THERE_AND_BACK = [("beta",), ("alpha",)]
 LINK_FAULTS = (
-    Scenario("nothing fails", calm, measures=True),
-    Scenario("old requests arrive again", old_requests),
+    DirectedRun("nothing fails", calm, measures=True),
+    DirectedRun("old requests arrive again", old_requests),
     *at_each_message("links fail during a move", ONCE, cut),
     *at_each_message("two shows move", BOTH, cut),
     *at_each_message("a show moves back", THERE_AND_BACK, echo),
@@ -193,7 +195,7 @@ CRASHES = (
     *at_each_message("all servers restart", [("beta",), ("gamma",), ("beta",)], restart, echo)[1:3],
     *at_each_message("the power fails", ONCE, power_failure),
     *in_each_order("servers restart between two configurations", restart),
-    Scenario(
+    DirectedRun(
         "servers that have had a show restart between two configurations",
         partial(overtaken, jazz="gamma", informed=["beta"], faults=[restart], route=[*BOTH, ("alpha",)]),
     ),

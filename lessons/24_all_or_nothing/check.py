@@ -17,7 +17,7 @@ from commit_rules import (
 
 from superlearner.teaching import ChartQuestion, Mistake, Prediction, Recall
 from superlearner.teaching.protocols.finale import Finale
-from superlearner.teaching.protocols.runner import Scenario, Suite, broke, exercise
+from superlearner.teaching.protocols.runner import DirectedRun, Suite, broke, exercise
 from superlearner.testing.network.run import NetworkRun
 
 FIRST = (1, "A1", "V1")
@@ -151,7 +151,7 @@ def refused_again(run, first, second):
 
 def at_each_message(title, *faults, moments=range(1, 10)):
     """Return a run with these faults for each moment. The search needs dozens of long runs to find the same."""
-    return [Scenario(title, partial(interrupted, after=after, faults=faults)) for after in moments]
+    return [DirectedRun(title, partial(interrupted, after=after, faults=faults)) for after in moments]
 
 
 def links(services, seconds=OUTAGE):
@@ -169,12 +169,12 @@ LINK_FAULTS = (
     *at_each_message("links fail", links(SERVICES), settle, moments=(1, 3, 5, 7)),
     *at_each_message("links fail for a minute", links(SERVICES, 60), moments=(3, 5)),
     *(
-        Scenario("a refused request arrives again", partial(refused_again, first=first, second=second))
+        DirectedRun("a refused request arrives again", partial(refused_again, first=first, second=second))
         for first, second in (((2, "A2", "V1"), (3, "A2", "V2")), ((2, "A1", "V2"), (3, "A2", "V2")))
     ),
 )
 CRASHES = (
-    Scenario("all members restart between orders", resale, PUNCTUAL),
+    DirectedRun("all members restart between orders", resale, PUNCTUAL),
     *at_each_message("the shop restarts", restarts("shop")),
     *at_each_message("the shop restarts", restarts("shop"), links(["bank"]), moments=(3, 5, 6, 7)),
     *at_each_message("the shop restarts", settle, restarts("shop"), links(["bank"]), moments=(1,)),
@@ -208,9 +208,9 @@ def features(run):
 
 def suite(network, *scenarios, runs):
     common = (
-        Scenario("nothing fails", calm, PUNCTUAL, measures=True),
+        DirectedRun("nothing fails", calm, PUNCTUAL, measures=True),
         *(
-            Scenario(f"the {name} is unreachable", partial(outage, service=name), PUNCTUAL)
+            DirectedRun(f"the {name} is unreachable", partial(outage, service=name), PUNCTUAL)
             for name in SERVICES
         ),
     )
@@ -240,9 +240,9 @@ def one_by_one(run, *, restarting):
 UNDO_SUITE = Suite(
     service_network,
     (
-        Scenario("each request is repeated", writes, measures=True),
-        Scenario("nothing fails", partial(one_by_one, restarting=False)),
-        *[Scenario("the hall restarts", partial(one_by_one, restarting=True))] * 3,
+        DirectedRun("each request is repeated", writes, measures=True),
+        DirectedRun("nothing fails", partial(one_by_one, restarting=False)),
+        *[DirectedRun("the hall restarts", partial(one_by_one, restarting=True))] * 3,
     ),
     runs=15,
     features=lambda run: {run.memo.get("situation")},

@@ -20,10 +20,9 @@ from superlearner.teaching.check import (
     Recall,
     Step,
     Verdict,
-    compare,
-    judge,
 )
 from superlearner.teaching.grading.trial import Trial
+from superlearner.teaching.grading.verdicts import compare, judge
 from superlearner.teaching.lesson import InvalidLesson, Lesson, LessonNotFound
 from superlearner.teaching.progress import Progress
 from superlearner.teaching.questions import NoQuestion, Questions, lesson

@@ -1,16 +1,8 @@
-"""The kinds of question, and the pure functions that turn an observation into a verdict.
+"""What a lesson's ``check.py`` is written with: the kinds of question, what a check observes, and its verdict.
 
 An `Exercise` declares how the learner's solution is run (``script``), which mistakes are likely, each with a finder and
-a hint, and what must hold to pass. `judge` applies these in order; it never runs anything. A `Prediction` is made
-before an experiment, and compared with its record afterwards. A `Recall` asks about an earlier lesson, and a
-`ChartQuestion` about a chart.
-
->>> from superlearner.core.history import Event
->>> alive = Exercise("alive", "Start a process", passed=lambda seen: seen.of("process_started"), praise="It runs.")
->>> judge(alive, Observation(events=(Event("process_started", name="counter"),))).outcome
-'passed'
->>> judge(alive, Observation(answers={"value": ...})).outcome
-'not tried'
+a hint, and what must hold to pass. A `Prediction` is made before an experiment, and compared with its record
+afterwards. A `Recall` asks about an earlier lesson, and a `ChartQuestion` about a chart.
 """
 
 from __future__ import annotations
@@ -24,62 +16,15 @@ from typing import TYPE_CHECKING, Any, Literal, TypeVar
 from superlearner._util.immutable import immutable
 from superlearner.core.checking.operations import Operation
 from superlearner.core.history import Event
-from superlearner.teaching.grading.comparable import short
 
 if TYPE_CHECKING:
-    from superlearner.teaching.grading.recorder import Run
+    from superlearner.teaching.grading.recorder import RecordedRun
     from superlearner.teaching.protocols.finale import Finale
 
 T = TypeVar("T")
 Outcome = Literal["passed", "wrong", "crashed", "not tried"]
-#: The start of the message for a crash that none of the exercise's known mistakes explains.
-CRASHED = "It crashed during the check. "
-#: The number of exits shown as evidence of a crash.
-EXITS = 3
 #: The events and calls that support a verdict, oldest first.
 Evidence = Sequence[Event | Operation]
-
-#: Hints for errors that no known mistake explains, by a part of their message.
-RAISED_HINTS = {
-    "coroutine": "An `async` function returns a coroutine, not its result. Which call here is missing an `await`?",
-    "never end?": "Look for a `while` whose condition stays true. Also, a process does one thing at a time: while it "
-    "waits or sleeps, it cannot reply.",
-    "in your work has the name": "Each process must be a child of a supervisor, and each supervisor a child of "
-    "another, up to the one that you pass to the check.",
-    "returned nothing": "A function's result only reaches its caller through `return`.",
-    "required positional argument": "A function was called with too few arguments. Compare that call, or the "
-    "one that starts the process, with one that works.",
-    "CallTimeout": "The reply took longer than this call's timeout. How long can a recovery take?",
-    "AttributeError": "A value is not what your code expects. A process keeps nothing in self: its data "
-    "arrives in the state argument.",
-    "BadReturn": "Every handler must return something: Reply(answer, new_state) for a call, otherwise the new state.",
-    "IndexError": "The list is shorter than your code expects. What if it is empty?",
-    "KeyError": "The dictionary does not have this key. What if it was removed, or never added?",
-    "NameError": "This name is not defined here. Is it spelled exactly as in its definition?",
-    "string indices must be integers": "Your code looks up a key in a string. Was it a string from the start? Look "
-    "at what each Reply keeps as the state.",
-    "unexpected keyword argument": "This function has no such option. `help()` on the function lists its options.",
-    "TypeError": "Your code received a value of an unexpected type. Which kinds of message reach it?",
-    "UnboundLocalError": "This variable is only assigned on some code paths. Which path led here?",
-    "already_started": "Two children register the same name, but a name can refer to only one process.",
-}
-
-#: Exit reasons that indicate a programming error. Such a solution never passes, even if a restart hides the error.
-_CODE_ERRORS = (
-    "AttributeError: ",
-    "BadReturn: ",
-    "IndexError: ",
-    "InvalidSpec: ",
-    "KeyError: ",
-    "NameError: ",
-    "TypeError: ",
-    "UnboundLocalError: ",
-)
-
-#: Replaces the explanation of a result that the lesson's original code does not produce.
-_CHANGED = "The lesson's original code gives a different result. Did you change a cell?"
-_NOT_YET = "It runs, but does not yet do what was asked."
-_REPAIRED = "Repaired: with this code the outage does not happen."
 
 
 @immutable
@@ -132,7 +77,7 @@ class Observation:
     calls: tuple[Operation, ...] = ()
     #: The sandbox that the notebook uses, if any.
     sandbox: str | None = None
-    #: Why the run was aborted, worded for the learner, such as "'counter' did not answer 'increment' within 5 s."
+    #: The released name of `aborted`.
     broken_off: str | None = None
     #: What the learner's code printed, in the order of time; each line has its seconds since `began`.
     output: str = ""
@@ -151,7 +96,7 @@ class Observation:
     #: How the nodes differed from those that the lesson is written for, and what to do about it.
     other_nodes: str | None = None
     #: The recording of the cluster, for `Questions.replay`.
-    run: Run | None = field(default=None, repr=False, compare=False)
+    run: RecordedRun | None = field(default=None, repr=False, compare=False)
     #: The faults with which an `Explore` caused this failure, in words.
     faults: tuple[str, ...] = ()
     #: After a pass: how many runs with faults the exercise's `Explore` searches made.
@@ -159,7 +104,7 @@ class Observation:
     #: That search, and the token that repeats its run.
     found_by: tuple[Explore, str] | None = None
     #: The error of an action of the check itself, after which the run was aborted.
-    spoilt: Raised | None = None
+    check_error: Raised | None = None
     #: Whether `steps` are a simplified version of the schedule that failed.
     shrunk: bool = False
     #: Unix time at which the run began.
@@ -175,6 +120,11 @@ class Observation:
         """Return the observation after the last occurrence of `event`."""
         place = max(place for place, other in enumerate(self.events) if other == event)
         return replace(self, events=self.events[place + 1 :])
+
+    @property
+    def aborted(self) -> str | None:
+        """Why the run was aborted, worded for the learner; None if it was not."""
+        return self.broken_off
 
     @property
     def untouched(self) -> bool:
@@ -417,164 +367,6 @@ class Verdict:
     label: str = ""
 
 
-def judge(exercise: Exercise, seen: Observation) -> Verdict:
-    """Return the first verdict that applies: not tried, no await, no reply, mistake, bad return, passed, crash."""
-    verdict = _first_verdict(exercise, seen)
-    # A run that has ended early would break requirements that are not the cause.
-    if verdict.outcome in ("passed", "not tried") or seen.broken_off or seen.unawaited or seen.crash:
-        return verdict
-    mismatch = read(lambda seen: next(iter(exercise.mismatches(seen)), None), seen)
-    if mismatch is not None and verdict.outcome == "wrong" and verdict.mistake is None:
-        verdict = replace(verdict, message=_NOT_YET, evidence=tuple(mismatch.evidence))
-    return replace(verdict, mismatch=mismatch)
-
-
-def _first_verdict(exercise: Exercise, seen: Observation) -> Verdict:
-    if seen.untouched:
-        text = "There is still a ... in the cell above. Replace it, run that cell, then run this one again."
-        return Verdict(exercise.id, "not tried", text, line=seen.blank)
-    if seen.spoilt is not None:
-        text = f"The check itself has failed, so your code was not judged. Run it again. {seen.spoilt}"
-        return Verdict(exercise.id, "not tried", text)
-    if seen.unawaited and judge(exercise, replace(seen, unawaited="")).outcome != "passed":
-        # Any other finding would be a consequence of this.
-        text = "A call in your code never ran, because it is missing an await."
-        return Verdict(exercise.id, "wrong", text, hint=RAISED_HINTS["coroutine"], line=seen.unawaited)
-    if seen.broken_off is not None:
-        # The record is incomplete, so other findings would be unreliable.
-        return Verdict(
-            exercise.id, "wrong", seen.broken_off, _exits(seen)[-EXITS:], _hint_for(seen.broken_off)
-        )
-    errors = [event for event in seen.of("process_exited") if _is_code_error(event)]
-    for mistake in exercise.mistakes:
-        evidence = read(mistake.found, seen)
-        # After a programming error, only a mistake about that error counts.
-        if evidence is not None and (not errors or (evidence and all(e in errors for e in evidence))):
-            outcome: Outcome = "crashed" if seen.crash is not None or errors else "wrong"
-            return Verdict(exercise.id, outcome, mistake.message, tuple(evidence), mistake.hint, mistake.id)
-    bad_return = next((event for event in errors if "BadReturn: " in str(event.reason)), None)
-    if bad_return is not None:
-        return _bad_return(exercise, bad_return)
-    proof = read(exercise.passed, seen) if seen.crash is None and not errors else None
-    if proof is not None:
-        return Verdict(exercise.id, "passed", exercise.praise, tuple(proof))
-    raised = [(f"{label}: ", answer) for label, answer in seen.answers.items() if isinstance(answer, Raised)]
-    if seen.crash is not None:
-        return _crashed(exercise, seen, str(seen.crash))
-    if raised or seen.line or errors:
-        return _crashed(exercise, seen, "".join(map(str, raised[0])) if raised else "")
-    got = ", ".join(f"{label} = {short(answer)}" for label, answer in seen.answers.items())
-    return Verdict(exercise.id, "wrong", f"{_NOT_YET} Seen: {got or 'no answers'}.")
-
-
-def _is_code_error(event: Event) -> bool:
-    return str(event.reason).removeprefix("superlearner.errors.").startswith(_CODE_ERRORS)
-
-
-def _bad_return(exercise: Exercise, died: Event) -> Verdict:
-    """Return the verdict on a handler that returned an invalid value."""
-    text = str(died.reason).partition("BadReturn: ")[2]
-    handler, _, rest = text.partition(" returned ")
-    if rest.startswith("None"):
-        text = f"{handler} returned nothing. Is there a case for each message, and does each case end in a return?"
-    elif handler.endswith(".handle_call"):
-        value = rest.partition(": return ")[0]
-        text = f"{handler} returned {value} and not a Reply. What does the caller get, and what does the process keep?"
-    elif rest.startswith("Reply("):
-        text = f"{handler} returned a Reply, but no caller is waiting for one. Return only the new state."
-    message = f"The process {died.name} died: {text}"
-    return Verdict(exercise.id, "crashed", message, (died,), RAISED_HINTS["BadReturn"])
-
-
-def _crashed(exercise: Exercise, seen: Observation, raised: str) -> Verdict:
-    """Return the verdict on a crash, with the process's exit reason rather than its caller's error."""
-    exits = _exits(seen)
-    died = seen.died or next((event for event in exits if event.name and "traceback" in event.detail), None)
-    first = exits.index(died) if died in exits else max(0, len(exits) - EXITS)
-    what = raised if died is None else f"{died.name} died: {died.reason}".replace("superlearner.errors.", "")
-    text = f"{CRASHED}{what}"
-    return Verdict(
-        exercise.id, "crashed", text, exits[first : first + EXITS], _hint_for(what), line=seen.line
-    )
-
-
-def _hint_for(what: str) -> str:
-    """Return the hint for an error that none of the lesson's mistakes explains."""
-    return next((hint for text, hint in RAISED_HINTS.items() if text in what), "")
-
-
-def compare(
-    prediction: Prediction,
-    predicted: Any,
-    seen: Observation,
-    predicted_at: float | None = None,
-    *,
-    usual: str | None = None,
-    real: bool = True,
-) -> Verdict:
-    """Return the verdict on a prediction, given what was seen afterwards.
-
-    Parameters
-    ----------
-    prediction
-        The question.
-    predicted
-        The key of the choice; None or ``...``: none was made, so what happened is shown without a judgement.
-    seen
-        The record.
-    predicted_at
-        When the choice was made, as Unix time. One made after the result does not count.
-    usual
-        The choice that the lesson's original code produces; ``why`` is shown only for it. None: always.
-    real
-        Whether the experiment ran on real processes.
-    """
-    if prediction.needs_real and not real:
-        text = (
-            f"This experiment needs real processes: it relies on {prediction.needs_real}, which is not simulated. "
-            "Ignore its output here, and run it with `superlearner lab` on Linux or on Binder."
-        )
-        return Verdict(prediction.id, "not tried", text)
-    happened = read(prediction.happened, seen)
-    if happened is None or isinstance(happened, str):
-        text = (
-            happened
-            or "What the question asks about did not happen. Run this step from its first cell; "
-            "if you changed a cell, look there first."
-        )
-        return Verdict(prediction.id, "not tried", text)
-    choice, evidence = happened
-    changed = usual not in (None, choice)
-    why = prediction.why if not changed else _REPAIRED if choice in prediction.repaired else _CHANGED
-    result = f"{as_sentence(prediction.choices[choice])} {why}"
-    if predicted is None or predicted is ...:
-        text = (
-            f"What happened: {result} It is not judged without a prediction: "
-            "next time, choose an answer above before you run this cell."
-        )
-        return Verdict(prediction.id, "not tried", text, tuple(evidence), changed=changed)
-    if predicted_at is not None and predicted_at > known_at(evidence):
-        text = (
-            f"What happened: {result} You chose afterwards, so it does not count as a prediction. Run this step "
-            "again, and choose before anything breaks."
-        )
-        return Verdict(prediction.id, "not tried", text, tuple(evidence), changed=changed)
-    if choice == predicted:
-        text = f"As you predicted. {result}"
-        return Verdict(prediction.id, "passed", text, tuple(evidence), changed=changed)
-    text = f"You predicted: {as_sentence(prediction.choices[predicted])} What happened: {result}"
-    return Verdict(prediction.id, "wrong", text, tuple(evidence), changed=changed)
-
-
-def as_sentence(text: str) -> str:
-    """Add a full stop to a choice that ends in a word or a number.
-
-    >>> as_sentence("30"), as_sentence("It restarts.")
-    ('30.', 'It restarts.')
-    """
-    return f"{text}." if text[-1:].isalnum() else text
-
-
 def read(finder: Callable[[Observation], T], seen: Observation) -> T | None:
     """Return the result of `finder`, or None if it fails on a reply of an unexpected type."""
     try:
@@ -589,11 +381,3 @@ def known_at(evidence: Evidence) -> float:
         return inf
     newest = evidence[-1]
     return newest.at if isinstance(newest, Event) else newest.completed or newest.invoked
-
-
-def _exits(seen: Observation) -> tuple[Event, ...]:
-    """Return the unintended exits and failures, oldest first."""
-    wanted = ("process_exited", "start_failed", "supervisor_gave_up", "instance_exited")
-    return tuple(
-        event for event in seen.events if event.kind in wanted and event.reason not in ("normal", "shutdown")
-    )

@@ -16,7 +16,7 @@ from typing import Any
 from superlearner._util.immutable import immutable
 from superlearner.errors import Unsupported
 from superlearner.teaching.check import Exercise, Puzzle, Question
-from superlearner.teaching.export.gradebook import COLUMNS, doubts, gradebook, group
+from superlearner.teaching.export.gradebook import COLUMNS, attribution_warnings, gradebook, group
 from superlearner.teaching.export.inputs import read_inputs
 from superlearner.teaching.export.parsing import InvalidProgress, parse
 from superlearner.teaching.export.rows import course_order, load_course
@@ -104,7 +104,7 @@ class Classroom:
         #: Each learner's files and merged rows.
         self.learners = group(parsed, by_folder=by_folder)
         #: Reasons to doubt which learner a file belongs to.
-        self.warnings = doubts(self.learners, names=names)
+        self.warnings = attribution_warnings(self.learners, names=names)
 
     def steps(self) -> Iterator[QuestionProgress]:
         """Yield each question that at least one learner has tried, in course order."""

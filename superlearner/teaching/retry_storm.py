@@ -103,7 +103,7 @@ class Span:
 
 
 @dataclass(repr=False)
-class Report:
+class StormReport:
     """Everything that happened in one run."""
 
     scenario: Scenario
@@ -144,10 +144,13 @@ class Report:
         return f"{len(self.payments)} payments, {len(self.failed())} failed, {len(self.attempts)} attempts"
 
 
+Report = StormReport  # the name in pickles of release 0.2.0
+
+
 class _Ledger:
     """Processes requests one at a time, in the order of their arrival, whether or not their callers still wait."""
 
-    def __init__(self, report: Report, now: Callable[[], float]) -> None:
+    def __init__(self, report: StormReport, now: Callable[[], float]) -> None:
         self._report, self._now = report, now
         self._turn = asyncio.Lock()
         self._seen: Counter[str] = Counter()
@@ -196,11 +199,11 @@ class _Service:
     charge: Callable[..., Coroutine[Any, Any, Any]] = field(repr=False)
 
 
-class _Run:
+class _Storm:
     """One run of a scenario."""
 
     def __init__(self, scenario: Scenario, client: Any, breaker: Any, shedder: Any) -> None:
-        self.report = Report(scenario)
+        self.report = StormReport(scenario)
         self._began = time.monotonic()
         self._tasks: set[asyncio.Task[Any]] = set()
         self._bug: Exception | None = None
@@ -209,7 +212,7 @@ class _Run:
         self._bank = breaker(_Service(self.charge)) if breaker else _Service(self.charge)
         self._pay = client(self._bank).pay if client else self._pay_immediately
 
-    async def play(self, on_second: Callable[[], object] = lambda: None) -> Report:
+    async def play(self, on_second: Callable[[], object] = lambda: None) -> StormReport:
         """Send the customers; raise the first unexpected exception of the learner's code."""
         scenario, payments = self.report.scenario, self.report.payments
         rng, due, customers = random.Random(scenario.seed), 0.0, []
@@ -290,7 +293,7 @@ class _Run:
 
 
 async def _stream(receiver: Any, *setup: Any) -> None:
-    run = _Run(*setup)
+    run = _Storm(*setup)
 
     def publish() -> None:
         seconds = int(run.report.payments[-1].began)
@@ -300,7 +303,7 @@ async def _stream(receiver: Any, *setup: Any) -> None:
 
 
 class Shop(GenServer):
-    """Runs a scenario: ``"run"`` returns its `Report`; after ``"start"``, ``"progress"`` returns the rates so far."""
+    """Runs a scenario: ``"run"`` returns its report; after ``"start"``, ``"progress"`` returns the rates so far."""
 
     def init(self, *setup: Any) -> dict[str, Any]:
         """Keep the scenario, the client, the breaker and the shedder."""
@@ -310,7 +313,7 @@ class Shop(GenServer):
         """Handle ``"run"``, ``"start"``, ``"progress"``, or ``"goodput"``: the mean of the last three seconds."""
         match request:
             case "run":
-                report = await _Run(*state["setup"]).play()
+                report = await _Storm(*state["setup"]).play()
                 return Reply(report, state)
             case "start":
                 spawn(_stream, self_(), *state["setup"], monitor=True, name="customers")

@@ -10,11 +10,12 @@ from typing import Any
 
 from superlearner._util.immutable import immutable
 from superlearner.core.fault_kinds import sentence
-from superlearner.teaching.check import Exercise, Explore, Observation, judge
+from superlearner.teaching.check import Exercise, Explore, Observation
 from superlearner.teaching.finders import owner_at
 from superlearner.teaching.grading.missing_await import line_without_await, without_warnings
 from superlearner.teaching.grading.recorder import MAIN
 from superlearner.teaching.grading.trial import STEP_TIMEOUT, Trial, observe, script_of
+from superlearner.teaching.grading.verdicts import judge
 from superlearner.teaching.seeds import seeded
 
 #: The lessons' names of faults, with their descriptions; `ScriptedFault.strike` translates them.
@@ -172,7 +173,7 @@ def _shrunk(exercise: Exercise, given: Any, seen: Observation, id: str) -> Obser
     while len(tried) < _SHRINK_RUNS and (steps := next((one for one in untried if one not in tried), None)):
         tried.append(steps)
         other = play(exercise, steps, given, None, id)
-        if other.broken_off:  # each further run could take as long
+        if other.aborted:  # each further run could take as long
             break
         found = judge(exercise, other)
         if found.mismatch and (found.outcome, found.mismatch.requirement) == (
@@ -195,7 +196,7 @@ def _explored(exercise: Exercise, given: Any, seen: Observation) -> Observation:
     """
     first = judge(exercise, seen)
     passed = first.outcome == "passed"
-    if not passed and (first.outcome != "wrong" or seen.broken_off or not seen.of("fault_injected")):
+    if not passed and (first.outcome != "wrong" or seen.aborted or not seen.of("fault_injected")):
         return seen
     from superlearner.teaching.grading.fault_search import search
 

@@ -7,7 +7,7 @@ import re
 from superlearner.teaching.check import Exercise, Observation, known_at
 from superlearner.teaching.grading.failure_explanation import explained
 from superlearner.teaching.ui.feedback import show_verdict
-from superlearner.teaching.ui.replay import ChartReplay, Replay, picture_of
+from superlearner.teaching.ui.replay import ChartReplay, Replay, replay_of
 
 #: What a learner has never heard of.
 INTERNALS = re.compile(r"when the explored block|check0explored|\bprove-\w|\bRig\b|Invoke\(")
@@ -18,22 +18,22 @@ def assert_explains_itself(exercise: Exercise, seen: Observation) -> None:
     verdict = explained(exercise, seen)
     text = "\n".join([show_verdict(verdict, exercise).text, *seen.faults])
     assert not INTERNALS.search(text), text
-    if seen.broken_off or seen.unawaited or verdict.outcome == "crashed":
+    if seen.aborted or seen.unawaited or verdict.outcome == "crashed":
         # The run has ended early, so its error is the explanation.
-        assert verdict.line or seen.broken_off or seen.crash or verdict.evidence or verdict.traces, text
+        assert verdict.line or seen.aborted or seen.crash or verdict.evidence or verdict.traces, text
         return
-    mismatch, picture = verdict.mismatch, picture_of(seen, verdict)
+    mismatch, replay = verdict.mismatch, replay_of(seen, verdict)
     assert mismatch is not None, f"No requirement is stated.\n{text}"
     assert mismatch.requirement.endswith("."), text
     assert mismatch.observed not in ("", mismatch.expected), text
     assert mismatch.expected or exercise.network, (
         text
     )  # a protocol's violation states both values in one sentence
-    assert picture is not None, f"There is no picture.\n{text}"
-    if isinstance(picture, ChartReplay):
-        assert all(any(len(series.x) for series in plot.series) for plot in picture.plots), text
-    if isinstance(picture, Replay) and verdict.evidence:
-        view = picture.view()
+    assert replay is not None, f"There is no replay.\n{text}"
+    if isinstance(replay, ChartReplay):
+        assert all(any(len(series.x) for series in plot.series) for plot in replay.plots), text
+    if isinstance(replay, Replay) and verdict.evidence:
+        view = replay.view()
         opened = view["steps"][view["opened"]]
         assert not INTERNALS.search(" ".join([*view["lanes"], opened["text"]])), view["lanes"]
         assert abs(opened["at"] - known_at(verdict.evidence)) < 0.1, f"It opens at: {opened['text']}\n{text}"

@@ -15,10 +15,10 @@ import superlearner as sl
 from superlearner.otp import GenServer, Reply, child
 from superlearner.teaching import Progress, Questions
 from superlearner.teaching.authoring.exercise_script import run_source, standalone
-from superlearner.teaching.check import judge
 from superlearner.teaching.grading.kernel_history import NOTEBOOK
 from superlearner.teaching.grading.printed import SHOWN
 from superlearner.teaching.grading.trial import observe
+from superlearner.teaching.grading.verdicts import judge
 from superlearner.teaching.lesson import find_lesson
 from superlearner.teaching.retry_storm import Scenario, shop
 from superlearner.teaching.schedules import play

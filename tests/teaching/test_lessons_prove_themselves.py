@@ -15,8 +15,9 @@ from judge_solution import SOLUTIONS
 from superlearner import LocalSandboxManager
 from superlearner.teaching.authoring.exercise_script import run_source, standalone
 from superlearner.teaching.authoring.selftest import cases
-from superlearner.teaching.check import Exercise, Prediction, Recall, judge
+from superlearner.teaching.check import Exercise, Prediction, Recall
 from superlearner.teaching.course import PART_THREE, PART_TWO
+from superlearner.teaching.grading.verdicts import judge
 from superlearner.teaching.lesson import find_lesson, find_lessons
 from superlearner.teaching.schedules import run_solution
 

@@ -13,8 +13,9 @@ from hypothesis import strategies as st
 from record_experiments import LESSONS, read
 
 from superlearner.teaching import Progress, Questions
-from superlearner.teaching.check import Prediction, compare
+from superlearner.teaching.check import Prediction
 from superlearner.teaching.grading import kernel_history
+from superlearner.teaching.grading.verdicts import compare
 from superlearner.teaching.lesson import find_lessons
 from superlearner.teaching.questions import predictions
 

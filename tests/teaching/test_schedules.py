@@ -12,9 +12,10 @@ import pytest
 from superlearner.core.history import Event
 from superlearner.teaching import Explore, InvalidLesson, Progress, Questions
 from superlearner.teaching.authoring.exercise_script import run_source, standalone
-from superlearner.teaching.check import Observation, judge
+from superlearner.teaching.check import Observation
 from superlearner.teaching.grading.failure_explanation import STEPS, story
 from superlearner.teaching.grading.kernel_history import NOTEBOOK
+from superlearner.teaching.grading.verdicts import judge
 from superlearner.teaching.lesson import find_lesson
 from superlearner.teaching.schedules import Fault, describe_steps, play, run_solution
 from superlearner.testing import VirtualCluster
@@ -144,7 +145,7 @@ def test_a_loop_that_begins_after_an_explored_fault_is_stopped_and_named(monkeyp
     given = shop((BOTH, f"{RESCUED}while True: pass\n"))
     exercise = searching(replace(SHOP.explore[0], faults=("pause_node",)))
     seen = run_solution(replace(exercise, schedules={}), given, cluster)  # a scripted freeze would come first
-    assert "Kiosk.handle_call did not return" in seen.broken_off
+    assert "Kiosk.handle_call did not return" in seen.aborted
     assert "freezes" in seen.faults[0]
 
 
@@ -192,8 +193,8 @@ def test_a_loop_that_begins_after_a_fault_is_ended_and_named(monkeypatch):
     monkeypatch.setattr("superlearner.teaching.schedules.STEP_TIMEOUT", 0.5)
     given = shop((BOTH, f"{RESCUED}while True: pass\n"))
     seen = play(SHOP, ("order 1", Fault("freeze", "payments"), "order 2"), given, None, "check")
-    assert "Kiosk.handle_call did not return" in seen.broken_off
-    assert "never end?" in seen.broken_off
+    assert "Kiosk.handle_call did not return" in seen.aborted
+    assert "never end?" in seen.aborted
 
 
 def test_one_interrupt_ends_a_loop_in_a_simulated_night(monkeypatch):

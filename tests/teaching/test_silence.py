@@ -13,9 +13,10 @@ from pathlib import Path
 import pytest
 
 from superlearner.otp import GenServer, Reply, child, supervisor
-from superlearner.teaching.check import Exercise, Step, judge
+from superlearner.teaching.check import Exercise, Step
 from superlearner.teaching.grading import trial as observing
 from superlearner.teaching.grading.trial import observe, script_of
+from superlearner.teaching.grading.verdicts import judge
 from superlearner.teaching.shop import Session
 
 ROOT = Path(__file__).parents[2]
@@ -99,7 +100,7 @@ def test_the_learners_own_process_is_named_when_another_one_waits_for_it():
         )
         trial.call("ann", "buy")
 
-    said = observe(script, Loops).broken_off
+    said = observe(script, Loops).aborted
     assert said.startswith("'hall', your Loops, hangs: 'ann' did not answer 'buy' within 0.5 s.")
 
 

@@ -20,7 +20,7 @@ from judge_solution import (
 from mutants import equivalent, mutants, mutants_of
 
 from superlearner.core.checking.operations import Operation
-from superlearner.teaching.check import judge
+from superlearner.teaching.grading.verdicts import judge
 from superlearner.teaching.lesson import find_lessons
 
 COURSE = {lesson.name: lesson for lesson in find_lessons(LESSONS)}

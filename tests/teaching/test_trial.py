@@ -11,9 +11,10 @@ from superlearner.errors import CallTimeout
 from superlearner.otp import GenServer, Reply, child, supervisor
 from superlearner.teaching import Progress, Questions
 from superlearner.teaching.authoring.exercise_script import run_source, standalone
-from superlearner.teaching.check import Exercise, judge
-from superlearner.teaching.grading.kernel_history import Interrupted
+from superlearner.teaching.check import Exercise
+from superlearner.teaching.grading.kernel_history import CheckInterrupted
 from superlearner.teaching.grading.trial import observe
+from superlearner.teaching.grading.verdicts import judge
 from superlearner.teaching.lesson import Lesson, find_lesson
 from superlearner.teaching.shop import Customers, Hall
 from superlearner.testing import VirtualCluster
@@ -99,7 +100,7 @@ def test_a_function_without_a_return_is_told_so(manager, label):
 
 def test_what_is_waited_for_in_vain_is_named(manager):
     seen = observe(lambda trial: trial.wait("node_lost", timeout=0.01), manager=manager)
-    assert seen.broken_off == "Within 0.01 s nothing was recorded of node lost."
+    assert seen.aborted == "Within 0.01 s nothing was recorded of node lost."
 
 
 def test_of_two_deaths_that_of_the_learners_process_is_told(manager):
@@ -255,7 +256,7 @@ def test_an_experiment_leaves_out_what_an_earlier_step_has_left_behind(manager):
 
 def test_an_interrupted_experiment_says_so_in_one_line(manager):
     q = Questions(find_lesson("01_a_process_that_dies"), Progress(), manager)
-    with pytest.raises(Interrupted) as caught, q.experiment("process"):
+    with pytest.raises(CheckInterrupted) as caught, q.experiment("process"):
         raise KeyboardInterrupt
     assert caught.value._render_traceback_() == ["Interrupted: nothing was judged."]
 

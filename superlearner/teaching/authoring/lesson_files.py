@@ -1,4 +1,4 @@
-"""The pictures, data and modules that a lesson's notebook needs next to it."""
+"""The images, data and modules that a lesson's notebook needs next to it."""
 
 from __future__ import annotations
 

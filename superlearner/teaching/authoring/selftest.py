@@ -13,7 +13,8 @@ from typing import Any
 
 from superlearner.teaching.authoring.exercise_script import run_source, standalone
 from superlearner.teaching.authoring.lint import place_in_checks
-from superlearner.teaching.check import Exercise, Mistake, Observation, Outcome, Raised, Verdict, judge
+from superlearner.teaching.check import Exercise, Mistake, Observation, Outcome, Raised, Verdict
+from superlearner.teaching.grading.verdicts import judge
 from superlearner.teaching.lesson import InvalidLesson, Lesson
 from superlearner.teaching.schedules import run_solution
 

@@ -59,7 +59,7 @@ def group(files: Mapping[str, Sequence[Row]], *, by_folder: bool = False) -> lis
     return learners
 
 
-def doubts(learners: Sequence[Learner], *, names: bool) -> list[str]:
+def attribution_warnings(learners: Sequence[Learner], *, names: bool) -> list[str]:
     """Return a warning for each way in which the files may have been attributed to the wrong learners."""
     uses = Counter(name for learner in learners for name in learner.names)
     cases = {

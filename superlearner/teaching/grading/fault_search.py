@@ -8,9 +8,10 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from superlearner.teaching.check import Exercise, Explore, Observation, judge
+from superlearner.teaching.check import Exercise, Explore, Observation
 from superlearner.teaching.grading.recorder import local_names
-from superlearner.teaching.grading.trial import STEP_TIMEOUT, Trial, observe, silent
+from superlearner.teaching.grading.trial import STEP_TIMEOUT, Trial, observe, timed_out
+from superlearner.teaching.grading.verdicts import judge
 from superlearner.teaching.lesson import InvalidLesson
 from superlearner.teaching.seeds import seeded
 from superlearner.testing.exploration.report import Counterexample
@@ -105,11 +106,11 @@ def _observed(found: Counterexample, plan: Explore) -> Observation:
         case _NotPassed(seen=seen):
             pass
         case NeverEnds() as error:
-            seen = Observation(broken_off=str(silent(f"{error} did not return")))
+            seen = Observation(broken_off=str(timed_out(f"{error} did not return")))
         case Exception() as error:
             raise error  # a bug in the check
         case _:
-            seen = Observation(broken_off=str(silent("Your solution did not finish", _TIMEOUT)))
+            seen = Observation(broken_off=str(timed_out("Your solution did not finish", _TIMEOUT)))
     faults = tuple(_describe_fault(str(fault), plan.during) for fault in found.faults)
     return replace(seen, steps=plan.steps, faults=faults, found_by=(plan, found.token))
 

@@ -197,7 +197,7 @@ def describe(error: BaseException) -> str:
     return f"{type(error).__name__}: {text}{line}"
 
 
-class Interrupted(KeyboardInterrupt):
+class CheckInterrupted(KeyboardInterrupt):
     """The learner has interrupted a check. Later cells of "Run All" do not run, and no traceback is shown."""
 
     def _render_traceback_(self) -> list[str]:
@@ -210,7 +210,7 @@ def interruptible() -> Iterator[None]:
     try:
         yield
     except KeyboardInterrupt:
-        raise Interrupted from None
+        raise CheckInterrupted from None
 
 
 def own_name(path: str | None = None) -> str:

@@ -39,7 +39,7 @@ def cluster_time(manager: Any) -> float:
 
 
 @immutable
-class Run:
+class RecordedRun:
     """What a replay needs of an experiment or a check."""
 
     recording: Recording
@@ -70,7 +70,7 @@ def traced(options: Mapping[str, Any]) -> dict[str, Any]:
     return {**options, "labels": {TRACED: "yes", **labels} if isinstance(labels, Mapping) else labels}
 
 
-class Record:
+class ClusterRecorder:
     """The events of a cluster and the calls of this process, during a ``with`` block.
 
     Only the sandbox `id` and those with that prefix are recorded, ``<id>-bank`` as ``bank``. With `replayable`, the
@@ -81,7 +81,7 @@ class Record:
         self._manager, self._id, self.replayable = manager, id, replayable
         self._events: list[Event] = []
         self._calls: list[Operation] = []
-        self.run = Run(Recording(manager), id)
+        self.run = RecordedRun(Recording(manager), id)
         self._lock = threading.Lock()
         #: Sandboxes of an earlier step, which are left out until they are started again or called.
         self.left_over: set[str] = set()

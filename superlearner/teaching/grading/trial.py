@@ -20,7 +20,7 @@ from superlearner.teaching.check import Exercise, Observation, Raised, Step
 from superlearner.teaching.grading.comparable import comparable, short
 from superlearner.teaching.grading.kernel_history import own_labels
 from superlearner.teaching.grading.learner_traceback import blank_line, line_of_error, line_of_event
-from superlearner.teaching.grading.recorder import EVENTS_TIMEOUT, MAIN, Record, traced
+from superlearner.teaching.grading.recorder import EVENTS_TIMEOUT, MAIN, ClusterRecorder, traced
 
 #: Seconds that one step may take before it counts as unanswered.
 STEP_TIMEOUT = 5.0
@@ -36,14 +36,14 @@ _SHUTDOWN_REASONS = ("shutdown", "destroyed")
 _START_TIMED_OUT = "start timed out"
 
 
-class BrokenOff(Exception):
+class CheckAborted(Exception):
     """Aborts a script whose remaining steps would be pointless; the message tells the learner why."""
 
 
-def silent(what: str, seconds: float | None = None) -> BrokenOff:
+def timed_out(what: str, seconds: float | None = None) -> CheckAborted:
     """Return the exception for learner's code that does not respond in time."""
     limit = STEP_TIMEOUT if seconds is None else seconds
-    return BrokenOff(f"{what} within {limit:g} s. Does a loop or a wait in your code never end?")
+    return CheckAborted(f"{what} within {limit:g} s. Does a loop or a wait in your code never end?")
 
 
 class Trial:
@@ -59,7 +59,7 @@ class Trial:
     ...     trial.call("hall", ("buy", "A7"), "after the kill")
     """
 
-    def __init__(self, given: Any, manager: Any, id: str, record: Record) -> None:
+    def __init__(self, given: Any, manager: Any, id: str, record: ClusterRecorder) -> None:
         #: The learner's solution.
         self.given = given
         #: The cluster on which it runs, or a local manager.
@@ -148,11 +148,11 @@ class Trial:
         from superlearner.testing.virtual.runaway_handlers import time_limit
 
         def limited() -> Any:
-            late = silent("Your code did not return", timeout or None)
+            late = timed_out("Your code did not return", timeout or None)
             with time_limit(timeout or STEP_TIMEOUT, late), redirected(self._record.stream):
                 returned = function(*args)
             if returned is None and returns:
-                raise BrokenOff("Your function returned nothing. Does it end in a return?")
+                raise CheckAborted("Your function returned nothing. Does it end in a return?")
             return returned
 
         return limited() if label is None else self._record_result(label, limited)
@@ -238,7 +238,7 @@ class Trial:
 
         event = self._record.wait(wanted, since=self._before, timeout=timeout)
         if event is None:
-            raise BrokenOff(f"Within {timeout:g} s nothing was recorded of {kind.replace('_', ' ')}.")
+            raise CheckAborted(f"Within {timeout:g} s nothing was recorded of {kind.replace('_', ' ')}.")
         return event
 
     def until(self, condition: Callable[[], object], timeout: float = STEP_TIMEOUT) -> bool:
@@ -306,11 +306,11 @@ class Trial:
     ) -> Any:
         """Run `act`, and record its result or exception under `label`.
 
-        Raises `BrokenOff` if the process never existed or timed out; a blocked sandbox would fail later steps too.
+        Raises `CheckAborted` if the process never existed or timed out; a blocked sandbox would fail later steps too.
         """
         try:
             answer = comparable(act())
-        except BrokenOff:
+        except CheckAborted:
             raise
         except CallTimeout as error:
             if target:
@@ -322,7 +322,7 @@ class Trial:
             # An earlier exception, other than NoProcess, may explain why the process is missing.
             raised = any(isinstance(a, Raised) and a.type != "NoProcess" for a in self.answers.values())
             if target and not known and not raised:
-                raise BrokenOff(f"Nothing in your work has the name {name!r}.") from None
+                raise CheckAborted(f"Nothing in your work has the name {name!r}.") from None
             answer = Raised.of(error)
         except Exception as error:
             answer = self._raised(error)
@@ -335,12 +335,12 @@ class Trial:
         self.line = self.line or line_of_error(error, self.given)
         return Raised.of(error)
 
-    def _hangs(self, target: str, what: str, seconds: float | None = None) -> BrokenOff:
+    def _hangs(self, target: str, what: str, seconds: float | None = None) -> CheckAborted:
         """Return the exception for a timeout, naming the learner's process that may have caused it."""
         if self._own and target.rpartition("/")[2] not in self._own:
             # It waits for the learner's process, or that keeps the whole sandbox busy.
             what = f"{' or '.join(map(repr, self._own))}, your {self.given.__name__}, hangs: {what}"
-        return silent(what, seconds)
+        return timed_out(what, seconds)
 
     def _settle(self, target: str) -> None:
         """Wait until a process has exited and its supervisor has decided about that."""
@@ -418,18 +418,18 @@ def observe(
             return observe(script, given, own, id)
     from superlearner.testing.virtual.runaway_handlers import NeverEnds
 
-    crash, broken_off, line = None, None, ""
-    with Record(manager, id, replayable=not quick) as record:
+    crash, aborted, line = None, None, ""
+    with ClusterRecorder(manager, id, replayable=not quick) as record:
         trial = Trial(given, manager, id, record)
         try:
             script(trial)
-        except BrokenOff as error:
-            broken_off = str(error)
+        except CheckAborted as error:
+            aborted = str(error)
         except NeverEnds as error:
-            broken_off = str(silent(f"{error} did not return"))
+            aborted = str(timed_out(f"{error} did not return"))
         except StartFailed as error:
             if _START_TIMED_OUT in str(error.reason):
-                broken_off = str(silent("It did not finish starting"))
+                aborted = str(timed_out("It did not finish starting"))
             else:
                 crash = Raised.of(error)
         except Exception as error:
@@ -442,15 +442,15 @@ def observe(
             else:
                 trial.close()
         # After an abort, the errors that the clean-up causes in waiting callers are irrelevant.
-        events = without_shutdown(of_this_trial(record.events[:tried] if broken_off else record.events))
+        events = without_shutdown(of_this_trial(record.events[:tried] if aborted else record.events))
         died = next((event for event in events if line_of_event(event, given)), None)
         return Observation(
             events,
             trial.answers,
             crash,
             calls=record.calls,
-            broken_off=broken_off,
-            spoilt=trial.failed_action if broken_off else None,
+            broken_off=aborted,
+            check_error=trial.failed_action if aborted else None,
             output=trial.output or record.output,
             began=record.began,
             line=line or trial.line or (line_of_event(died, given) if died else ""),
@@ -494,3 +494,7 @@ def without_shutdown(events: tuple[Event, ...]) -> tuple[Event, ...]:
             over = False
         kept.append(event)
     return tuple(reversed(kept))
+
+
+# Released names.
+BrokenOff, silent = CheckAborted, timed_out

@@ -27,7 +27,7 @@ class Status(NamedTuple):
     leader: str | None
 
 
-class _Record:
+class _Observed:
     """What has been observed of one run. Each fact that a later one may contradict is kept with its step."""
 
     def __init__(self) -> None:
@@ -59,7 +59,7 @@ def status_of(run: World | NetworkRun, name: str) -> Status:
 
 def valid_reply(run: World) -> None:
     """Ask the members that have just run for their status."""
-    record: _Record = run.memo.get("record") or run.memo.setdefault("record", _Record())
+    record: _Observed = run.memo.get("record") or run.memo.setdefault("record", _Observed())
     record.changed.clear()
     for name in [run.steps[-1].member] if run.steps and run.steps[-1].member else NODES:
         member, before = run.members[name], record.status.pop(name, None)
@@ -85,7 +85,7 @@ def valid_reply(run: World) -> None:
 
 def one_leader_per_term(run: World) -> None:
     """Require that no term has two leaders."""
-    record: _Record = run.memo["record"]
+    record: _Observed = run.memo["record"]
     for name in record.changed:
         term, leader = record.status[name]
         if leader == name:
@@ -96,7 +96,7 @@ def one_leader_per_term(run: World) -> None:
 
 def elected_by_a_majority(run: World) -> None:
     """Require that a leader has heard from a majority in its term."""
-    record: _Record = run.memo["record"]
+    record: _Observed = run.memo["record"]
     for name in record.changed:
         term, leader = record.status[name]
         if leader == name:
@@ -107,7 +107,7 @@ def elected_by_a_majority(run: World) -> None:
 
 def follows_the_winner(run: World) -> None:
     """Require that a member reports only the winner of its term as the leader."""
-    record: _Record = run.memo["record"]
+    record: _Observed = run.memo["record"]
     for name in record.changed:
         term, leader = record.status[name]
         if leader in record.unobserved:
@@ -119,7 +119,7 @@ def follows_the_winner(run: World) -> None:
 
 def term_never_decreases(run: World) -> None:
     """Require that a term only rises, and a restart keeps the highest one in which a message was sent."""
-    record: _Record = run.memo["record"]
+    record: _Observed = run.memo["record"]
     for name, before in record.changed.items():
         term, (spoke, step) = record.status[name].term, record.spoke.get(name, (-inf, 0))
         assert before is None or term >= before.term, (

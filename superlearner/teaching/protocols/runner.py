@@ -26,7 +26,7 @@ from superlearner.teaching.check import (
 )
 from superlearner.teaching.grading.learner_traceback import functions
 from superlearner.teaching.grading.printed import printed_by_members
-from superlearner.teaching.grading.trial import BrokenOff, Trial
+from superlearner.teaching.grading.trial import CheckAborted, Trial
 from superlearner.testing.exploration.network_search import NetworkCounterexample, NetworkSearch
 from superlearner.testing.exploration.progress import ProgressLine
 from superlearner.testing.exploration.report import Exploration
@@ -63,7 +63,7 @@ class LessonNetwork(Network):
 
 
 @immutable
-class Scenario:
+class DirectedRun:
     """A directed run: it measures costs, or reaches a situation that the search would miss."""
 
     #: What happens in it, such as ``the leader crashes``.
@@ -82,7 +82,7 @@ class Suite:
 
     #: Returns the network, given the learner's solution.
     network: Callable[[Any], Network]
-    scenarios: tuple[Scenario, ...]
+    scenarios: tuple[DirectedRun, ...]
     #: The budget of the search.
     runs: int
     #: Names what is special about a failing run, such as ``"restart"``, for the choice of a hint.
@@ -101,7 +101,7 @@ def names(members: Collection[str]) -> str:
     return f"{', '.join(first)} and {last}" if first else last
 
 
-def _play(network: Network, scenario: Scenario, number: int) -> tuple[NetworkRun, Mapping[str, float]]:
+def _play(network: Network, scenario: DirectedRun, number: int) -> tuple[NetworkRun, Mapping[str, float]]:
     run = NetworkRun(replace(network, **scenario.options), seeds.seeded(number))
     try:
         return run, scenario.script(run) or {}
@@ -131,12 +131,14 @@ def _reports(
 
 def _network(suite: Suite, trial: Trial) -> Network:
     if any("datetime" in function.__code__.co_names for function in _functions(trial.given)):
-        raise BrokenOff("The simulation cannot control datetime. If you need a clock, use the time module.")
+        raise CheckAborted(
+            "The simulation cannot control datetime. If you need a clock, use the time module."
+        )
     trial.answers.update(traces=[], measured=[], passed=False)
     try:
         return suite.network(trial.given)
     except InvalidSpec as error:
-        raise BrokenOff(
+        raise CheckAborted(
             str(error).removeprefix("Invalid Network: ").removesuffix(" Nothing was run.")
         ) from None
 
@@ -152,7 +154,7 @@ def _check(suite: Suite, trial: Trial) -> None:
     if isinstance(found, NetworkCounterexample):
         _keep(suite, trial, title, found.run, found.line)
     elif not report.ok:
-        raise BrokenOff(f"The check could not repeat a run of your code. {report.note}")
+        raise CheckAborted(f"The check could not repeat a run of your code. {report.note}")
     trial.answers["passed"] = report.ok
 
 
@@ -184,7 +186,7 @@ def _keep(suite: Suite, trial: Trial, title: str, run: NetworkRun, line: str) ->
         trial.line = line
         answers["Your code raised"] = Raised(violation.message)
         if violation.property == "endless_loop":
-            raise BrokenOff(f"{violation.message}. Does a loop in your code never end?")
+            raise CheckAborted(f"{violation.message}. Does a loop in your code never end?")
     else:
         answers["failed"] = violation.property, {title, *_faults_in(run.trace), *suite.features(run)}
 

@@ -1,4 +1,4 @@
-"""Exercises: runs the learner's solution, and has `superlearner.teaching.check.judge` judge the record."""
+"""Exercises: runs the learner's solution, and has `superlearner.teaching.judge` judge the record."""
 
 from __future__ import annotations
 

@@ -10,10 +10,11 @@ from html import escape
 from typing import Any
 
 from superlearner.errors import ClusterClosed
-from superlearner.teaching.check import Observation, Prediction, Verdict, as_sentence, compare, read
+from superlearner.teaching.check import Observation, Prediction, Verdict, read
 from superlearner.teaching.grading.comparable import short
 from superlearner.teaching.grading.kernel_history import NOTEBOOK, Choice, interruptible, own_name
 from superlearner.teaching.grading.recorder import cluster_time
+from superlearner.teaching.grading.verdicts import as_sentence, compare
 from superlearner.teaching.questions.context import LessonContext, NoQuestion
 from superlearner.teaching.questions.multiple_choice import invalid_choice
 from superlearner.teaching.questions.recorded_events import with_recorded_events

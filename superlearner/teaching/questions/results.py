@@ -13,7 +13,7 @@ from superlearner.teaching.questions.hints import Hints
 from superlearner.teaching.questions.sandboxes import NotebookSandboxes
 from superlearner.teaching.ui.choices import stacked, with_actions
 from superlearner.teaching.ui.feedback import Shown, show_note, show_verdict
-from superlearner.teaching.ui.replay import picture_of, replace_widget
+from superlearner.teaching.ui.replay import replace_widget, replay_of
 from superlearner.views.stage.predictions import MARKS
 
 HINT = "q.hint() gives a hint."
@@ -52,12 +52,12 @@ class Results:
         """Keep a run that shows the evidence for `replay`, and say so."""
         self._context.memory.replays.pop(verdict.about, None)
         checked = isinstance(self._context.question(verdict.about), Exercise)
-        picture = picture_of(
+        replay = replay_of(
             seen, verdict, checked=checked, marks=None if checked else MARKS.get(self._sandboxes.main)
         )
-        if picture is None:
+        if replay is None:
             return None
-        self._context.memory.replays[verdict.about] = picture
+        self._context.memory.replays[verdict.about] = replay
         return _REPLAY
 
     def show(self, verdict: Verdict, question: Question, notes: Iterable[str | None], *, real: bool) -> Shown:
@@ -66,13 +66,13 @@ class Results:
         typed = {HINT: ("Hint", self._hints.hint), _REPLAY: ("Replay", self.replay)}
         actions = {name: partial(act, question.id) for note, (name, act) in typed.items() if note in remarks}
         others = [note for note in remarks if note not in typed]
-        picture, stage = "", None
+        image, stage = "", None
         if isinstance(question, Exercise) and verdict.outcome != "passed" and _REPLAY in remarks:
             del actions["Replay"]
-            picture, stage = self._context.memory.replays[question.id].drawn()
+            image, stage = self._context.memory.replays[question.id].drawn()
         clicked = show_verdict(verdict, question, notes=others, real=real)
         earlier = self._hints.so_far(question.id) if HINT in remarks else []
-        shown = show_verdict(verdict, question, notes=[*earlier, *remarks], real=real, picture=picture)
+        shown = show_verdict(verdict, question, notes=[*earlier, *remarks], real=real, image=image)
         widget = with_actions(
             clicked.html, actions, show_note("Hints so far", "", items=earlier) if earlier else None
         )

@@ -19,7 +19,7 @@ import superlearner
 from superlearner._util.paths import write_private
 from superlearner.teaching import seeds
 from superlearner.teaching.check import Exercise, Observation, Outcome, Question, Raised, Verdict
-from superlearner.teaching.grading.trial import BrokenOff, silent
+from superlearner.teaching.grading.trial import CheckAborted, timed_out
 from superlearner.teaching.lesson import Lesson
 from superlearner.teaching.progress import Progress
 from superlearner.teaching.questions.context import LessonContext
@@ -49,8 +49,8 @@ class _FileResults(Results):
         if verdict.outcome == "not tried":
             verdict = replace(verdict, message="There is still a ... in your code. Replace it.")
         replay = self._context.memory.replays.get(question.id)
-        picture = "" if replay is None else replay.drawn()[0]
-        return show_verdict(verdict, question, notes=remarks, real=real, picture=picture, on_cut="")
+        image = "" if replay is None else replay.drawn()[0]
+        return show_verdict(verdict, question, notes=remarks, real=real, image=image, on_cut="")
 
 
 def select(program: list[Statement], exercise: Exercise) -> list[Statement]:
@@ -77,7 +77,7 @@ def load(program: list[Statement], namespace: dict[str, Any], seconds: float) ->
         try:
             if isinstance(one.code, SyntaxError):
                 raise one.code  # noqa: TRY301 - reported like any other error
-            with time_limit(seconds, silent("Your code did not return", seconds)):
+            with time_limit(seconds, timed_out("Your code did not return", seconds)):
                 if inspect.iscoroutine(result := eval(one.code, namespace)):  # noqa: S307 - the submission
                     asyncio.run(result)
         except BaseException as error:
@@ -85,7 +85,7 @@ def load(program: list[Statement], namespace: dict[str, Any], seconds: float) ->
                 f"{type(error).__name__}: {error.msg}" if isinstance(error, SyntaxError) else Raised.of(error)
             )
             place = f"Cell {one.cell}, line {one.line}" if one.cell else f"Line {one.line}"
-            errors[one] = f"{place}: {error if isinstance(error, BrokenOff) else what}"
+            errors[one] = f"{place}: {error if isinstance(error, CheckAborted) else what}"
     return errors
 
 

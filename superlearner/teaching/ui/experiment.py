@@ -14,10 +14,11 @@ from typing import Any, Self
 from superlearner.cluster.client.observer import Observer, observed_by
 from superlearner.core.history import Event
 from superlearner.errors import SuperlearnerError
-from superlearner.teaching.check import RAISED_HINTS, Observation, Prediction, read
+from superlearner.teaching.check import Observation, Prediction, read
 from superlearner.teaching.grading.kernel_history import interruptible
 from superlearner.teaching.grading.printed import printed_by_members
-from superlearner.teaching.grading.recorder import MAIN, Record
+from superlearner.teaching.grading.recorder import MAIN, ClusterRecorder
+from superlearner.teaching.grading.verdicts import RAISED_HINTS
 from superlearner.teaching.housekeeping.required_nodes import restore_nodes
 from superlearner.teaching.ui.feedback import Shown, show
 from superlearner.teaching.ui.replay import LiveStage
@@ -32,7 +33,7 @@ class Experiment(Observer):
         self, prediction: Prediction, cluster: Any, sandbox: str, compare: Callable[[Observation], Shown]
     ) -> None:
         self._prediction, self._compare = prediction, compare
-        self._cluster, self._record = cluster, Record(cluster, sandbox)
+        self._cluster, self._record = cluster, ClusterRecorder(cluster, sandbox)
         self._started = 0
         self._other_nodes: str | None = None
         self._runs: list[Any] = []

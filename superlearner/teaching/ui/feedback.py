@@ -113,12 +113,12 @@ def show_verdict(
     *,
     notes: Iterable[str] = (),
     real: bool = True,
-    picture: str = "",
+    image: str = "",
     on_cut: str = "; q.printed() shows all",
 ) -> Shown:
     """Render a verdict: the outcome, what broke, the evidence, and the next steps.
 
-    `picture` is HTML that shows the moment of the newest evidence. `on_cut` says where to find a long output.
+    `image` is HTML that shows the moment of the newest evidence. `on_cut` says where to find a long output.
     """
     title = question.title if isinstance(question, Exercise | Puzzle) else question.question
     caller = "The check" if isinstance(question, Exercise) else "Your cell"
@@ -166,7 +166,7 @@ def show_verdict(
         body += _html_lines(f"{_COSTS} ({origin(real)}):", [("", "yours", "worked solution"), *costs])
     body += _html_lines(heading, recorded)
     body += "".join(f"<div style='opacity:.85'>{escape(one.heading)} (see below).</div>" for one in debugged)
-    body += picture
+    body += image
     body += "".join(_html_lines(escape(about), steps) for about, steps in traces.items())
     if printed:
         body += f"<div style='opacity:.85'>{in_run}</div><pre style='{_SCROLLED}'>{escape(printed)}</pre>"
@@ -185,7 +185,7 @@ def _trace_lines(trace: Trace) -> list[tuple[str, str, str]]:
     return [("" if at is None else f"{at:.2f} s", mark, said) for at, mark, said in trace.steps]
 
 
-def still_picture(view: Mapping[str, Any]) -> str:
+def still_image(view: Mapping[str, Any]) -> str:
     """Return the step at which a replay opens as an image, for pages without widgets."""
     state = opened_state(view)
     drawn = b64encode(still(state, real=view["real"]).encode()).decode()

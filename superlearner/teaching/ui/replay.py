@@ -9,9 +9,10 @@ from typing import Any
 
 from superlearner._util.immutable import immutable
 from superlearner.errors import Unsupported
-from superlearner.teaching.check import CRASHED, Observation, Verdict
-from superlearner.teaching.grading.recorder import MAIN, Run
-from superlearner.teaching.ui.feedback import still_picture
+from superlearner.teaching.check import Observation, Verdict
+from superlearner.teaching.grading.recorder import MAIN, RecordedRun
+from superlearner.teaching.grading.verdicts import CRASHED
+from superlearner.teaching.ui.feedback import still_image
 from superlearner.views.display import current_cell, kernel_shell
 from superlearner.views.protocol import text as protocol_text
 from superlearner.views.protocol.display import saved
@@ -35,7 +36,7 @@ class Replay:
     def drawn(self) -> tuple[str, Any | None]:
         """Return HTML for pages without widgets, and the widget."""
         view = self.view()
-        return saved_replay.saved(view, still_picture(view)), replay_widget(view)
+        return saved_replay.saved(view, still_image(view)), replay_widget(view)
 
     def text(self) -> str:
         """Return all steps as text."""
@@ -84,7 +85,7 @@ class ProtocolReplay:
 AnyReplay = Replay | ChartReplay | ProtocolReplay
 
 
-def picture_of(
+def replay_of(
     seen: Observation, verdict: Verdict, *, checked: bool = True, marks: Any = None
 ) -> AnyReplay | None:
     """Return what shows the moment that decided the verdict of a check, or else of an experiment with its `marks`."""
@@ -107,7 +108,7 @@ def picture_of(
     )
 
 
-def storyboard(run: Run, caller: str) -> Storyboard:
+def storyboard(run: RecordedRun, caller: str) -> Storyboard:
     """Return the storyboard of a run's own sandboxes."""
     return Storyboard(run.recording, prefix=run.id, caller=caller, until=run.until)
 
@@ -143,7 +144,7 @@ def _close(widget: Any | None) -> None:
 class LiveStage:
     """Displays a run in the current cell while it is being recorded. Does nothing outside a notebook."""
 
-    def __init__(self, about: str, run: Run) -> None:
+    def __init__(self, about: str, run: RecordedRun) -> None:
         self._widget = None
         self._next_draw = 0.0
         if kernel_shell() is None:

@@ -19,7 +19,7 @@ from superlearner.testing.network.episodes import NEEDED, Episodes
 from superlearner.testing.network.isolation import ProcessGlobals
 from superlearner.testing.network.probes import Probes
 from superlearner.testing.network.run import NetworkRun, replay_note
-from superlearner.testing.network.scheduler import Habits, Scheduler
+from superlearner.testing.network.scheduler import ChangeRates, Scheduler
 from superlearner.testing.network.spec import Network
 from superlearner.testing.network.timeline import Timeline
 from superlearner.testing.network.variables import text_of
@@ -101,13 +101,13 @@ class NetworkSearch:
 
     def explore(self) -> Exploration:
         """Draw runs, the first without faults, until one fails or the budget is spent."""
-        habits = Habits()
+        rates = ChangeRates()
         while not self._runs or (
             self._runs < self._most_runs and wall_clock() - self._began < self._most_seconds
         ):
             world = World(self._network, self._seed * 1_000_003 + self._runs, self._globals)
             with _playing(world):
-                self._scheduler(world, habits).play()
+                self._scheduler(world, rates).play()
             self._count(world)
             if world.violation is not None:
                 return self._shrink(world)
@@ -121,12 +121,12 @@ class NetworkSearch:
             )
         return self.report()
 
-    def _scheduler(self, world: World, habits: Habits) -> Scheduler:
+    def _scheduler(self, world: World, rates: ChangeRates) -> Scheduler:
         faults = self._network.allowed if self._runs or self._most_runs == 1 else frozenset()
         # Episodes find deep bugs several times as often; a timeline has realistic timing.
         if faults >= NEEDED and self._runs % 6 != 5:
-            return (Probes if self._network.clients else Episodes)(world, habits, faults)
-        return Timeline(world, habits, faults)
+            return (Probes if self._network.clients else Episodes)(world, rates, faults)
+        return Timeline(world, rates, faults)
 
     def replay(self, script: Script) -> Exploration:
         """Play one run; the steps that no longer apply are skipped."""

@@ -13,7 +13,7 @@ from __future__ import annotations
 from math import inf
 
 from superlearner.testing.network.message import Message
-from superlearner.testing.network.scheduler import Habits, Scheduler
+from superlearner.testing.network.scheduler import ChangeRates, Scheduler
 from superlearner.testing.network.world import World
 
 #: The faults without which episodes are impossible.
@@ -28,8 +28,8 @@ QUORUM: _Sizes = (0.3, 0.7, 8, 1)
 class Episodes(Scheduler):
     """Plays a network on which any message and any timer may be late."""
 
-    def __init__(self, world: World, habits: Habits, faults: frozenset[str]) -> None:
-        super().__init__(world, habits, faults)
+    def __init__(self, world: World, rates: ChangeRates, faults: frozenset[str]) -> None:
+        super().__init__(world, rates, faults)
         rng, has_load = self.rng, self.network.workload is not None
         #: The probabilities that a broadcast gets a new audience, that a message arrives twice, that a challenger has
         #: heard of the one before it, and that two challengers race.

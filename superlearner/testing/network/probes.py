@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from superlearner.testing.network.episodes import QUORUM, Episodes
-from superlearner.testing.network.scheduler import Habits
+from superlearner.testing.network.scheduler import ChangeRates
 from superlearner.testing.network.world import World
 
 #: How many requests of the workload are drawn in search of one with a certain method.
@@ -13,8 +13,8 @@ _DRAWS = 8
 class Probes(Episodes):
     """Plays the requests of clients, of which it knows only the method names."""
 
-    def __init__(self, world: World, habits: Habits, faults: frozenset[str]) -> None:
-        super().__init__(world, habits, faults)
+    def __init__(self, world: World, rates: ChangeRates, faults: frozenset[str]) -> None:
+        super().__init__(world, rates, faults)
         if self.network.workload is not None:
             self.stimuli |= {
                 self.make_requests: self.rng.choice((1, 8)),

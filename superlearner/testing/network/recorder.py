@@ -34,7 +34,7 @@ def message_key(id: MessageId) -> str:
 class _Memo(dict[Any, Any]):
     """Remembers the step that wrote each key, so that a violation can link to the step whose entry it read."""
 
-    def __init__(self, recorder: Recorder, world: World) -> None:
+    def __init__(self, recorder: TraceRecorder, world: World) -> None:
         super().__init__()
         self._recorder, self._steps = recorder, world.steps
         self._written: dict[Any, int] = {}
@@ -58,7 +58,7 @@ class _Memo(dict[Any, Any]):
         return self[key]
 
 
-class Recorder:
+class TraceRecorder:
     """Adds a frame to a trace for each step. Steps that the trace already has are passed over."""
 
     def __init__(self, trace: ProtocolTrace) -> None:

@@ -14,7 +14,7 @@ from superlearner.core.checking.operations import Operation
 from superlearner.core.checking.protocol_trace import ProtocolTrace, StepKind, TracedViolation
 from superlearner.errors import InvalidSpec
 from superlearner.testing.network.message import Message
-from superlearner.testing.network.recorder import Recorder, message_key, truncated
+from superlearner.testing.network.recorder import TraceRecorder, message_key, truncated
 from superlearner.testing.network.spec import Network
 from superlearner.testing.network.world import World
 from superlearner.testing.virtual.runaway_handlers import handlers
@@ -44,7 +44,7 @@ class NetworkRun:
 
     def _restart(self, steps: Sequence[NetworkStep], trace: ProtocolTrace | None) -> None:
         """Execute steps from the start. A coroutine cannot be copied, so this is the only way back."""
-        world = World(self.network, self.seed, recorder=None if trace is None else Recorder(trace))
+        world = World(self.network, self.seed, recorder=None if trace is None else TraceRecorder(trace))
         close = weakref.finalize(self, _close, world)
         with world.active():
             world.begin()

@@ -30,7 +30,7 @@ _PLAIN = frozenset({int, str, bool, type(None)})
 _ID = attrgetter("id")
 
 
-class Habits:
+class ChangeRates:
     """How often each variable changes, over a whole search: a timer's counter always does, and a term seldom."""
 
     def __init__(self) -> None:
@@ -64,7 +64,7 @@ def _fingerprint(state: Any) -> dict[str, Any]:
 class Scheduler(ABC):
     """Plays the network in one run, with some of its faults."""
 
-    def __init__(self, world: World, habits: Habits, faults: frozenset[str]) -> None:
+    def __init__(self, world: World, rates: ChangeRates, faults: frozenset[str]) -> None:
         self.world, self.network, self.faults = world, world.network, faults
         self.rng = random.Random(f"{world.seed} schedule")
         self.members, self.clients = list(self.network.classes), list(self.network.clients)
@@ -74,7 +74,7 @@ class Scheduler(ABC):
         self._crash = self.pick("restart" if "restart" in faults else "kill", 0, 0, 0, 0, 0.1, 0.35)
         power_failure = self.pick("restart", 0, 0, 0, 0, 0, 0.1, 0.3)
         world.power_fails = (lambda: self.rng.random() < power_failure) if power_failure else None
-        self._habits = habits
+        self._rates = rates
         self._states: dict[str, dict[str, Any]] = {}
         #: The number of the last request from the workload.
         self.requests = 0
@@ -133,7 +133,7 @@ class Scheduler(ABC):
         if instance is None or name in self.network.clients:
             return False
         before, self._states[name] = self._states.get(name, {}), _fingerprint(instance.server.state)
-        return self._habits.is_unusual(before, self._states[name])
+        return self._rates.is_unusual(before, self._states[name])
 
     def crashes(self, name: str) -> bool:
         """Decide whether a member crashes after its step."""

@@ -8,7 +8,7 @@ from math import inf
 from typing import Any
 
 from superlearner.testing.network.message import Message
-from superlearner.testing.network.scheduler import Habits, Scheduler
+from superlearner.testing.network.scheduler import ChangeRates, Scheduler
 from superlearner.testing.network.world import World
 
 #: After so many latencies without a step, a run counts as idle.
@@ -18,8 +18,8 @@ _IDLE = 5
 class Timeline(Scheduler):
     """Plays any selection of faults, also none."""
 
-    def __init__(self, world: World, habits: Habits, faults: frozenset[str]) -> None:
-        super().__init__(world, habits, faults)
+    def __init__(self, world: World, rates: ChangeRates, faults: frozenset[str]) -> None:
+        super().__init__(world, rates, faults)
         #: For each message, the probabilities of its faults, and its longest delay in multiples of the latency.
         self._loss = self.pick("lose_message", 0, 0, 0.1, 0.3)
         self._duplication = self.pick("duplicate_message", 0, 0, 0.2)

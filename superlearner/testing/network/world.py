@@ -34,7 +34,7 @@ from superlearner.testing.virtual.interrupts import between_steps
 from superlearner.testing.virtual.runaway_handlers import NeverEnds, handlers, time_limit
 
 if TYPE_CHECKING:
-    from superlearner.testing.network.recorder import Recorder
+    from superlearner.testing.network.recorder import TraceRecorder
 
 #: One step fires at most so many timers in search of one that has an effect.
 _MAX_SKIPPED = 60
@@ -61,7 +61,7 @@ class World:
         network: Network,
         seed: int,
         globals: ProcessGlobals | None = None,
-        recorder: Recorder | None = None,
+        recorder: TraceRecorder | None = None,
     ) -> None:
         self.network, self.seed, self.recorder = network, seed, recorder
         self.globals = globals or ProcessGlobals({*network.classes.values(), *network.clients.values()})
