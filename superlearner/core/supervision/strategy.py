@@ -10,7 +10,7 @@ each outcome as an event, and drops the rest of a list when a `StartChild` fails
 >>> sup.handle(events.ChildStarted("a", "<1>")), sup.handle(events.ChildStarted("b", "<2>"))
 ([], [])
 >>> [type(i).__name__ + " " + i.key for i in sup.handle(events.ChildExited("a", "boom", at=1.0))]
-['Record a', 'StopChild b', 'StartChild a', 'StartChild b']
+['RecordEvent a', 'StopChild b', 'StartChild a', 'StartChild b']
 """
 
 from __future__ import annotations
