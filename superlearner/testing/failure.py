@@ -29,6 +29,8 @@ class Failure:
     details: str
     #: The exception's type and its line; failures with the same signature count as the same.
     signature: tuple[str, str, int | None]
+    #: The source of that line.
+    line: str
 
     @classmethod
     def of(cls, error: BaseException) -> Failure:
@@ -49,6 +51,7 @@ class Failure:
             headline.partition("\n")[0] if text or not last.line else f"{name}: {last.line}",
             "\n".join(filter(None, lines)),
             (name, last.filename, last.lineno),
+            last.line or "",
         )
 
     @staticmethod

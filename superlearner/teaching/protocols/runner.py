@@ -152,7 +152,7 @@ def _check(suite: Suite, trial: Trial) -> None:
     found = report.counterexample
     trial.answers["reached"] = report.coverage.reached
     if isinstance(found, NetworkCounterexample):
-        _keep(suite, trial, title, found.run, found.line)
+        _keep(suite, trial, title, found.run)
     elif not report.ok:
         raise CheckAborted(f"The check could not repeat a run of your code. {report.note}")
     trial.answers["passed"] = report.ok
@@ -166,13 +166,12 @@ def _rerun(suite: Suite, trial: Trial, failed: Observation) -> None:
     before, new = failed.answers["traces"][0].run, _network(suite, trial)
     trial.answers["options"] = failed.answers["options"]
     run = before.retry(replace(new, **failed.answers["options"]))
-    found = NetworkSearch(run.network, run.seed, inf, 1, None).replay(before.script).counterexample
-    _keep(suite, trial, failed.answers["title"], run, getattr(found, "line", ""))
+    _keep(suite, trial, failed.answers["title"], run)
     trial.answers["passed"] = run.violation is None
 
 
-def _keep(suite: Suite, trial: Trial, title: str, run: NetworkRun, line: str) -> None:
-    """Record the run that the verdict shows; `line` is the learner's that raised."""
+def _keep(suite: Suite, trial: Trial, title: str, run: NetworkRun) -> None:
+    """Record the run that the verdict shows."""
     answers, violation, trial.output = trial.answers, run.violation, printed_by_members(run)
     heading = (
         f"Shrunk from a simulated run in which {title}"
@@ -183,7 +182,7 @@ def _keep(suite: Suite, trial: Trial, title: str, run: NetworkRun, line: str) ->
     if violation is None:
         return
     if violation.property in ("crash", "endless_loop"):
-        trial.line = line
+        trial.line = run.failing_line
         answers["Your code raised"] = Raised(violation.message)
         if violation.property == "endless_loop":
             raise CheckAborted(f"{violation.message}. Does a loop in your code never end?")

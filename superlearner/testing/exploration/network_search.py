@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import linecache
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing, contextmanager
@@ -46,8 +45,6 @@ class NetworkCounterexample(Counterexample):
         self._network, self._seed, self._script = failed.network, failed.seed, failed.script
         self._violation, self._steps = failed.violation, len(failed.steps)
         self.error, self.summary = failed.failure.error, failed.violation.message
-        #: The source of the user's line that raised, if there is one.
-        self.line = linecache.getline(failed.failure.signature[1], failed.failure.signature[2] or 0).strip()
         self.token, self.faults = to_token(failed.seed, failed.script), ()
 
     @cached_property
@@ -90,7 +87,7 @@ class NetworkSearch:
         self._check_determinism = check_determinism
         self._network, self._seed, self._progress = network, seed, progress
         self._most_seconds, self._most_runs = seconds, runs
-        self._globals = ProcessGlobals({*network.classes.values(), *network.clients.values()})
+        self._globals = ProcessGlobals(network)
         self._began = wall_clock()
         self._runs = self._steps = self._messages = self._spent = 0
         self._reached = Counter({name_of(one): 0 for one in network.sometimes})

@@ -25,22 +25,27 @@ from pathlib import Path
 from typing import Any, Literal
 
 from superlearner._util.paths import state_dir
-from superlearner.core.checking.operations import Operation
 from superlearner.core.checking.protocol_trace import StepKind, TracedMessage
 from superlearner.core.history import EventLog
-from superlearner.core.supervision.restart import is_normal
-from superlearner.errors import NoProcess, NoSandbox, StartFailed, SuperlearnerError, Unsupported
+from superlearner.errors import NoProcess, NoSandbox, StartFailed, SuperlearnerError
 from superlearner.otp import GenServer, NoReply, Reply, child
-from superlearner.otp.lowlevel import Kernel, OnDown, Pid, SandboxAddress, Sender, ServerProcess, current
-from superlearner.otp.messages import find_error, normalize_reason, one_line
+from superlearner.otp.lowlevel import Kernel, OnDown, Pid, SandboxAddress, Sender, current
+from superlearner.otp.messages import find_error, one_line
 from superlearner.sandbox.pickling.payload import dumps, is_library_file, loads
+from superlearner.testing.network.clients import operation
+from superlearner.testing.network.member_kernel import (
+    add_server,
+    deliver,
+    exit_error,
+    refuse_request_id,
+    task_error,
+)
+from superlearner.testing.network.recorder import CUT, MAX_EFFECTS, MAX_TEXT
 from superlearner.testing.network.step_log import TICK, LogWriter, Position, read_log
 from superlearner.testing.network.variables import text_of, timer_text, variables_of
 
 #: A step lasts for this many iterations of the event loop: enough for a reply to pass through nested tasks.
 _TURNS = 12
-#: The most effects that are logged of one step, and the most characters of a printed line.
-_MAX_EFFECTS, _MAX_TEXT = 200, 2000
 #: Seconds without a poll after which a deployment's files may be deleted.
 _ABANDONED_AFTER = 7 * 24 * 3600
 
@@ -207,14 +212,11 @@ class DeployedMember:
             epoch=number + 1,
             first_serial=number * 10**6 + 1,
             log=EventLog(),
-            on_event=self._on_event,
             gateway=self,
         )
         kernel.aliases = {name: SandboxAddress(name, name) for name in ids}
-        spec: Any = child(*(disk if argument is ... else argument for argument in self._arguments))
-        self._server = server = ServerProcess(kernel, spec, parent=kernel.outside, path=None)
-        kernel.add(server, self._name)
-        kernel.warned_classes.add(server.behaviour)  # nothing restores a state here, so `self` may hold data
+        spec = child(*(disk if argument is ... else argument for argument in self._arguments))
+        self._server = server = add_server(kernel, self._name, spec, partial(self.log, "error"))
         kernel.watch(server.pid, self._on_exit)
         self._observe()
         self._begin_step("restart" if number else "start", after)
@@ -238,12 +240,12 @@ class DeployedMember:
         shutil.rmtree(self.folder.parent, ignore_errors=True)
 
     def find(self, target: Any) -> Pid | None:
-        """Answer a peer's `whereis`."""
+        """Serve a peer's `whereis`."""
         process = self._kernel.addresses.get(target) if self.status == "running" else None
         return process.pid if process else None
 
     def await_exit(self, target: Any) -> asyncio.Future[Any]:
-        """Answer a peer's `watch`."""
+        """Serve a peer's `watch`."""
         exited = self._loop.create_future()
         if self.find(target):
             self._kernel.watch(target, lambda *pid_and_reason: exited.set_result(pid_and_reason))
@@ -287,18 +289,11 @@ class DeployedMember:
                 self._early.append(envelope)
             return
         self._begin_step("deliver", envelope.sent_at, message)
-        if message.kind == "reply":
-            caller = Sender(self._kernel.outside, self._calls.get(message.related))
-            caller.answer(envelope.value) if envelope.process is None else caller.fail(envelope.process)
-        elif envelope.caller is None:
-            getattr(self._kernel, message.kind)(envelope.process, envelope.value)
-        else:
-            try:
-                reply = self._kernel.post_call(envelope.process, envelope.value, envelope.caller)
-            except NoProcess as error:
-                reply = self._loop.create_future()
-                reply.set_exception(error)
-            reply.add_done_callback(partial(self._reply, message))
+        caller = None
+        if message.kind == "reply" or envelope.caller is not None:
+            caller = Sender(envelope.caller or self._kernel.outside, self._calls.get(message.related))
+        on_reply = partial(self._reply, message)
+        deliver(self._kernel, message.kind, envelope.process, envelope.value, caller, on_reply)
         await self._settle()
 
     def _reply(self, call: TracedMessage, reply: asyncio.Future[Any]) -> None:
@@ -321,8 +316,7 @@ class DeployedMember:
         self, to: SandboxAddress, request: Any, caller: Pid, timeout: float | None, request_id: str | None
     ) -> asyncio.Future[Any]:
         """See `Gateway`."""
-        if request_id is not None:
-            raise Unsupported("A Network does not deduplicate calls; nothing was sent. Omit request_id=.")
+        refuse_request_id(request_id)
         id = self._send("call", to, request, caller)
         reply = self._calls[id] = self._loop.create_future()
         reply.add_done_callback(lambda _: self._calls.pop(id))
@@ -369,10 +363,10 @@ class DeployedMember:
             if not self._turns:
                 self._begin_step("wait")
             self._turns, self._effects = _TURNS, self._effects + 1
-            if self._effects <= _MAX_EFFECTS or fields[0] in ("error", "return"):
+            if self._effects <= MAX_EFFECTS or fields[0] in ("error", "return"):
                 self._log.write(*fields)
-            elif self._effects == _MAX_EFFECTS + 1:
-                self._log.write("print", "(further output of this step is cut)")
+            elif self._effects == MAX_EFFECTS + 1:
+                self._log.write("print", CUT)
 
     def _begin_step(self, kind: StepKind, after: float = 0.0, message: TracedMessage | None = None) -> None:
         self._end_step()
@@ -402,9 +396,9 @@ class DeployedMember:
 
     def _print(self, text: str) -> None:
         *lines, rest = (self._printed + text).split("\n")
-        self._printed = rest[:_MAX_TEXT]
+        self._printed = rest[:MAX_TEXT]
         for line in lines:
-            self.log("print", line[:_MAX_TEXT])
+            self.log("print", line[:MAX_TEXT])
 
     def _log_error(self, error: BaseException, *, fatal: bool) -> None:
         codes = [(frame.f_code, line) for frame, line in traceback.walk_tb(error.__traceback__)]
@@ -412,15 +406,9 @@ class DeployedMember:
         self.log("error", stack[-5:], one_line(error), fatal)
 
     def _on_exit(self, _pid: Pid | None, reason: Any) -> None:
-        if not is_normal(normalize_reason(reason)):
-            self._log_error(
-                find_error(reason) or RuntimeError(f"it exited with {one_line(reason)}"), fatal=True
-            )
+        if (error := exit_error(reason)) is not None:
+            self._log_error(error, fatal=True)
         self._loop.call_soon(self.stop)  # after the reply of `Stop` has been sent
-
-    def _on_event(self, event: Any) -> None:
-        if event.kind == "process_exited" and event.pid != self._server.pid and "traceback" in event.detail:
-            self.log("error", event.detail["traceback"])
 
     def _observe(self) -> None:
         """Log the member's timers, failed tasks and output. The loop and the streams belong to this sandbox alone."""
@@ -456,15 +444,8 @@ class DeployedMember:
             callback(*args)
 
     def _on_task_done(self, task: asyncio.Task[Any]) -> None:
-        error = None if task.cancelled() else task.exception()
-        if error is not None and not isinstance(error, SuperlearnerError | TimeoutError):
+        if (error := task_error(task)) is not None:
             self._log_error(error, fatal=False)
-
-
-def operation(client: str, method: str, *arguments: Any) -> Operation:
-    """Return a client's request as an operation whose outcome is still unknown."""
-    argument = arguments if len(arguments) > 1 else next(iter(arguments), None)
-    return Operation(client, method, argument, outcome="unknown")
 
 
 def _remove_abandoned(deployments: Path) -> None:

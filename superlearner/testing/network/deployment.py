@@ -33,7 +33,8 @@ from superlearner.errors import (
 )
 from superlearner.otp import child
 from superlearner.otp.messages import one_line
-from superlearner.testing.network.deployed_member import Command, MemberHost, operation
+from superlearner.testing.network.clients import operation
+from superlearner.testing.network.deployed_member import Command, MemberHost
 from superlearner.testing.network.step_log import TICK, MemberLog, merge
 
 if TYPE_CHECKING:

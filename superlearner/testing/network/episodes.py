@@ -51,8 +51,8 @@ class Episodes(Scheduler):
         self._hub: str | None = None
         self._hub_is_new = False
         #: The latest hub, and where its messages begin in `_addressed`; for earlier hubs, also where they end.
-        self._reign: tuple[str, int] | None = None
-        self._reigns: dict[str, tuple[int, int]] = {}
+        self._tenure: tuple[str, int] | None = None
+        self._tenures: dict[str, tuple[int, int]] = {}
         #: Those that have failed to take over from the hub, and the last message of a challenger to each member.
         self._failed: set[str] = set()
         self._challenges: dict[str, Message] = {}
@@ -80,10 +80,9 @@ class Episodes(Scheduler):
             self.gather(self._sizes, self._queue[0].source)
             self.deliver()
         is_new, self._hub_is_new = self._hub_is_new, False
-        if (
-            is_new and self._hub in self._reigns and rng.random() < 0.7
-        ):  # replies from its last time in charge
-            old = self._addressed[self._hub][slice(*self._reigns[self._hub])]
+        # Deliver replies from its last time in charge.
+        if is_new and self._hub in self._tenures and rng.random() < 0.7:
+            old = self._addressed[self._hub][slice(*self._tenures[self._hub])]
             self.audience = {self._hub}
             self.deliver([*{message.payload.data: message for message in old}.values()][-_ECHOES:])
         if self._hub is None and rng.random() < 0.8 and any(map(self._has_timer, self.members)):
@@ -185,8 +184,7 @@ class Episodes(Scheduler):
     # -- The parts of an episode
 
     def _has_timer(self, name: str) -> bool:
-        instance = self.world.instance_of(name)
-        return instance is not None and instance.due() < inf
+        return self.world.next_timer_of(name) < inf
 
     def _inform(self, name: str) -> None:
         """Deliver the last challenger's message, without which a member may be too far behind to get a response."""
@@ -214,7 +212,7 @@ class Episodes(Scheduler):
         """Draw an audience; if `neglected`, of those that have gone longest without a message."""
         rng, count = self.rng, len(self.members)
         others = [name for name in self.members if name not in present]
-        size = rng.choices((0, self.minority, count - self.minority, count), sizes)[0]
+        size = rng.choices((0, self.minority, self.majority, count), sizes)[0]
         rng.shuffle(others)
         others.sort(key=lambda name: (name == without, neglected and self._served[name]))
         self.audience = {*present, *others[: max(0, size - count + len(others))]}
@@ -241,9 +239,9 @@ class Episodes(Scheduler):
 
     def _broadcast_by(self, name: str) -> None:
         if name not in self.clients:
-            if self._reign is not None and (last := self._reign[0]) != name:
-                self._reigns[last] = self._reign[1], len(self._addressed[last])
-            self._reign = name, len(self._addressed[name])
+            if self._tenure is not None and (last := self._tenure[0]) != name:
+                self._tenures[last] = self._tenure[1], len(self._addressed[last])
+            self._tenure = name, len(self._addressed[name])
             self._hub, self._hub_is_new, self._failed = name, True, set()
         if self.holding:
             self.audience = {name}

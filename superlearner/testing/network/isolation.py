@@ -14,16 +14,19 @@ import itertools
 import pickle
 import random
 import sys
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from contextlib import suppress
 from functools import partial
 from types import CellType, CodeType, FunctionType, ModuleType
-from typing import Any
+from typing import TYPE_CHECKING, Any
 from weakref import WeakValueDictionary
 
 from superlearner.errors import NotSerializable
 from superlearner.testing.failure import is_own_file
 from superlearner.testing.virtual.environment import stand_in
+
+if TYPE_CHECKING:
+    from superlearner.testing.network.spec import Network
 
 _ABSENT: Any = object()
 #: Beside these, whatever has items to set can change, such as a list or an array.
@@ -105,8 +108,8 @@ Globals = dict[_Variable, Any]
 class ProcessGlobals:
     """Finds the variables outside a member's state that its code can change, and swaps them while it runs."""
 
-    def __init__(self, roots: Iterable[type]) -> None:
-        self._roots = list(roots)
+    def __init__(self, network: Network) -> None:
+        self._roots = [*network.classes.values(), *network.clients.values()]
         self._seen: set[Any] = set()
         self._constant: Globals = {}
         self._mutable: Globals = {}

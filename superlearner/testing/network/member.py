@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import inspect
 import sys
 from asyncio import _set_running_loop
 from collections import deque
@@ -11,13 +12,13 @@ from contextvars import Context, copy_context
 from functools import partial
 from heapq import heappop, heappush
 from math import inf
-from types import FrameType
+from types import FrameType, TracebackType
 from typing import TYPE_CHECKING, Any, Literal, NoReturn, TypeVarTuple
 
 from superlearner._util.forwarding_stream import ForwardingStream
 from superlearner.core.childspec import ChildSpec
 from superlearner.core.history import EventLog
-from superlearner.errors import NoProcess, SuperlearnerError, Unsupported
+from superlearner.errors import NoProcess
 from superlearner.otp.lowlevel import (
     Kernel,
     OnDown,
@@ -25,12 +26,13 @@ from superlearner.otp.lowlevel import (
     Process,
     SandboxAddress,
     Sender,
-    ServerProcess,
     is_async,
 )
-from superlearner.otp.messages import Reply
+from superlearner.otp.messages import Reply, one_line
 from superlearner.testing.failure import is_own_file
 from superlearner.testing.network.isolation import Frozen, Shared
+from superlearner.testing.network.member_kernel import add_server, deliver, refuse_request_id, task_error
+from superlearner.testing.network.message import Message
 from superlearner.testing.network.variables import text_of
 from superlearner.testing.virtual.environment import Environment, SimulatedEnvironment, current
 from superlearner.testing.virtual.event_loop import VirtualLoop, _Call
@@ -90,7 +92,7 @@ class Member:
         self.offset = offset
         self.disk = Disk(self)
         self.instance: Instance | None = None
-        #: Whether its last start has stopped of its own accord.
+        #: Whether its last start has exited normally.
         self.finished = False
         self.starts = self.readings = 0
         self.next_serial = 1
@@ -161,11 +163,7 @@ class Instance(_Loop):
         self.kernel.aliases = world.addresses
         behaviour, *arguments = world.network.start(member.name, member.disk)
         spec = ChildSpec(id=member.name, start=behaviour, args=tuple(arguments))
-        self.server = ServerProcess(self.kernel, spec, parent=self.kernel.outside, path=None)
-        self.kernel.add(self.server, member.name)
-        self.kernel.on_event = self._on_event
-        # Nothing restores a state here, so `self` may hold data without a warning.
-        self.kernel.warned_classes.add(self.server.behaviour)
+        self.server = add_server(self.kernel, member.name, spec, partial(world.note, member.name, "error"))
         #: How many timers in a row have set an immediate one, and whether the one that is firing has.
         self._spins, self._spun = 0, False
         self._observer: tuple[_Loop, Process, Sender] | None = None
@@ -221,7 +219,11 @@ class Instance(_Loop):
 
     def halt(self, name: str, what: str) -> NoReturn:
         """Fail the run at the line of the user's code that is running."""
-        self.world.fail_here(name, f"{self.member.name} {what}")
+        stack, frame = None, inspect.currentframe()
+        while frame is not None and frame.f_code is not Instance.run.__code__:
+            stack = TracebackType(stack, frame, frame.f_lasti, frame.f_lineno)
+            frame = frame.f_back
+        self.world.fail(name, AssertionError(f"{self.member.name} {what}").with_traceback(stack))
         self.power_off()
 
     def power_off(self) -> NoReturn:
@@ -265,13 +267,8 @@ class Instance(_Loop):
         return task
 
     def _task_done(self, task: asyncio.Task[Any]) -> None:
-        error = None if task.cancelled() else task.exception()
-        if error is not None and not isinstance(error, SuperlearnerError | TimeoutError):
+        if (error := task_error(task)) is not None:
             self.world.background_error(self.member.name, error)
-
-    def _on_event(self, event: Any) -> None:
-        if event.kind == "process_exited" and event.pid != self.server.pid and "traceback" in event.detail:
-            self.world.note(self.member.name, "error", event.detail["traceback"])
 
     def stop(self) -> None:
         """End without running any of the user's code that could have an effect."""
@@ -329,6 +326,25 @@ class Instance(_Loop):
 
     # -- The gateway
 
+    def receive(self, message: Message) -> None:
+        """Take a peer's message. A reply to an earlier start is ignored."""
+        caller = message.caller
+        if message.kind != "reply" or (caller and caller.future and caller.future.get_loop() is self):
+            deliver(
+                self.kernel,
+                message.kind,
+                message.process,
+                message.value,
+                caller,
+                partial(self._reply, message),
+            )
+
+    def _reply(self, call: Message, reply: asyncio.Future[Any]) -> None:
+        if not self.server.dead:
+            error = reply.exception()
+            value = reply.result() if error is None else one_line(error)
+            self.world.send(self, SandboxAddress(call.source, error), "reply", value, call.caller, call)
+
     def post(self, verb: Literal["cast", "send"], to: SandboxAddress, message: Any) -> None:
         """See `Gateway`."""
         self.world.send(self, to, verb, message)
@@ -337,17 +353,13 @@ class Instance(_Loop):
         self, to: SandboxAddress, request: Any, caller: Pid, timeout: float | None, request_id: str | None
     ) -> asyncio.Future[Any]:
         """See `Gateway`."""
-        if request_id is not None:
-            raise Unsupported(
-                "A Network does not deduplicate calls; nothing was sent. Put the id into the request, and remember it "
-                "in the server's state."
-            )
+        refuse_request_id(request_id)
         future: asyncio.Future[Any] = self.create_future()
         self.world.send(self, to, "call", request, Sender(caller, future))
         return future
 
     def watch(self, to: SandboxAddress, on_down: OnDown) -> Callable[[], None]:
-        """See `Gateway`. The notice arrives as a timer, since it is never lost."""
+        """See `Gateway`. The exit notification arrives as a timer, since it is never lost."""
         cancelled: list[bool] = []
 
         def notify(pid: Pid | None, reason: Any) -> None:

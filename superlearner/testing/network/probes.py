@@ -67,7 +67,7 @@ class Probes(Episodes):
         early = [name for name in idle if name not in stalled][: rng.random() < 0.25]
         self.holding = True
         for name in [*early, *stalled]:
-            self._choose_audience(name, len(self.members) - self.minority)
+            self._choose_audience(name, self.majority)
             self._begin(name, probe if name in early else method)
         self.holding, self.churn = False, 0.0
         reached: set[str] = set()
@@ -75,20 +75,16 @@ class Probes(Episodes):
         for name in stalled:
             few = name == stalled[-1] or rng.random() < 0.2
             size = rng.randint(1, max(1, self.minority)) if few else len(self.members) - 1
-            self._choose_audience(
-                name, len(self.members) - self.minority if completes else size, avoid=reached
-            )
+            self._choose_audience(name, self.majority if completes else size, avoid=reached)
             reached = self.audience - {name}
             self.deliver(self.take_backlog(name))
         far = set(self.members) - reached
         for name in early:
-            self._choose_audience(name, len(self.members) - self.minority, avoid=far)
+            self._choose_audience(name, self.majority, avoid=far)
             self.deliver(self.take_backlog(name))
         for avoid in (far, reached, reached if completes else set())[len(early) :]:
             if idle := self._idle():
-                self._choose_audience(
-                    name := rng.choice(idle), len(self.members) - self.minority, avoid=avoid
-                )
+                self._choose_audience(name := rng.choice(idle), self.majority, avoid=avoid)
                 self.holding = avoid is far and rng.random() < 0.3
                 self._begin(name, probe)
                 self.holding = False

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import deque
 from dataclasses import replace
 from math import inf
 from typing import TYPE_CHECKING, Any
@@ -22,7 +23,8 @@ if TYPE_CHECKING:
     from superlearner.testing.network.world import World
 
 #: The most effects of one step, and the most characters of one.
-_MAX_EFFECTS, _MAX_TEXT = 200, 2000
+MAX_EFFECTS, MAX_TEXT = 200, 2000
+CUT = "(further output of this step is cut)"
 
 
 def message_key(id: MessageId) -> str:
@@ -94,10 +96,8 @@ class TraceRecorder:
             return
         for name, member in world.members.items():
             if name in self.touched:
-                frame.variables[name] = (
-                    None if member.instance is None else variables_of(member.instance.server)
-                )
-                frame.timers[name] = member.instance is not None and member.instance.due() < inf
+                frame.variables[name] = member.instance and variables_of(member.instance.server)
+                frame.timers[name] = world.next_timer_of(name) < inf
         if frame.kind == "timer":
             frame.clock_jump = round(world.members[frame.member].offset - self._offset, 4)
         frame.effects[:] = [replace(one, text=one.text.removesuffix("\n")) for one in frame.effects]
@@ -107,12 +107,7 @@ class TraceRecorder:
         """Record something that a member did."""
         if self._frame is None:
             return
-        effects, operations, now = self._frame.effects, self.trace.operations, len(self.trace.frames) - 1
-        if kind == "request" and member in self.trace.clients:
-            operations.append(TracedOperation(member, text, now))
-        elif kind == "return":
-            index = max(index for index, one in enumerate(operations) if one.client == member)
-            operations[index] = replace(operations[index], ended=now, result=text)
+        effects = self._frame.effects
         last = effects[-1] if effects else None
         if (
             kind == "print"
@@ -121,12 +116,12 @@ class TraceRecorder:
             and not last.text.endswith("\n")
         ):
             text = effects.pop().text + text  # `print` writes a line in pieces
-        if len(text) > _MAX_TEXT:
-            text = f"{text[:_MAX_TEXT]}… (cut)\n"
-        if len(effects) < _MAX_EFFECTS:
+        if len(text) > MAX_TEXT:
+            text = f"{text[:MAX_TEXT]}… (cut)\n"
+        if len(effects) == MAX_EFFECTS:
+            effects.append(Effect(member, "print", f"{CUT}\n"))
+        if len(effects) < MAX_EFFECTS or kind == "return":
             effects.append(Effect(member, kind, text))
-        elif len(effects) == _MAX_EFFECTS:
-            effects.append(Effect(member, "print", "(further output of this step is cut)\n"))
 
     def timer(self, member: str, callback: Any, args: tuple[Any, ...]) -> None:
         """Record a timer, with its message if it has one."""
@@ -152,10 +147,24 @@ class TraceRecorder:
 
 def truncated(trace: ProtocolTrace, steps: int) -> ProtocolTrace:
     """Return the trace of the first steps of a run."""
-    operations = [
-        one if one.ended is None or one.ended <= steps else replace(one, ended=None, result="")
-        for one in trace.operations
-        if one.began <= steps
-    ]
     violation = trace.violation if steps == len(trace.frames) - 1 else None
-    return replace(trace, frames=trace.frames[: steps + 1], operations=operations, violation=violation)
+    return replace(trace, frames=trace.frames[: steps + 1], violation=violation)
+
+
+def operations_in(trace: ProtocolTrace) -> list[TracedOperation]:
+    """Return the operations of the clients, from the requests and returns in the frames."""
+    operations: list[TracedOperation] = []
+    pending: dict[str, deque[int]] = {client: deque() for client in trace.clients}
+    for index, frame in enumerate(trace.frames):
+        if (queue := pending.get(frame.member)) is None:
+            continue
+        if frame.kind == "restart":
+            queue.clear()
+        for effect in frame.effects:
+            if effect.kind == "request":
+                queue.append(len(operations))
+                operations.append(TracedOperation(frame.member, effect.text, index))
+            elif effect.kind == "return" and queue:
+                number = queue.popleft()
+                operations[number] = replace(operations[number], ended=index, result=effect.text)
+    return operations

@@ -14,7 +14,7 @@ from superlearner.core.checking.operations import Operation
 from superlearner.core.checking.protocol_trace import ProtocolTrace, StepKind, TracedViolation
 from superlearner.errors import InvalidSpec
 from superlearner.testing.network.message import Message
-from superlearner.testing.network.recorder import TraceRecorder, message_key, truncated
+from superlearner.testing.network.recorder import TraceRecorder, message_key, operations_in, truncated
 from superlearner.testing.network.spec import Network
 from superlearner.testing.network.world import World
 from superlearner.testing.virtual.runaway_handlers import handlers
@@ -53,7 +53,7 @@ class NetworkRun:
         self._close()
         self._world, self._close = world, close
 
-    # -- What there is to see
+    # -- Inspection
 
     @property
     def steps(self) -> list[NetworkStep]:
@@ -103,12 +103,17 @@ class NetworkRun:
     @property
     def has_printed(self) -> bool:
         """Whether a member or a client has printed something."""
-        return self._world.has_printed
+        return self._world.printed_in is not None
 
     @property
     def violation(self) -> TracedViolation | None:
         """Why the run has failed, with the name of the ``property`` and its ``message``; None if it has not."""
         return self._world.violation
+
+    @property
+    def failing_line(self) -> str:
+        """The source of the user's line at which the run has failed; empty if there is none."""
+        return self._world.failure.line if self._world.failure else ""
 
     @property
     def requesters(self) -> list[str]:
@@ -121,8 +126,9 @@ class NetworkRun:
         if self._world.recorder is None:
             self._restart(self.steps, ProtocolTrace(tuple(self.network.classes), tuple(self.network.clients)))
         assert self._world.recorder is not None
-        self._world.recorder.trace.note = self._note
-        return self._world.recorder.trace
+        trace = self._world.recorder.trace
+        trace.note, trace.operations = self._note, operations_in(trace)
+        return trace
 
     def ask(self, member: str, request: Any = "status") -> Any:
         """Return a member's reply to a call, without taking a step or having any effect."""
@@ -148,8 +154,7 @@ class NetworkRun:
 
         Where ``clock_jump`` is not among the faults, time passes for all members until its next timer has fired.
         """
-        instance = self._world.instance_of(self._running(member))
-        if instance is None or (due := instance.due()) == inf:
+        if (due := self._world.next_timer_of(self._running(member))) == inf:
             raise InvalidSpec(f"{member} has no timer; nothing was done.")
         if "clock_jump" in self.network.allowed:
             self._act("timer", member, "change")
@@ -195,7 +200,7 @@ class NetworkRun:
         self._act("heal")
 
     def sleep(self, seconds: float) -> None:
-        """Let time pass: messages arrive and timers fire by themselves, in time order."""
+        """Let time pass: messages arrive and timers fire automatically, in time order."""
         duration = in_seconds(seconds, "seconds", "nothing was done")
         if not 0 <= duration < inf:
             raise InvalidSpec(f"seconds={seconds!r} must be finite and not negative; nothing was done.")
@@ -221,12 +226,8 @@ class NetworkRun:
 
     def restore(self, other: NetworkRun) -> None:
         """Make this run a copy of another, such as of an earlier `branch`."""
-        self.network, self.seed, self.skipped, self._note = (
-            other.network,
-            other.seed,
-            other.skipped,
-            other._note,
-        )
+        self.network, self.seed = other.network, other.seed
+        self.skipped, self._note = other.skipped, other._note
         self._adopt(other, other.steps)
 
     def _adopt(self, other: NetworkRun, steps: Sequence[NetworkStep]) -> None:

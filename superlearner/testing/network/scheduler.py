@@ -70,6 +70,7 @@ class Scheduler(ABC):
         self.members, self.clients = list(self.network.classes), list(self.network.clients)
         #: The most members that may be down or cut off while a majority is not.
         self.minority = (len(self.members) - 1) // 2
+        self.majority = len(self.members) - self.minority
         #: The probabilities that a member crashes after an unusual change, and during a write.
         self._crash = self.pick("restart" if "restart" in faults else "kill", 0, 0, 0, 0, 0.1, 0.35)
         power_failure = self.pick("restart", 0, 0, 0, 0, 0, 0.1, 0.3)
@@ -143,7 +144,7 @@ class Scheduler(ABC):
 
     def request(self, name: str, at: float = 0.0) -> bool:
         """Make the workload's next request, if its target is ready for one."""
-        ready = name not in self.world.pending and self.world.instance_of(name) is not None
+        ready = self.world.is_idle(name)
         self.requests += ready
         return ready and self.world.choose("request", name, self.requests, at)
 

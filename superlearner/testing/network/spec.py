@@ -16,9 +16,9 @@ from superlearner.cluster.wire.names import node_names
 from superlearner.core.checking.linearizability import Model
 from superlearner.core.checking.network_steps import select_faults
 from superlearner.core.spec import validate_id
-from superlearner.errors import CallTimeout, InvalidSpec, NoConnection, NoProcess, ProcessDied
-from superlearner.otp import GenServer, Reply
-from superlearner.otp.lowlevel import is_async
+from superlearner.errors import InvalidSpec
+from superlearner.otp import GenServer
+from superlearner.testing.network.clients import ClientServer
 
 if TYPE_CHECKING:
     from superlearner.cluster.client.manager import Manager
@@ -198,27 +198,6 @@ class Network:
         classes = ", ".join(dict.fromkeys(cls.__name__ for cls in self.classes.values()))
         clients = f", with the clients {', '.join(self.clients)}" if self.clients else ""
         return f"<Network of {classes} on {', '.join(self.classes)}{clients}>"
-
-
-class ClientServer(GenServer):
-    """The process of a client, which runs one method of the user's object at a time."""
-
-    def init(self, client: type, name: str, members: list[str]) -> Any:
-        """Create the object."""
-        return client(name, members)
-
-    async def handle_call(self, request: tuple[Any, ...], sender: Any, state: Any) -> Reply:
-        """Run a method; reply with its result and None, or with None and the error of a call that it made."""
-        method, *arguments = request
-        try:
-            result = getattr(state, method)(*arguments)
-            return Reply((await result if is_async(result) else result, None), state)
-        except (CallTimeout, NoConnection, NoProcess, ProcessDied, TimeoutError) as error:
-            return Reply((None, error), state)
-
-    def handle_info(self, message: Any, state: Any) -> Any:
-        """Ignore a message that arrives between operations."""
-        return state
 
 
 def newest(definition: Any) -> Any:

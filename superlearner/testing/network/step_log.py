@@ -16,14 +16,9 @@ from pathlib import Path
 from types import FunctionType
 from typing import Any
 
-from superlearner.core.checking.protocol_trace import (
-    Effect,
-    Frame,
-    ProtocolTrace,
-    TracedMessage,
-    TracedOperation,
-)
+from superlearner.core.checking.protocol_trace import Effect, Frame, ProtocolTrace, TracedMessage
 from superlearner.sandbox.pickling.payload import is_library_file
+from superlearner.testing.network.recorder import operations_in
 
 #: The most steps of a trace; earlier ones are dropped.
 MAX_STEPS = 5000
@@ -164,7 +159,7 @@ def merge(logs: Mapping[str, MemberLog], faults: Iterable[Frame], trace: Protoco
         trace.note += " Some steps are missing, because they could not be read in time."
     trace.frames += frames[first:]
     _mark_losses(trace.frames, delivered)
-    trace.operations = _operations(trace)
+    trace.operations = operations_in(trace)
 
 
 def _summary(frames: list[Frame], needed: set[str], *, cut: bool) -> Frame:
@@ -188,21 +183,3 @@ def _mark_losses(frames: list[Frame], delivered: set[str]) -> None:
                 waiting.setdefault(message.target, []).append(message.id)
         for name in filter(down.get, list(waiting)):
             frame.lost += waiting.pop(name)
-
-
-def _operations(trace: ProtocolTrace) -> list[TracedOperation]:
-    operations: list[TracedOperation] = []
-    pending: dict[str, deque[int]] = {client: deque() for client in trace.clients}
-    for index, frame in enumerate(trace.frames):
-        if (queue := pending.get(frame.member)) is None:
-            continue
-        if frame.kind == "restart":
-            queue.clear()
-        for effect in frame.effects:
-            if effect.kind == "request":
-                queue.append(len(operations))
-                operations.append(TracedOperation(frame.member, effect.text, index))
-            elif effect.kind == "return" and queue:
-                number = queue.popleft()
-                operations[number] = replace(operations[number], ended=index, result=effect.text)
-    return operations

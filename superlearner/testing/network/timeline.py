@@ -59,8 +59,9 @@ class Timeline(Scheduler):
             return True
         # Requests are drawn after steps, so there would be none while only a delayed message is on its way.
         idle = self._load and due == inf and world.time + _IDLE * self.network.latency < planned < inf
-        if idle and self._ready() and self.rng.random() < 0.5:
-            self._plan(self.network.latency, "request", self.rng.choice(self._ready()))
+        ready = list(filter(world.is_idle, self.clients or self.members)) if idle else []
+        if ready and self.rng.random() < 0.5:
+            self._plan(self.network.latency, "request", self.rng.choice(ready))
         elif due < planned:
             world.choose("timer", owner, "next", due)
         elif self._agenda:
@@ -76,10 +77,6 @@ class Timeline(Scheduler):
         else:
             return False
         return True
-
-    def _ready(self) -> list[str]:
-        names = (name for name in self.clients or self.members if name not in self.world.pending)
-        return [name for name in names if self.world.instance_of(name) is not None]
 
     def _plan(self, delay: float, kind: str, name: str = "", detail: Any = None) -> None:
         heappush(self._agenda, (self.world.time + delay, next(self._order), kind, name, detail))

@@ -6,7 +6,9 @@ import re
 import traceback
 from collections.abc import Sequence
 from dataclasses import replace
-from types import FrameType, GeneratorType, TracebackType
+from math import inf
+from time import monotonic as wall_clock
+from types import GeneratorType
 from typing import TYPE_CHECKING, Any
 
 from superlearner.core.checking import linearizability
@@ -24,6 +26,7 @@ if TYPE_CHECKING:
 
 #: The budget of one check of linearizability, which is exponential in the number of unfinished operations.
 _PLACEMENTS = 20_000
+_UNDECIDED = "A history had too many unfinished operations to be checked for linearizability to its end."
 
 
 class Unordered(AssertionError):
@@ -47,7 +50,34 @@ def name_of(one: Any) -> str:
     return str(getattr(getattr(one, "func", one), "__name__", type(one).__name__))
 
 
-def require(one: Property, world: World) -> None:
+def check(world: World, began: list[float]) -> None:
+    """Check the properties after a step. The time limit counts from the last entry of `began`."""
+    network = world.network
+    one: Any = None
+    try:
+        for one in network.always:
+            _require(one, world)
+        if world.returned is not None and network.model is not None and _UNDECIDED not in world.warnings:
+            one, began[-1] = linearizable, inf  # it has a budget instead of a time limit
+            if not linearizable(world.history, network.model):
+                world.warnings.add(_UNDECIDED)
+            began[-1] = wall_clock()
+        for one in network.sometimes:
+            if one not in world.reached and one(world):
+                world.reached.add(one)
+        if world.stable_since is not None and not world.live:
+            try:
+                for one in network.eventually:
+                    _require(one, world)
+                world.live = True
+            except AssertionError:
+                if world.time >= world.stable_since + network.deadline and world.steps[-1].kind == "wait":
+                    raise
+    except (Exception, NeverEnds, member.Halt) as error:
+        world.fail(name_of(one), error)
+
+
+def _require(one: Property, world: World) -> None:
     """Raise `AssertionError` unless a property holds."""
     if world.recorder is not None:
         world.recorder.earlier = None
@@ -105,15 +135,6 @@ def is_refusal(error: BaseException) -> bool:
     """Return whether an exception only says that a member did not reply to `World.ask`."""
     *_, (frame, _) = traceback.walk_tb(error.__traceback__)
     return frame.f_code is member.Instance.ask.__code__
-
-
-def stack_of_member(frame: FrameType | None) -> TracebackType | None:
-    """Return the frames of a member's running code as a traceback."""
-    stack = None
-    while frame is not None and frame.f_code is not member.Instance.run.__code__:
-        stack = TracebackType(stack, frame, frame.f_lasti, frame.f_lineno)
-        frame = frame.f_back
-    return stack
 
 
 def describe(error: BaseException) -> str:

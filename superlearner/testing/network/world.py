@@ -1,14 +1,10 @@
-"""Executes the steps of a run, and checks its properties after each."""
+"""The state of a simulated run, and the order in which its steps are taken."""
 
 from __future__ import annotations
 
-import asyncio
 import random
-import sys
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
-from dataclasses import replace
-from functools import partial
 from math import inf
 from operator import attrgetter
 from time import monotonic as wall_clock
@@ -17,17 +13,16 @@ from typing import TYPE_CHECKING, Any, Literal
 from superlearner.core.checking.network_steps import MessageId, NetworkStep, StepId
 from superlearner.core.checking.operations import Operation
 from superlearner.core.checking.protocol_trace import EffectKind, StepKind, TracedViolation
-from superlearner.core.supervision.restart import is_normal
 from superlearner.errors import NoProcess
 from superlearner.otp.lowlevel import SandboxAddress, Sender
-from superlearner.otp.messages import find_error, normalize_reason, one_line
 from superlearner.testing.failure import Failure
 from superlearner.testing.network import violations
 from superlearner.testing.network.isolation import Frozen, ProcessGlobals
 from superlearner.testing.network.member import Halt, Instance, Member
 from superlearner.testing.network.message import Message
 from superlearner.testing.network.spec import Network, Property
-from superlearner.testing.network.variables import text_of, variables_of
+from superlearner.testing.network.steps import ACTIONS, applies
+from superlearner.testing.network.variables import text_of
 from superlearner.testing.virtual.environment import current, installed
 from superlearner.testing.virtual.event_loop import outside_loops
 from superlearner.testing.virtual.interrupts import between_steps
@@ -36,15 +31,14 @@ from superlearner.testing.virtual.runaway_handlers import NeverEnds, handlers, t
 if TYPE_CHECKING:
     from superlearner.testing.network.recorder import TraceRecorder
 
-#: One step fires at most so many timers in search of one that has an effect.
-_MAX_SKIPPED = 60
-_UNDECIDED = "A history had too many unfinished operations to be checked for linearizability to its end."
 _DUE = attrgetter("due")
 #: After such a step the faults have not ended, even if they had before.
 _DISTURBING = frozenset({"kill", "restart", "drop", "partition", "request"})
 
 
 class _Addresses(dict[str, SandboxAddress]):
+    """The members' addresses; looking up any other name adds a warning."""
+
     warnings: set[str]
 
     def get(self, name: str, default: Any = None) -> Any:
@@ -64,7 +58,7 @@ class World:
         recorder: TraceRecorder | None = None,
     ) -> None:
         self.network, self.seed, self.recorder = network, seed, recorder
-        self.globals = globals or ProcessGlobals({*network.classes.values(), *network.clients.values()})
+        self.globals = globals or ProcessGlobals(network)
         #: Simulated seconds since the start. Each member's own clock differs from this.
         self.time = 0.0
         #: The steps so far.
@@ -92,7 +86,7 @@ class World:
         self.reached: set[Property] = set()
         #: How many steps of a replay no longer applied.
         self.skipped = 0
-        #: Decides whether the power fails during a write, and is told of each step: the hooks of a search.
+        #: Decides whether the power fails during a write, and is called after each step: the hooks of a search.
         self.power_fails: Callable[[], bool] | None = None
         self.on_step: Callable[[], object] | None = None
         names = [*network.classes, *network.clients]
@@ -109,8 +103,8 @@ class World:
         self._id: StepId = (0, 0)
         self._positions: dict[str, int] = {}
         self._writes_before = self._failing_write = 0
-        self._printed_in: StepId | None = None
-        self.has_printed = False
+        #: The last step in which a member printed.
+        self.printed_in: StepId | None = None
         self._sleeping = False
         self._background_error = ""
         self._turns: list[float] | None = None
@@ -156,6 +150,26 @@ class World:
     def instance_of(self, name: str) -> Instance | None:
         """Return the current start of a member; None while it is down."""
         return self.members[name].instance if name in self.members else None
+
+    def is_idle(self, name: str) -> bool:
+        """Return whether a member or client can take a request: it is running, and has no pending operation."""
+        return name not in self.pending and self.instance_of(name) is not None
+
+    def next_timer_of(self, name: str) -> float:
+        """Return when a member's next timer is due; infinity if it has none, or is down."""
+        instance = self.instance_of(name)
+        return inf if instance is None else instance.due()
+
+    @property
+    def had_effect(self) -> bool:
+        """Whether the last step sent a message, wrote to a disk or finished an operation."""
+        return bool(self.sent) or self.writes > self._writes_before or self.returned is not None
+
+    def drawn(self, number: int) -> tuple[Any, ...]:
+        """Return a request of the workload: a method with its arguments, or one message."""
+        assert self.network.workload is not None
+        request = self.network.workload(random.Random(self.seed * 1_000_003 + number), number)
+        return request if isinstance(request, tuple) and self.network.clients else (request,)
 
     # -- Steps
 
@@ -224,7 +238,11 @@ class World:
             return False
         self._sleeping = False
         if step.kind == "stabilize":
-            self._await_liveness()
+            deadline = self.time + self.network.deadline
+            while not self.live and self.advance(deadline):
+                pass
+            if not self.live:
+                self._automatic("wait", deadline)
         return True
 
     def next_timer(self) -> tuple[float, str]:
@@ -249,45 +267,15 @@ class World:
         step_id = self._id[0], self._id[1] + 1
         return self.execute(NetworkStep(step_id, max(at, self.time), kind, member, detail, 0, True))
 
-    def _await_liveness(self) -> None:
-        deadline = self.time + self.network.deadline
-        while not self.live and self.advance(deadline):
-            pass
-        if not self.live:
-            self._automatic("wait", deadline)
-
     def execute(self, step: NetworkStep) -> bool:
         """Take exactly this step, if it applies."""
-        if self.violation is not None or step.id <= self._id or not self._applies(step):
+        if self.violation is not None or step.id <= self._id or not applies(self, step):
             return False
         self.steps.append(step)
         self._take(step)
         if self.on_step is not None:
             self.on_step()
         self._let_through()
-        return True
-
-    def _applies(self, step: NetworkStep) -> bool:
-        instance = self.instance_of(step.member)
-        match step.kind:
-            case "deliver" if step.detail not in self.flying:
-                message = self.messages.get(step.detail)
-                return bool(message and message.deliveries and "duplicate_message" in self.network.allowed)
-            case "drop":
-                return step.detail in self.flying
-            case "duplicate":
-                return step.detail in self.messages
-            case "timer":
-                return instance is not None and instance.due() < inf
-            case "request":
-                drawn = isinstance(step.detail, int)
-                return bool(
-                    instance and step.member not in self.pending and (self.network.workload or not drawn)
-                )
-            case "kill":
-                return instance is not None
-            case "restart":
-                return step.member in self.members
         return True
 
     def _take(self, step: NetworkStep) -> None:
@@ -302,190 +290,13 @@ class World:
             self.recorder.begin_step(self, step)
         self._turns.append(wall_clock())
         try:
-            getattr(self, f"_{step.kind}")(step)
+            ACTIONS[step.kind](self, step)
             if self.violation is None:
-                self._check()
+                violations.check(self, self._turns)
         finally:
             self._turns.pop()
             if self.recorder is not None:
                 self.recorder.end_step(self)
-
-    def _start(self, _step: NetworkStep) -> None:
-        for member in self.members.values():
-            if self.violation is None:
-                self._boot(member)
-
-    def _boot(self, member: Member) -> None:
-        member.instance = instance = Instance(member)
-        instance.start()
-        self._ran(instance)
-
-    def _ran(self, instance: Instance) -> None:
-        """Handle the end of a member that has just run."""
-        name, server = instance.member.name, instance.server
-        if self.recorder is not None:
-            self.recorder.touched.add(name)
-        if not instance.process.alive:
-            if self.violation is None:
-                self._stop(instance)
-        elif server.dead and is_normal(normalize_reason(server.reason)):
-            instance.member.finished = True
-            self._stop(instance)
-        elif server.dead:
-            error = find_error(server.reason) or RuntimeError(f"it exited with {one_line(server.reason)}")
-            self.crashed(name, error)
-
-    def _stop(self, instance: Instance) -> None:
-        self.pending.pop(instance.member.name, None)
-        instance.stop()
-
-    def _deliver(self, step: NetworkStep) -> None:
-        message = self.messages[step.detail]
-        self.flying.pop(message.id, None)
-        instance = self.instance_of(message.target)
-        if instance is None or not self.connected(message.source, message.target):
-            self._lose(message)
-            return
-        message.deliveries += 1
-        self.received = message
-        instance.run(self._receive, instance, message)
-        self._ran(instance)
-
-    def _receive(self, instance: Instance, message: Message) -> None:
-        kernel, caller = instance.kernel, message.caller
-        if caller is None:
-            (kernel.cast if message.kind == "cast" else kernel.send)(message.process, message.value)
-        elif message.kind == "reply":
-            if caller.future is not None and caller.future.get_loop() is instance:
-                value, error = message.value, message.process
-                caller.answer(value) if error is None else caller.fail(error)
-        else:
-            try:
-                reply = kernel.post_call(message.process, message.value, caller.pid)
-            except NoProcess as error:
-                reply = instance.create_future()
-                reply.set_exception(error)
-            reply.add_done_callback(partial(self._reply, instance, message))
-
-    def _reply(self, instance: Instance, call: Message, reply: asyncio.Future[Any]) -> None:
-        if not instance.server.dead:
-            error = reply.exception()
-            value = reply.result() if error is None else one_line(error)
-            self.send(instance, SandboxAddress(call.source, error), "reply", value, call.caller, call)
-
-    def _timer(self, step: NetworkStep) -> None:
-        instance = self.instance_of(step.member)
-        assert instance is not None
-        before = variables_of(instance.server) if step.detail == "change" else None
-        for _ in range(1 if step.detail == "next" else _MAX_SKIPPED):
-            instance.fire()
-            if self.had_effect or instance.server.dead or not instance.process.alive or instance.due() == inf:
-                break
-            if before is not None and (
-                self._printed_in == step.id or before != variables_of(instance.server)
-            ):
-                break
-        self._ran(instance)
-
-    @property
-    def had_effect(self) -> bool:
-        """Whether the last step sent a message, wrote to a disk or finished an operation."""
-        return bool(self.sent) or self.writes > self._writes_before or self.returned is not None
-
-    def drawn(self, number: int) -> tuple[Any, ...]:
-        """Return a request of the workload: a method with its arguments, or one message."""
-        assert self.network.workload is not None
-        request = self.network.workload(random.Random(self.seed * 1_000_003 + number), number)
-        return request if isinstance(request, tuple) and self.network.clients else (request,)
-
-    def _request(self, step: NetworkStep) -> None:
-        instance, request = self.instance_of(step.member), step.detail
-        assert instance is not None
-        request = Frozen(self.drawn(request) if isinstance(request, int) else request, "the request").thaw()
-        if step.member in self.network.clients:
-            instance.run(self._begin_operation, instance, request)
-        else:
-            self.note(step.member, "request", text_of(request[0]))
-            instance.run(instance.kernel.cast, step.member, request[0])
-        self._ran(instance)
-
-    def _begin_operation(self, instance: Instance, request: tuple[Any, ...]) -> None:
-        client, (method, *arguments) = instance.member.name, Frozen(request).thaw()
-        argument = tuple(arguments) if len(arguments) > 1 else next(iter(arguments), None)
-        index = self.pending[client] = len(self.history)
-        self.history.append(
-            Operation(client, method, argument, self._instant, outcome="unknown", number=index)
-        )
-        self.note(client, "request", self.history[index].call)
-        reply = instance.kernel.post_call(client, request, instance.kernel.outside)
-        reply.add_done_callback(partial(self._end_operation, client))
-
-    def _end_operation(self, client: str, reply: asyncio.Future[Any]) -> None:
-        if reply.exception() is None:
-            value, error = reply.result()
-            index = self.pending.pop(client)
-            value = Frozen(value, "the result").thaw()
-            ended = {"completed": self._instant, "outcome": "ok", "value": value}
-            self.history[index] = replace(
-                self.history[index], **({"reason": one_line(error)} if error else ended)
-            )
-            self.returned = self.history[index]
-            self.note(client, "return", one_line(error) if error else text_of(value))
-
-    @property
-    def _instant(self) -> float:
-        """The time for the history, in which no two steps are simultaneous."""
-        return self.time + 1e-9 * len(self.steps)
-
-    def _kill(self, step: NetworkStep) -> None:
-        if (instance := self.instance_of(step.member)) is not None:
-            self._stop(instance)
-        if self.recorder is not None:
-            self.recorder.touched.add(step.member)
-
-    def _restart(self, step: NetworkStep) -> None:
-        self._kill(step)
-        self._boot(self.members[step.member])
-
-    def _drop(self, step: NetworkStep) -> None:
-        self._lose(self.flying[step.detail])
-
-    def _lose(self, message: Message) -> None:
-        self.flying.pop(message.id, None)
-        if self.recorder is not None:
-            self.recorder.lost(message)
-
-    def _duplicate(self, step: NetworkStep) -> None:
-        original = self.messages[step.detail]
-        key = (step.id, original.target, 0)
-        self._launch(
-            replace(original, id=key, due=self.time + self.network.latency, related=original, deliveries=0)
-        )
-
-    def _partition(self, step: NetworkStep) -> None:
-        self.groups = step.detail
-        for message in self.in_flight:
-            if not self.connected(message.source, message.target):
-                self._lose(message)
-
-    def _heal(self, _step: NetworkStep) -> None:
-        self.groups = ()
-
-    def _wait(self, _step: NetworkStep) -> None:
-        """Do nothing: the time has passed already."""
-
-    def _stabilize(self, _step: NetworkStep) -> None:
-        """End all faults: lose what is overdue if that is allowed, and restart all members that may not stay down."""
-        self.groups, network = (), self.network
-        if "lose_message" in network.allowed:
-            for message in self.in_flight:
-                if message.due < self.time:
-                    self._lose(message)
-        members = (self.members[name] for name in network.classes)
-        down = [member for member in members if member.instance is None and not member.finished]
-        for member in down[(len(network.classes) - 1) // 2 * ("kill" in network.allowed) :]:
-            self._boot(member)
-        self.stable_since, self.live = self.time, False
 
     # -- What members do
 
@@ -498,7 +309,7 @@ class World:
         caller: Sender | None = None,
         call: Message | None = None,
     ) -> None:
-        """Put a member's message in flight."""
+        """Send a member's message."""
         if not instance.process.alive:
             return
         member, target, payload = instance.member, to.sandbox, Frozen(value)
@@ -516,14 +327,21 @@ class World:
             due += link(member.name, target, random.Random(f"{self.seed} {key}"), self.time)
         message = Message(key, member.name, target, kind, payload, due, to.target, caller, call)
         self.sent.append(message)
-        self._launch(message)
+        self.launch(message)
 
-    def _launch(self, message: Message) -> None:
+    def launch(self, message: Message) -> None:
+        """Put a message in flight, and lose it if it cannot arrive."""
         self.messages[message.id] = self.flying[message.id] = message
         if self.recorder is not None:
             self.recorder.sent(message, by_member=message in self.sent)
         if message.due == inf or (self.groups and not self.connected(message.source, message.target)):
-            self._lose(message)
+            self.lose(message)
+
+    def lose(self, message: Message) -> None:
+        """Take a message out of the network."""
+        self.flying.pop(message.id, None)
+        if self.recorder is not None:
+            self.recorder.lost(message)
 
     def power_fails_during_write(self, member: Member, value: Any, *, changes: bool) -> bool:
         """Count a write, and return whether the power fails during it."""
@@ -540,7 +358,7 @@ class World:
 
     def printed(self, member: str, text: str) -> None:
         """Record a member's output."""
-        self._printed_in, self.has_printed = self._id, True
+        self.printed_in = self._id
         self.note(member, "print", text)
 
     def note(self, member: str, kind: EffectKind, text: str) -> None:
@@ -548,43 +366,13 @@ class World:
         if self.recorder is not None:
             self.recorder.effect(member, kind, text)
 
-    # -- Verdicts
-
-    def _check(self) -> None:
-        assert self._turns is not None
-        network = self.network
-        one: Any = None
-        try:
-            for one in network.always:
-                violations.require(one, self)
-            if self.returned is not None and network.model is not None and _UNDECIDED not in self.warnings:
-                one, self._turns[-1] = violations.linearizable, inf  # it has a budget instead of a time limit
-                if not violations.linearizable(self.history, network.model):
-                    self.warnings.add(_UNDECIDED)
-                self._turns[-1] = wall_clock()
-            for one in network.sometimes:
-                if one not in self.reached and one(self):
-                    self.reached.add(one)
-            if self.stable_since is not None and not self.live:
-                try:
-                    for one in network.eventually:
-                        violations.require(one, self)
-                    self.live = True
-                except AssertionError:
-                    if self.time >= self.stable_since + network.deadline and self.steps[-1].kind == "wait":
-                        raise
-        except (Exception, NeverEnds, Halt) as error:
-            self._fail(violations.name_of(one), error)
+    # -- Failures
 
     def crashed(self, member: str, error: BaseException) -> None:
         """Fail the run because a member has raised an exception; pass an interrupt on."""
         if isinstance(error, KeyboardInterrupt) and not isinstance(error, NeverEnds):
             raise error
-        self._fail("endless_loop" if violations.is_endless(error) else "crash", error, member)
-
-    def fail_here(self, name: str, message: str) -> None:
-        """Fail the run at the line of the user's code that is running."""
-        self._fail(name, AssertionError(message).with_traceback(violations.stack_of_member(sys._getframe())))  # noqa: SLF001
+        self.fail("endless_loop" if violations.is_endless(error) else "crash", error, member)
 
     def background_error(self, member: str, error: BaseException) -> None:
         """Record the exception of a task. It may be expected, so it only explains a later failure."""
@@ -597,7 +385,8 @@ class World:
                 self._background_error or f"Earlier, a task of {member} raised:\n{details}"
             )
 
-    def _fail(self, name: str, error: BaseException, member: str = "") -> None:
+    def fail(self, name: str, error: BaseException, member: str = "") -> None:
+        """Fail the run, unless it has failed already; `member` is the one that has crashed, if any."""
         if self.violation is None:
             self.violation, self.failure = violations.violation_of(
                 self, name, error, member, self._background_error

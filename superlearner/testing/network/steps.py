@@ -1,0 +1,207 @@
+"""What each kind of step does to a run, and when it applies."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from dataclasses import replace
+from functools import partial
+from math import inf
+from typing import TYPE_CHECKING, Any
+
+from superlearner.core.checking.network_steps import NetworkStep
+from superlearner.core.checking.protocol_trace import StepKind
+from superlearner.otp.messages import one_line
+from superlearner.testing.network.clients import operation
+from superlearner.testing.network.isolation import Frozen
+from superlearner.testing.network.member import Instance, Member
+from superlearner.testing.network.member_kernel import exit_error
+from superlearner.testing.network.variables import text_of, variables_of
+
+if TYPE_CHECKING:
+    from superlearner.testing.network.world import World
+
+#: One step fires at most so many timers in search of one that has an effect.
+_MAX_SKIPPED = 60
+
+
+def applies(world: World, step: NetworkStep) -> bool:
+    """Return whether a step can be taken now."""
+    match step.kind:
+        case "deliver" if step.detail not in world.flying:
+            message = world.messages.get(step.detail)
+            return bool(message and message.deliveries and "duplicate_message" in world.network.allowed)
+        case "drop":
+            return step.detail in world.flying
+        case "duplicate":
+            return step.detail in world.messages
+        case "timer":
+            return world.next_timer_of(step.member) < inf
+        case "request":
+            return world.is_idle(step.member) and bool(
+                world.network.workload or not isinstance(step.detail, int)
+            )
+        case "kill":
+            return world.instance_of(step.member) is not None
+        case "restart":
+            return step.member in world.members
+    return True
+
+
+# -- Members
+
+
+def _start(world: World, _step: NetworkStep) -> None:
+    for member in world.members.values():
+        if world.violation is None:
+            _boot(world, member)
+
+
+def _kill(world: World, step: NetworkStep) -> None:
+    if (instance := world.instance_of(step.member)) is not None:
+        _stop(world, instance)
+    if world.recorder is not None:
+        world.recorder.touched.add(step.member)
+
+
+def _restart(world: World, step: NetworkStep) -> None:
+    _kill(world, step)
+    _boot(world, world.members[step.member])
+
+
+def _timer(world: World, step: NetworkStep) -> None:
+    instance = world.instance_of(step.member)
+    assert instance is not None
+    before = variables_of(instance.server) if step.detail == "change" else None
+    for _ in range(1 if step.detail == "next" else _MAX_SKIPPED):
+        instance.fire()
+        if world.had_effect or instance.server.dead or not instance.process.alive or instance.due() == inf:
+            break
+        if before is not None and (world.printed_in == step.id or before != variables_of(instance.server)):
+            break
+    _after_running(world, instance)
+
+
+def _boot(world: World, member: Member) -> None:
+    member.instance = instance = Instance(member)
+    instance.start()
+    _after_running(world, instance)
+
+
+def _after_running(world: World, instance: Instance) -> None:
+    """Stop a member that has lost power or exited; fail the run if it has crashed."""
+    if world.recorder is not None:
+        world.recorder.touched.add(instance.member.name)
+    if not instance.process.alive:
+        if world.violation is None:
+            _stop(world, instance)
+    elif instance.server.dead and (error := exit_error(instance.server.reason)) is not None:
+        world.crashed(instance.member.name, error)
+    elif instance.server.dead:
+        instance.member.finished = True
+        _stop(world, instance)
+
+
+def _stop(world: World, instance: Instance) -> None:
+    world.pending.pop(instance.member.name, None)
+    instance.stop()
+
+
+# -- Requests
+
+
+def _request(world: World, step: NetworkStep) -> None:
+    instance, request = world.instance_of(step.member), step.detail
+    assert instance is not None
+    request = Frozen(world.drawn(request) if isinstance(request, int) else request, "the request").thaw()
+    if step.member in world.network.clients:
+        instance.run(_begin_operation, world, instance, request)
+    else:
+        world.note(step.member, "request", text_of(request[0]))
+        instance.run(instance.kernel.cast, step.member, request[0])
+    _after_running(world, instance)
+
+
+def _begin_operation(world: World, instance: Instance, request: tuple[Any, ...]) -> None:
+    client = instance.member.name
+    index = world.pending[client] = len(world.history)
+    world.history.append(
+        replace(operation(client, *Frozen(request).thaw()), invoked=_instant(world), number=index)
+    )
+    world.note(client, "request", world.history[index].call)
+    reply = instance.kernel.post_call(client, request, instance.kernel.outside)
+    reply.add_done_callback(partial(_end_operation, world, client))
+
+
+def _end_operation(world: World, client: str, reply: asyncio.Future[Any]) -> None:
+    if reply.exception() is None:
+        value, error = reply.result()
+        index = world.pending.pop(client)
+        value = Frozen(value, "the result").thaw()
+        ended = {"completed": _instant(world), "outcome": "ok", "value": value}
+        world.returned = replace(world.history[index], **({"reason": one_line(error)} if error else ended))
+        world.history[index] = world.returned
+        world.note(client, "return", one_line(error) if error else text_of(value))
+
+
+def _instant(world: World) -> float:
+    """Return the time for the history, in which no two steps are simultaneous."""
+    return world.time + 1e-9 * len(world.steps)
+
+
+# -- The network
+
+
+def _deliver(world: World, step: NetworkStep) -> None:
+    message = world.messages[step.detail]
+    instance = world.instance_of(message.target)
+    if instance is None or not world.connected(message.source, message.target):
+        world.lose(message)
+        return
+    world.flying.pop(message.id, None)
+    message.deliveries += 1
+    world.received = message
+    instance.run(instance.receive, message)
+    _after_running(world, instance)
+
+
+def _duplicate(world: World, step: NetworkStep) -> None:
+    original, due = world.messages[step.detail], world.time + world.network.latency
+    world.launch(replace(original, id=(step.id, original.target, 0), due=due, related=original, deliveries=0))
+
+
+def _partition(world: World, step: NetworkStep) -> None:
+    world.groups = step.detail if step.kind == "partition" else ()
+    for message in world.in_flight:
+        if not world.connected(message.source, message.target):
+            world.lose(message)
+
+
+def _stabilize(world: World, _step: NetworkStep) -> None:
+    """End all faults: lose what is overdue if that is allowed, and restart all members that may not stay down."""
+    world.groups, network = (), world.network
+    if "lose_message" in network.allowed:
+        for message in world.in_flight:
+            if message.due < world.time:
+                world.lose(message)
+    members = (world.members[name] for name in network.classes)
+    down = [member for member in members if member.instance is None and not member.finished]
+    for member in down[(len(network.classes) - 1) // 2 * ("kill" in network.allowed) :]:
+        _boot(world, member)
+    world.stable_since, world.live = world.time, False
+
+
+ACTIONS: dict[StepKind, Callable[[World, NetworkStep], None]] = {
+    "start": _start,
+    "kill": _kill,
+    "restart": _restart,
+    "timer": _timer,
+    "request": _request,
+    "deliver": _deliver,
+    "drop": lambda world, step: world.lose(world.flying[step.detail]),
+    "duplicate": _duplicate,
+    "partition": _partition,
+    "heal": _partition,
+    "stabilize": _stabilize,
+    "wait": lambda _world, _step: None,  # the time has passed already
+}
