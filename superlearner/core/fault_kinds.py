@@ -1,7 +1,7 @@
 """Every kind of fault: its name, its arguments, its sentence, and the clusters that support it.
 
-``cluster.chaos``, the REST API and the nemesis use these names. Lessons and `superlearner.testing.explore` translate
-their own names into them.
+``cluster.chaos``, the REST API and the nemesis use these names. Lessons, `superlearner.testing.explore` and the model
+behind `superlearner.testing.simulate` translate their own names into them.
 """
 
 from __future__ import annotations
@@ -15,7 +15,8 @@ from superlearner._util.immutable import immutable
 from superlearner.core.link_faults import LINK_FAULTS
 from superlearner.errors import InvalidSpec
 
-REAL, VIRTUAL, BOTH = ("real",), ("virtual",), ("real", "virtual")
+REAL, VIRTUAL, MODEL = ("real",), ("virtual",), ("model",)
+BOTH, SIMULATED, ALL = REAL + VIRTUAL, VIRTUAL + MODEL, REAL + VIRTUAL + MODEL
 
 
 @immutable
@@ -47,13 +48,13 @@ class FaultKind:
 FAULTS = {
     # Methods of `cluster.chaos`
     "kill_process": FaultKind(BOTH, 3, "target reason?", "{who} crashes"),
-    "kill_sandbox": FaultKind(BOTH, 4, "id", "the OS process of {who} is killed"),
-    "kill_node": FaultKind(BOTH, 3, "node", "{who} is killed"),
+    "kill_sandbox": FaultKind(ALL, 4, "id", "the OS process of {who} is killed"),
+    "kill_node": FaultKind(ALL, 3, "node", "{who} is killed"),
     "kill_scheduler": FaultKind(REAL, 1, "", "the scheduler is killed"),
-    "pause_node": FaultKind(BOTH, 3, "node seconds? sandboxes?", "{who} is frozen{duration}"),
+    "pause_node": FaultKind(ALL, 3, "node seconds? sandboxes?", "{who} is frozen{duration}"),
     "pause_sandbox": FaultKind(BOTH, 2, "id seconds?", "{who} is frozen{duration}"),
     "partition": FaultKind(BOTH, 3, "groups", "the cluster is partitioned into {groups}"),
-    "cut": FaultKind(BOTH, 3, "a b one_way?", "the link {ends} is cut"),
+    "cut": FaultKind(ALL, 3, "a b one_way?", "the link {ends} is cut"),
     "delay": FaultKind(
         BOTH, 2, "a b seconds jitter? one_way? seed?", "messages {ends} are delayed by {seconds:g} s"
     ),
@@ -70,8 +71,8 @@ FAULTS = {
         "a b cut_for? open_for? one_way?",
         "the link {ends} is flapping: down for {cut_for:g} s, then up for {open_for:g} s",
     ),
-    "block_node": FaultKind(VIRTUAL, 2, "node seconds", "{who} is blocked{duration}"),
-    "block_scheduler": FaultKind(VIRTUAL, 1, "seconds", "the scheduler is blocked{duration}"),
+    "block_node": FaultKind(SIMULATED, 2, "node seconds", "{who} is blocked{duration}"),
+    "block_scheduler": FaultKind(SIMULATED, 1, "seconds", "the scheduler is blocked{duration}"),
     "lose_messages": FaultKind(
         VIRTUAL, 0, "source target probability? seed?", "messages to {target} are lost"
     ),
@@ -84,11 +85,11 @@ FAULTS = {
     "restart_sandbox": FaultKind(BOTH, 1, "id", "{who} is restarted"),
     # Only in the nemesis
     "step_clock": FaultKind(REAL, 2, "seconds", "the wall clock is stepped by {seconds:g} s"),
-    "crash_process": FaultKind(BOTH, 3, "sandbox", "a handler of {who} raises an exception"),
+    "crash_process": FaultKind(ALL, 3, "sandbox", "a handler of {who} raises an exception"),
     "poison_checkpoints": FaultKind(
-        BOTH, 3, "sandbox then seconds", "new checkpoints of {who} are unloadable"
+        ALL, 3, "sandbox then seconds", "new checkpoints of {who} are unloadable"
     ),
-    "kill_all_nodes": FaultKind(REAL, 1, "", "all nodes are killed"),
+    "kill_all_nodes": FaultKind(REAL + MODEL, 1, "", "all nodes are killed"),
     "fill_disk": FaultKind(REAL, 2, "", "the disk is full"),
     # Only in `explore`, which strikes at an exact step
     "lose_reply": FaultKind(VIRTUAL, 0, "node", "the reply from {who} is lost with its connection"),
@@ -125,6 +126,17 @@ def sentence(fault: str, who: str) -> str:
     'the OS process of the hall is killed'
     """
     return FAULTS[fault].sentence.format(who=who, duration="")
+
+
+def unavailable(fault: Any, cluster: str) -> str:
+    """Say why a name is not among the faults that a schedule may use on a ``"real"`` or ``"virtual"`` cluster.
+
+    >>> unavailable("block_node", "real"), unavailable("melt", "real")
+    ("The fault 'block_node' needs a simulated cluster", "There is no fault 'melt'")
+    """
+    if isinstance(fault, str) and fault in FAULTS and cluster not in FAULTS[fault].clusters:
+        return f"The fault {fault!r} needs a {'simulated' if cluster == 'real' else 'real'} cluster"
+    return f"There is no fault {fault!r}"
 
 
 def bind(fault: str, arguments: Any) -> dict[str, Any]:

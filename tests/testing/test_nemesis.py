@@ -24,9 +24,10 @@ from superlearner.cluster.local.cluster import Cluster
 from superlearner.core.checking.operations import Operation
 from superlearner.core.checking.verdicts import FORWARDS, NOTHING_LOST, ONCE, ONE_OWNER, Verdict
 from superlearner.core.fault_kinds import FAULTS, Step
-from superlearner.errors import InvalidSpec, MoveFailed
+from superlearner.errors import InvalidSpec, MoveFailed, UnknownNode, Unsupported
 from superlearner.otp import child
 from superlearner.testing import VirtualCluster, leftovers
+from superlearner.testing.model.steps import Faults
 from superlearner.testing.nemesis import ledger, workload
 from superlearner.testing.nemesis.fault_schedule import FaultSchedule, supported
 from superlearner.testing.nemesis.report import NemesisReport
@@ -72,7 +73,33 @@ def test_the_table_has_every_method_of_chaos_with_its_clusters():
     real, virtual = ({name for name in vars(one) if name[0] != "_"} for one in (Chaos, VirtualChaos))
     assert (real | virtual) - set(FAULTS) == {"explored", "faults", "run"}
     assert all("real" in FAULTS[name].clusters for name in real & set(FAULTS))
-    assert all(FAULTS[name].clusters == ("virtual",) for name in virtual - real)
+    assert all({"real", "virtual"} & {*FAULTS[name].clusters} == {"virtual"} for name in virtual - real)
+
+
+def test_the_model_translates_its_verbs_into_the_faults_that_the_table_lists_for_it():
+    common = {name for name, kind in FAULTS.items() if "model" in kind.clusters}
+    verbs = ["crash", "crash_all", "kill", "raise_", "pause", "block", "hold_up", "poison", "cut"]
+    assert {getattr(Faults, verb).__name__ for verb in verbs} == common
+
+
+@pytest.mark.parametrize(
+    ("step", "error", "said"),
+    [
+        ((1, "drop", ["alpha", "beta", 2]), InvalidSpec, "probability=2"),
+        ((1, "kill_scheduler", []), Unsupported, "needs a real cluster"),
+    ],
+)
+def test_a_schedule_with_an_invalid_step_injects_nothing(step, error, said):
+    with VirtualCluster() as cluster:
+        with pytest.raises(error, match=f"{said}.*no fault was injected"):
+            cluster.chaos.run([(0, "kill_node", ["alpha"]), step])
+        assert not cluster.events(kind="fault_injected")
+
+
+def test_a_step_that_is_refused_later_says_which_steps_took_effect():
+    with VirtualCluster() as cluster, pytest.raises(UnknownNode, match="take effect: kill_node") as raised:
+        cluster.chaos.run([(0, "kill_node", ["alpha"]), (1, "kill_node", ["omega"])])
+    assert not raised.value.definite
 
 
 def test_a_schedule_on_a_virtual_cluster_may_have_its_own_faults():

@@ -13,9 +13,9 @@ from superlearner.cluster.client.chaos_schedule import ScheduleRunner
 from superlearner.cluster.client.sandbox_handle import SandboxHandle
 from superlearner.cluster.client.session import Session
 from superlearner.cluster.client.validation import check_names, split_target
-from superlearner.core.fault_kinds import FAULTS, Step, bind, check_arguments
+from superlearner.core.fault_kinds import FAULTS, Step, bind, check_arguments, unavailable
 from superlearner.core.link_faults import FaultRecord
-from superlearner.errors import InvalidSpec, NoConnection
+from superlearner.errors import InvalidSpec, NoConnection, SuperlearnerError, Unsupported
 
 
 class Fault(FaultRecord, HasMode[Mode]):
@@ -249,11 +249,14 @@ class Chaos(HasMode[Mode]):
                 f"{step!r} is not a valid step; no fault was injected. Use (seconds, fault, arguments), such as "
                 '(2.0, "cut", ["alpha", "beta"]).'
             ) from None
-        if fault not in (valid := sorted(name for name in FAULTS if hasattr(self, name))):
-            raise InvalidSpec(
-                f"There is no fault {fault!r}; no fault was injected. Valid faults: {', '.join(valid)}."
+        cluster = "real" if self._session.real else "virtual"
+        known = sorted(name for name in FAULTS if hasattr(self, name))
+        if fault not in (valid := [name for name in known if cluster in FAULTS[name].clusters]):
+            raise (Unsupported if fault in known else InvalidSpec)(
+                f"{unavailable(fault, cluster)}; no fault was injected. Valid faults: {', '.join(valid)}."
             )
-        return Step(seconds, fault, bind(fault, arguments))
+        check_arguments(fault, arguments := bind(fault, arguments))
+        return Step(seconds, fault, arguments)
 
     async def _faults(self) -> list[Fault[Mode]]:
         return [Fault(self._session, record) for record in await self._session.transport.ask_exempt("faults")]
@@ -264,6 +267,11 @@ class Chaos(HasMode[Mode]):
         runner = ScheduleRunner(self._session.transport, seed, awaited)
         try:
             await runner.run(steps)
+        except SuperlearnerError as error:
+            if ran := [done.step.verb for done in runner.done if done.refused is None]:
+                error.add_note(f"Earlier steps of the schedule did take effect: {', '.join(ran)}.")
+                error.definite = False
+            raise
         finally:
             await runner.heal()
         return [(done.at, done.step.verb, done.arguments) for done in runner.done]

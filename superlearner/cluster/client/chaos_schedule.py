@@ -1,4 +1,4 @@
-"""Runs a schedule of faults on a real or a virtual cluster, for ``cluster.chaos.run`` and the nemesis."""
+"""Runs a schedule of faults on a real or a virtual cluster, for ``cluster.chaos.run``, the nemesis and `explore`."""
 
 from __future__ import annotations
 
@@ -35,23 +35,27 @@ class ExecutedStep:
 
 
 class ScheduleRunner:
-    """Executes steps on the running loop; their times count from its creation.
+    """Executes steps on `loop`, by default the running one; their times count from its creation.
 
     A step calls the method of its name on `chaos`, which is asynchronous, or on the first of `others` that has one.
     """
 
-    def __init__(self, transport: Transport, seed: int, chaos: Any, *others: object) -> None:
+    def __init__(
+        self, transport: Transport, seed: int, chaos: Any, *others: object, loop: Any = None
+    ) -> None:
         self._transport, self._chaos, self._executors = transport, chaos, (chaos, *others)
-        self._chance, self._loop = random.Random(seed), asyncio.get_running_loop()
-        self._began, self._healing = self._loop.time(), self._loop.create_future()
+        self._chance, self._loop = random.Random(seed), loop or asyncio.get_running_loop()
+        self._began: float = self._loop.time()
         self._started: dict[asyncio.Task[None], Step] = {}
+        #: While it is set, faults are reverted before their time.
+        self.healing = asyncio.Event()
         #: The steps that have returned, in that order.
         self.done: list[ExecutedStep] = []
 
     @property
     def elapsed(self) -> float:
         """Seconds since the start."""
-        return self._loop.time() - self._began
+        return float(self._loop.time() - self._began)
 
     async def run(self, steps: Iterable[Step], *, overlap: bool = False) -> None:
         """Execute each step at its time, after the one before it has returned.
@@ -64,24 +68,34 @@ class ScheduleRunner:
             if overlap:
                 self._started[asyncio.create_task(self._attempt(step))] = step
             else:
-                await self.execute(step, step.args)
+                await self._execute(step, await self._choose(step.verb, step.args))
 
-    async def execute(self, step: Step, args: Any) -> Any:
-        """Execute a step now, with these arguments; record it, and return its result."""
-        arguments = await self._choose(step.verb, bind(step.verb, args))
+    async def do(self, verb: str, *args: Any, lasts: float | None = None) -> Any:
+        """Execute a step now; record it, and return its result.
+
+        With `lasts`, wait that many seconds or until `healing` is set, and revert the fault.
+        """
+        return await self._execute(Step(self.elapsed, verb, args), bind(verb, args), lasts)
+
+    async def _execute(self, step: Step, arguments: dict[str, Any], lasts: float | None = None) -> Any:
         executor = next(one for one in self._executors if hasattr(one, step.verb))
-        executed = ExecutedStep(step, self.elapsed, arguments=arguments)
+        began, executed = self._loop.time(), ExecutedStep(step, self.elapsed, arguments=arguments)
         try:
             result = await getattr(executor, step.verb)(**arguments)
         except SuperlearnerError as error:
             self.done.append(replace(executed, refused=error.code))
             raise
         self.done.append(executed)
+        if lasts is not None:
+            with suppress(TimeoutError):
+                async with asyncio.timeout_at(began + lasts):
+                    await self.healing.wait()
+            await result.revert()
         return result
 
     async def heal(self, timeout: float | None = None) -> list[Step]:
         """Revert all faults; return the overlapping steps that have not returned after `timeout` seconds."""
-        self._healing.cancel()
+        self.healing.set()
         await self._chaos.heal()
         if not self._started:
             return []
@@ -93,15 +107,13 @@ class ScheduleRunner:
         return [step for task, step in self._started.items() if task in silent]
 
     async def _attempt(self, step: Step) -> None:
-        lasting = step.verb in LASTING
+        args, lasts = (step.args[:-1], step.args[-1]) if step.verb in LASTING else (step.args, None)
         with suppress(SuperlearnerError):
-            fault = await self.execute(step, step.args[:-1] if lasting else step.args)
-            if lasting:
-                await asyncio.wait([self._healing], timeout=step.args[-1])
-                await fault.revert()
+            await self._execute(step, await self._choose(step.verb, args), lasts)
 
-    async def _choose(self, fault: str, arguments: dict[str, Any]) -> dict[str, Any]:
+    async def _choose(self, fault: str, args: Any) -> dict[str, Any]:
         """Replace each ``"any"`` by a random running node or sandbox, and seed a fault that has no seed."""
+        arguments = bind(fault, args)
         for name, value in arguments.items():
             if value == ANY and name in {"node", "a", "b"}:
                 up = [node.name for node in await self._transport.ask_exempt("nodes") if node.status == "up"]

@@ -9,6 +9,8 @@ from typing import TYPE_CHECKING, Any
 
 from superlearner import setting
 from superlearner._util.signal_numbers import SIGKILL
+from superlearner.cluster.client.chaos import Chaos
+from superlearner.cluster.client.chaos_schedule import ScheduleRunner
 from superlearner.core.checking.fault_plans import PlannedFault
 from superlearner.core.history import Event
 from superlearner.errors import SuperlearnerError
@@ -29,17 +31,39 @@ _NODE_FAULTS = ("kill_node", "pause_node", "partition")
 _RECOVERING = frozenset({"starting", "migrating", "restarting", "lost"})
 
 
+class _DirectSession:
+    """Lets `Chaos` call the control plane's handlers directly: a message would arrive some steps too late."""
+
+    asynchronous = True
+
+    def __init__(self, requests: Any) -> None:
+        self.transport, self._requests = self, requests
+
+    def run(self, work: Any) -> Any:
+        return work
+
+    def ask_exempt(self, verb: str, **arguments: Any) -> Any:
+        return getattr(self._requests, verb)(**arguments)
+
+    def migrate_sandbox(self, id: str) -> Any:
+        return self._requests.move(id, "auto")
+
+
 class Injector:
-    """Acts on the simulated processes directly: a request of ``cluster.chaos`` would arrive some steps too late."""
+    """Translates the faults of `explore` into steps for a `ScheduleRunner` on the scheduler.
+
+    The runner cannot strike a process, a host or a single message in time: its requests reach a node by a message.
+    """
 
     def __init__(self, simulation: Simulation, nodes: list[str]) -> None:
         self._world, self._plane, self._scheduler = simulation.world, simulation.plane, simulation.scheduler
+        direct: Any = _DirectSession(self._plane.requests)
+        self._runner = ScheduleRunner(direct, 0, Chaos(direct), direct, loop=self._scheduler)
         self._nodes = nodes
         #: The nodes whose replication is slow.
         self._slow: set[str] = set()
         #: Whether a node has not yet recovered from a fault.
         self._node_impaired = False
-        self._healing = asyncio.Event()
         self._tasks: list[asyncio.Task[None]] = []
 
     def applicable(self) -> list[PlannedFault]:
@@ -69,7 +93,7 @@ class Injector:
                 self._record({"signal": "SIGKILL", "pid": host.pid}, node=host.node, sandbox=target)
                 self._world.hosts[host].signal(SIGKILL)
             case "migrate":
-                self._start(self._plane.requests.move(target, "auto"))
+                self._start(self._runner.do("migrate_sandbox", target))
             case "slow_replication":
                 self._record({"fault": kind, "seconds": _REPLICA_DELAY}, node=target)
                 self._slow.add(target)
@@ -116,31 +140,20 @@ class Injector:
         self._scheduler.take_turn_now()
 
     async def _impair(self, kind: str, node: str) -> None:
+        others = ["scheduler", *(name for name in self._nodes if name != node)]
+        args = {"kill_node": (node,), "pause_node": (node, None, True), "partition": ([[node], others],)}
+        lasts = None if kind == "kill_node" else _LEASES * setting.get("lease")
         try:
-            if kind == "kill_node":
-                await self._plane.requests.signal_node(node, SIGKILL)
-            else:
-                await self._isolate(kind, node)
+            await self._runner.do(kind, *args[kind], lasts=lasts)
             await self._recovered()
         finally:
             self._node_impaired = False
 
-    async def _isolate(self, kind: str, node: str) -> None:
-        """Freeze a node or cut it off, until its sandboxes have failed over or the block ends."""
-        others = ["scheduler", *(name for name in self._nodes if name != node)]
-        detail = {"node": node, "sandboxes": True} if kind == "pause_node" else {"groups": [[node], others]}
-        ends = self._scheduler.time() + _LEASES * setting.get("lease")
-        record = await self._plane.requests.inject(kind, detail)
-        with suppress(TimeoutError):
-            async with asyncio.timeout_at(ends):
-                await self._healing.wait()
-        await self._plane.requests.revert(record.id)
-
     async def _heal(self, in_flight: float) -> None:
         tasks, self._tasks = self._tasks, []
-        self._healing.set()
+        self._runner.healing.set()
         await asyncio.gather(*tasks, asyncio.sleep(in_flight))
-        self._healing.clear()
+        self._runner.healing.clear()
         await self._recovered()
 
     async def _recovered(self) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Awaitable
 from typing import TYPE_CHECKING, Any
 
 from superlearner.core.retry import AttemptFailure, ambiguous_error, decide, is_ambiguous
@@ -29,30 +30,25 @@ class SimulatedClient:
         #: The number of calls and requests by result: ``ok`` or the error's name.
         self.outcomes: Counter[str] = Counter()
 
-    async def ask(self, verb: str, *words: Any) -> None:
-        """Send a request to the control plane, and count its result."""
-        try:
-            await self.requested(verb, *words)
-        except EXPECTED as error:
-            self.outcomes[f"{verb} {type(error).__name__}"] += 1
-        else:
-            self.outcomes[f"{verb} ok"] += 1
+    def start(self, verb: str, work: Awaitable[Any]) -> None:
+        """Start a `request` or a `call`, and count its result."""
 
-    async def requested(self, verb: str, *words: Any) -> Any:
+        async def count() -> None:
+            try:
+                await work
+            except EXPECTED as error:
+                self.outcomes[f"{verb} {type(error).__name__}"] += 1
+            else:
+                self.outcomes[f"{verb} ok"] += 1
+
+        self.process.spawn(count())
+
+    async def request(self, verb: str, *words: Any) -> Any:
         """Send a request to the control plane, and return the response."""
         return await self._control.ask("scheduler:1", verb, *words)
 
-    async def call(self, sandbox: str, call: str, *, durable: bool, timeout: float) -> None:
-        """Call a sandbox, and count the result; if the call's name ends with ``*``, it is also the request id."""
-        try:
-            await self.called(sandbox, call, durable=durable, timeout=timeout)
-        except EXPECTED as error:
-            self.outcomes[f"call {type(error).__name__}"] += 1
-        else:
-            self.outcomes["call ok"] += 1
-
-    async def called(self, sandbox: str, call: str, *, durable: bool, timeout: float) -> Any:
-        """Call a sandbox, and return the reply; raise TimeoutError if there is none in time."""
+    async def call(self, sandbox: str, call: str, *, durable: bool, timeout: float) -> Any:
+        """Return a sandbox's reply, or raise TimeoutError; a name that ends with ``*`` is also the request id."""
         work = self.process.spawn(self._call(sandbox, call, durable, timeout))
         return await self.process.within(timeout, work)
 

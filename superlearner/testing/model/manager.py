@@ -110,7 +110,7 @@ class SimulatedManager:
         call = f"call-{next(self._calls)}" if request_id is None else f"{request_id}*"
         record = self._cluster.plane.state.sandboxes.get(sandbox)
         durable = record is not None and record.spec.checkpoint.durability == "reply"
-        work = self._client.called(sandbox, call, durable=durable, timeout=timeout)
+        work = self._client.call(sandbox, call, durable=durable, timeout=timeout)
         try:
             written: WriteResult = self._run(work, timeout + 1.0)
         except TimeoutError:
@@ -120,7 +120,7 @@ class SimulatedManager:
     # -- Internals --
 
     def _ask(self, verb: str, *words: Any) -> Any:
-        return self._run(self._client.requested(verb, *words), PATIENCE)
+        return self._run(self._client.request(verb, *words), PATIENCE)
 
     def _run(self, work: Coroutine[Any, None, Any], seconds: float) -> Any:
         task = self._client.process.spawn(work)
@@ -136,8 +136,8 @@ class SimulatedChaos:
 
     def kill_sandbox(self, id: str) -> None:
         """Kill the OS process of a sandbox."""
-        self._cluster.faults.kill(id)
+        self._cluster.faults.kill_sandbox(id)
 
     def kill_node(self, node: str) -> None:
         """Kill a node's worker process; the next one starts after a second."""
-        self._cluster.faults.crash(node, RESTART_AFTER)
+        self._cluster.faults.kill_node(node, RESTART_AFTER)

@@ -1,13 +1,18 @@
-"""The steps of a simulation: one method for each verb. All faults heal automatically."""
+"""The steps of a simulation: one method for each verb.
+
+A fault of `superlearner.core.fault_kinds` has its name and effect from there. All faults heal automatically: the last
+argument of a lasting one is its duration.
+"""
 
 from __future__ import annotations
 
 from functools import partial
+from itertools import product
 from typing import TYPE_CHECKING
 
 from superlearner.core.spec import Checkpoint, Durability, SandboxSpec
 from superlearner.core.supervision.restart import Restart
-from superlearner.testing.model.instance import SimulatedInstance
+from superlearner.testing.model.host import SimulatedHost
 from superlearner.testing.virtual_time import SimulatedProcess
 
 if TYPE_CHECKING:
@@ -27,7 +32,7 @@ class Faults:
 
     def _ask(self, client: str, verb: str, *words: object) -> None:
         asking = self._cluster.clients[client]
-        asking.process.spawn(asking.ask(verb, *words))
+        asking.start(verb, asking.request(verb, *words))
 
     def create(self, client: str, sandbox: str, node: str, restart: Restart, copies: int) -> None:
         """Request a new sandbox."""
@@ -56,48 +61,61 @@ class Faults:
         """Increment the counter of a sandbox; the reply to a durable call waits until its replicas are stored."""
         calling = self._cluster.clients[client]
         name = f"{number}{'*' if has_id else ''}"
-        work = calling.call(sandbox, name, durable=durable, timeout=CALL_TIMEOUT)
-        calling.process.spawn(work)
+        calling.start("call", calling.call(sandbox, name, durable=durable, timeout=CALL_TIMEOUT))
 
-    # -- Faults --
+    # -- The common faults --
 
-    def crash(self, node: str, seconds: float) -> None:
+    def kill_node(self, node: str, seconds: float) -> None:
         """Kill a node's worker process; its nanny starts the next one after `seconds`."""
         self._cluster.end_node(self._cluster.nodes[node], restart_after=seconds)
 
-    def crash_all(self, seconds: float) -> None:
+    def kill_all_nodes(self, seconds: float) -> None:
         """Kill all worker processes at the same time, and with them every replica."""
         for node in self._cluster.schedule.nodes:
-            self.crash(node, seconds)
+            self.kill_node(node, seconds)
 
-    def replace(self, node: str, seconds: float) -> None:
-        """Kill a node's worker process; after `seconds`, a worker with a new name takes its place."""
-        self._cluster.names[node] += "_"
-        self.crash(node, seconds)
-
-    def pause(self, node: str, seconds: float) -> None:
+    def pause_node(self, node: str, seconds: float) -> None:
         """Stop a node's worker process by a signal; its hosts continue until their lease expires."""
-        paused = self._cluster.nodes[node]
-        paused.stopped = True
-        self._cluster.later(seconds, partial(setattr, paused, "stopped", False))
-        self.block(node, seconds)
+        self._set(self._cluster.nodes[node], "stopped", seconds, during=True, after=False)
+        self.block_node(node, seconds)
 
-    def block(self, node: str, seconds: float) -> None:
+    def block_node(self, node: str, seconds: float) -> None:
         """Block a node's worker process, as a task that holds the GIL does; its renewer keeps running."""
         self._freeze(self._cluster.nodes[node].process, seconds)
 
-    def hold_up(self, seconds: float) -> None:
+    def block_scheduler(self, seconds: float) -> None:
         """Block the scheduler."""
         self._freeze(self._cluster.plane.process, seconds)
-
-    def _freeze(self, process: SimulatedProcess, seconds: float) -> None:
-        process.freeze()
-        self._cluster.later(seconds, process.thaw)
 
     def cut(self, one: str, other: str, seconds: float) -> None:
         """Cut the link between two processes; messages sent meanwhile arrive afterwards."""
         self._cluster.network.cut(one, other)
         self._cluster.later(seconds, lambda: self._cluster.network.heal(one, other))
+
+    def kill_sandbox(self, sandbox: str) -> None:
+        """Kill the OS process of a sandbox."""
+        for host in self._hosts(sandbox):
+            host.die()
+
+    def crash_process(self, sandbox: str) -> None:
+        """Make the handler of a sandbox's next call raise."""
+        for host in self._hosts(sandbox):
+            host.raises = True
+
+    def poison_checkpoints(self, sandbox: str, seconds: float) -> None:
+        """Make the checkpoints that a sandbox takes in the next `seconds` unloadable, with valid checksums."""
+        for host in self._hosts(sandbox):
+            self._set(host, "loadable", seconds, during=False, after=True)
+
+    # -- Their verbs in a `Schedule`, and combinations --
+
+    crash, crash_all, kill, raise_ = kill_node, kill_all_nodes, kill_sandbox, crash_process
+    pause, block, hold_up, poison = pause_node, block_node, block_scheduler, poison_checkpoints
+
+    def replace(self, node: str, seconds: float) -> None:
+        """Kill a node's worker process; after `seconds`, a worker with a new name takes its place."""
+        self._cluster.names[node] += "_"
+        self.kill_node(node, seconds)
 
     def isolate(self, node: str, seconds: float) -> None:
         """Disconnect a node from all other processes."""
@@ -107,10 +125,16 @@ class Faults:
 
     def part(self, nodes: tuple[str, ...], seconds: float) -> None:
         """Disconnect some nodes from the other nodes, but not from the scheduler and the clients."""
-        for one in nodes:
-            for other in self._cluster.schedule.nodes:
-                if other not in nodes:
-                    self.cut(one, other, seconds)
+        for one, other in product(nodes, self._cluster.schedule.nodes):
+            if other not in nodes:
+                self.cut(one, other, seconds)
+
+    def fade(self, node: str, by: float, seconds: float) -> None:
+        """Delay all messages from and to a node, then disconnect it, as a failing link would."""
+        self.lag(node, by, 2.5)
+        self._cluster.later(2.5, lambda: self.isolate(node, seconds))
+
+    # -- Faults of the model alone --
 
     def break_(self, one: str, other: str, kind: str) -> None:
         """Break the connections of one kind opened by `one` to `other`; messages in transit are lost."""
@@ -118,44 +142,25 @@ class Faults:
 
     def slow(self, node: str, by: float, seconds: float) -> None:
         """Slow down a node's disk: starting hosts and storing checkpoints takes `by` seconds longer."""
-        slowed = self._cluster.nodes[node]
-        slowed.slow = by
-        self._cluster.later(seconds, partial(setattr, slowed, "slow", 0.0))
+        self._set(self._cluster.nodes[node], "slow", seconds, during=by, after=0.0)
 
     def lag(self, name: str, by: float, seconds: float) -> None:
         """Delay all messages from and to a node by `by` seconds."""
         self._cluster.network.slow_down(name, by)
         self._cluster.later(seconds, lambda: self._cluster.network.slow_down(name, 0.0))
 
-    def fade(self, node: str, by: float, seconds: float) -> None:
-        """Delay all messages from and to a node, then disconnect it, as a failing link would."""
-        self.lag(node, by, 2.5)
-        self._cluster.later(2.5, lambda: self.isolate(node, seconds))
-
-    def kill(self, sandbox: str) -> None:
-        """Kill the OS process of a sandbox."""
-        for instance in self._owners(sandbox):
-            if instance.host is not None:
-                instance.host.die()
-
     def exit(self, sandbox: str, reason: str) -> None:
         """Make the application of a sandbox exit on its own."""
-        for instance in self._owners(sandbox):
-            if instance.host is not None:
-                instance.host.exit(reason)
+        for host in self._hosts(sandbox):
+            host.exit(reason)
 
-    def raise_(self, sandbox: str) -> None:
-        """Make the handler of a sandbox's next call raise, which crashes its process."""
-        for instance in self._owners(sandbox):
-            if instance.host is not None:
-                instance.host.raises = True
+    def _set(self, target: object, name: str, seconds: float, *, during: object, after: object) -> None:
+        setattr(target, name, during)
+        self._cluster.later(seconds, partial(setattr, target, name, after))
 
-    def poison(self, sandbox: str, seconds: float) -> None:
-        """Make the checkpoints that a sandbox takes in the next `seconds` unloadable, with valid checksums."""
-        for instance in self._owners(sandbox):
-            if instance.host is not None:
-                instance.host.loadable = False
-                self._cluster.later(seconds, partial(setattr, instance.host, "loadable", True))
+    def _freeze(self, process: SimulatedProcess, seconds: float) -> None:
+        process.freeze()
+        self._cluster.later(seconds, process.thaw)
 
-    def _owners(self, sandbox: str) -> list[SimulatedInstance]:
-        return [i for i in self._cluster.hosts.get(sandbox, ()) if i.answers]
+    def _hosts(self, sandbox: str) -> list[SimulatedHost]:
+        return [i.host for i in self._cluster.hosts.get(sandbox, ()) if i.answers and i.host is not None]

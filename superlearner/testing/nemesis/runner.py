@@ -223,7 +223,7 @@ class Run:
 
     async def do(self, verb: str, *args: Any) -> Any:
         """Inject a fault, or migrate or restart a sandbox; record it as a step, and return its result."""
-        return await self._runner.execute(Step(self._runner.elapsed, verb, args), args)
+        return await self._runner.do(verb, *args)
 
     async def _follow_schedule(self) -> None:
         steps = self._schedule.steps
