@@ -39,9 +39,11 @@ def history(
                 "superlearner.open_history(state_dir) in a notebook."
             )
         from superlearner.cluster.client.history import open_history
-        from superlearner.views.stage.playback import record_of
+        from superlearner.views.stage.playback import playback_of
 
-        page = write_page(record_of(open_history()), real=True, title="A recorded run", save=save, show=show)
+        page = write_page(
+            playback_of(open_history()), real=True, title="A recorded run", save=save, show=show
+        )
         print_json({"written": str(page)}) if as_json else click.echo(f"Wrote {page}")
         return
     from superlearner.cluster.client.history import History

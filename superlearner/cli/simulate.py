@@ -72,9 +72,9 @@ def simulate(
     else:
         report = _play_one(seed, size, steps, trace=trace, as_json=as_json)
         if show or save is not None:
-            from superlearner.views.stage.playback import inferred_snapshots, record_from
+            from superlearner.views.stage.playback import inferred_snapshots, playback_from
 
-            record = record_from(inferred_snapshots(report.recorded))
+            record = playback_from(inferred_snapshots(report.recorded))
             page = write_page(record, real=False, title=f"Simulated run {seed}", save=save, show=show)
             click.echo(f"Wrote {page}", err=True)
         raise SystemExit(0 if report.ok else 1)

@@ -43,12 +43,12 @@ T = TypeVar("T")
 def refusing_unknown(cls: type[T]) -> type[T]:
     """Make a dataclass reject unknown options and suggest the closest valid one."""
     names = [f.name for f in fields(cls)]  # type: ignore[arg-type]
-    made = cls.__init__
+    original = cls.__init__
 
-    @functools.wraps(made)
+    @functools.wraps(original)
     def init(self: T, *args: Any, **options: Any) -> None:
         refuse_unknown(cls.__name__, {k: v for k, v in options.items() if k not in names}, names)
-        made(self, *args, **options)
+        original(self, *args, **options)
 
     cls.__init__ = init  # type: ignore[assignment, method-assign]
     return cls

@@ -95,7 +95,7 @@ class CheckpointInfo:
 
 
 @immutable
-class Checkpoints:
+class CheckpointListing:
     """The checkpoints of a sandbox on its nodes, and in the state directory or the bucket."""
 
     #: Newest first.

@@ -178,18 +178,18 @@ class Shaper:
     begin: Callable[[str], Callable[[], float]]
     rule: LinkRule = CLEAR
     _free: float = 0.0
-    _chance: Callable[[], float] = _never
+    _random: Callable[[], float] = _never
 
     def set(self, rule: LinkRule) -> None:
         """Follow another rule from now on."""
         if rule.seed != self.rule.seed or self.rule.clear:
-            self._chance = self.begin(f"{rule.seed} {self.link[0]} {self.link[1]}")
+            self._random = self.begin(f"{rule.seed} {self.link[0]} {self.link[1]}")
             self._free = 0.0
         self.rule = rule
 
     def lost(self) -> bool:
         """Decide whether the next message is dropped."""
-        return self.rule.drop > 0 and self._chance() < self.rule.drop
+        return self.rule.drop > 0 and self._random() < self.rule.drop
 
     def due(self, now: float, size: int) -> float:
         """Return when a message of `size` bytes that is sent now arrives."""
@@ -197,7 +197,7 @@ class Shaper:
         if self.rule.rate is not None:
             sent += size / self.rule.rate
             self._free = sent
-        late = self._chance() * self.rule.jitter if self.rule.jitter else 0.0
+        late = self._random() * self.rule.jitter if self.rule.jitter else 0.0
         return sent + self.rule.delay + late
 
 

@@ -10,8 +10,8 @@ from superlearner.errors import NoConnection, SuperlearnerError
 #: ``died``: the OS process died during this request; ``bystander``: during another; ``refused``: rejected otherwise.
 AttemptFailure = Literal["closed", "stale", "died", "bystander", "refused"]
 #: ``elsewhere``: retry at the registry's current address; ``again``: retry at the same address; ``unknown``: report
-#: that the outcome is unknown; ``tell``: pass the error to the caller.
-Decision = Literal["elsewhere", "again", "unknown", "tell"]
+#: that the outcome is unknown; ``raise``: pass the error to the caller.
+Decision = Literal["elsewhere", "again", "unknown", "raise"]
 #: Deaths of the OS process during one request after which it is not sent again, as it probably causes them. A fourth
 #: would exceed the sandbox's default restart intensity.
 MAX_DEATHS = 3
@@ -23,11 +23,11 @@ def decide(outcome: AttemptFailure, *, idempotent: bool, deaths: int = 1) -> Dec
     `deaths`: how often the OS process has died during this request.
 
     >>> [decide(outcome, idempotent=False) for outcome in ("closed", "stale", "died", "refused")]
-    ['unknown', 'elsewhere', 'tell', 'tell']
+    ['unknown', 'elsewhere', 'raise', 'raise']
     >>> [decide(outcome, idempotent=True) for outcome in ("closed", "stale", "died", "refused")]
-    ['elsewhere', 'elsewhere', 'again', 'tell']
+    ['elsewhere', 'elsewhere', 'again', 'raise']
     >>> decide("died", idempotent=True, deaths=3)
-    'tell'
+    'raise'
     >>> decide("bystander", idempotent=True, deaths=3)
     'again'
     """
@@ -37,11 +37,11 @@ def decide(outcome: AttemptFailure, *, idempotent: bool, deaths: int = 1) -> Dec
         case "closed":
             return "elsewhere" if idempotent else "unknown"
         case "died":
-            return "again" if idempotent and deaths < MAX_DEATHS else "tell"
+            return "again" if idempotent and deaths < MAX_DEATHS else "raise"
         case "bystander":
-            return "again" if idempotent else "tell"
+            return "again" if idempotent else "raise"
         case "refused":
-            return "tell"
+            return "raise"
     assert_never(outcome)
 
 

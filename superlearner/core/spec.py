@@ -81,7 +81,7 @@ def _seconds(value: Any, option: str, *, none_means: str) -> None:
         )
 
 
-def _made_of(value: Any, option: str, wanted: type, example: str) -> None:
+def _require_type(value: Any, option: str, wanted: type, example: str) -> None:
     """Reject a `value` of the wrong type; for a dict, the error shows the equivalent constructor call."""
     if isinstance(value, wanted):
         return
@@ -340,8 +340,8 @@ class SandboxSpec:
             object.__setattr__(self, "worker_resources", _validate_amounts(self.worker_resources))
         if self.env is not None:
             object.__setattr__(self, "env", _validate_env(self.env))
-        _made_of(self.resources, "resources", Resources, 'memory="64 MiB"')
-        _made_of(self.checkpoint, "checkpoint", Checkpoint, "every=2.0")
+        _require_type(self.resources, "resources", Resources, 'memory="64 MiB"')
+        _require_type(self.checkpoint, "checkpoint", Checkpoint, "every=2.0")
 
     def without_group(self) -> SandboxSpec:
         """Return the same spec without a group."""

@@ -24,7 +24,7 @@ REDRAW_INTERVAL = 2.0
 CLOSE_TIMEOUT = 10.0
 
 
-class Live:
+class Updater:
     """Redraws after changes and executes queued work, until closed.
 
     `draw` runs on the writer and must not call the cluster. `on_error` receives any exception from `draw` or from
@@ -103,8 +103,8 @@ class Live:
             _guarded(work, self._on_error)
 
 
-class InlineLive:
-    """A `Live` without threads, for the browser: everything runs in the caller.
+class InlineUpdater:
+    """An `Updater` without threads, for the browser: everything runs in the caller.
 
     The simulated cluster calls `draw` between its events, so a view also updates while a cell runs.
     """
@@ -160,6 +160,6 @@ def _guarded(work: Callable[[], None], on_error: Callable[[BaseException], None]
 
 def live(
     draw: Callable[[], None], on_error: Callable[[BaseException], None], *, gather: float = DEBOUNCE
-) -> Live | InlineLive:
+) -> Updater | InlineUpdater:
     """Return what keeps a view up to date on this platform."""
-    return (InlineLive if sys.platform == "emscripten" else Live)(draw, on_error, gather=gather)
+    return (InlineUpdater if sys.platform == "emscripten" else Updater)(draw, on_error, gather=gather)

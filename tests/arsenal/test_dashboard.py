@@ -55,11 +55,11 @@ class Page:
         await self.socket.write_message(json.dumps(message))
 
     async def press(self, name, target, **more):
-        turn = self.traits["desk"]["turn"]
+        turn = self.traits["toolbar"]["turn"]
         await self.send(press=name, target=target, turn=turn, **{"choice": "", "answer": ""} | more)
 
     async def says(self, text):
-        await self.until(lambda traits: text in traits["desk"]["status"]["text"])
+        await self.until(lambda traits: text in traits["toolbar"]["status"]["text"])
 
 
 @asynccontextmanager
@@ -69,7 +69,7 @@ async def page(url, token, selected=""):
     socket = await websocket_connect(HTTPRequest(address, headers={"Authorization": f"Bearer {token}"}))
     opened = Page(socket)
     try:
-        await opened.until(lambda traits: "desk" in traits)
+        await opened.until(lambda traits: "toolbar" in traits)
         yield opened
     finally:
         socket.close()
@@ -140,8 +140,8 @@ def test_a_question_is_asked_of_whoever_may_look_and_a_yes_needs_access(server, 
     async def work():
         async with page(server.url, server.tokens["read"]) as reader:
             await reader.press("rebalance", "")
-            asked = await reader.until(lambda traits: traits["desk"]["armed"])
-            await reader.press(asked["desk"]["armed"]["name"], "", answer="yes")
+            asked = await reader.until(lambda traits: traits["toolbar"]["armed"])
+            await reader.press(asked["toolbar"]["armed"]["name"], "", answer="yes")
             await reader.says("This requires operate access; you have read access.")
 
     asyncio.run(work())

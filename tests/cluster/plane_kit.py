@@ -29,7 +29,7 @@ class Plane(ControlDriver):
         for name in ("alpha", "beta", "gamma"):
             address = f"tcp://{name}"
             facts = {"pid": 1, "memory": None, "labels": {}, "joined_at": 0.0}
-            self.known[name] = {"address": address, "up": True, **facts}
+            self.node_facts[name] = {"address": address, "up": True, **facts}
             self.tell(NodeJoined, name, address)
 
     def lose(self, name, reason="its process has ended"):

@@ -102,7 +102,7 @@ class Launcher:
 
     async def remove(self, name):
         self._plane.lose(name)
-        self._plane.alert_monitor.judge()
+        self._plane.alert_monitor.evaluate()
 
 
 def leaving(plane, name):
@@ -126,8 +126,8 @@ def test_a_node_that_is_removed_alarms_nobody_while_its_sandboxes_wait():
             await plane.requests.remove_node(name)
         assert [event.reason for event in plane.log if event.kind == "sandbox_lost"] != []
         assert plane.state.sandboxes["shop"].node == "beta"
-        plane.alert_monitor.judge()
-        assert plane.alert_monitor.book.active == []
+        plane.alert_monitor.evaluate()
+        assert plane.alert_monitor.manager.active == []
         assert [event.kind for event in plane.log if event.kind.startswith("alert")] == []
         await plane.alert_monitor.close()
 
@@ -146,8 +146,8 @@ def test_a_worker_that_is_closed_as_planned_has_not_failed_though_it_is_killed(a
         announce(plane, "alpha")
         plane.lose("alpha")
         assert monitor._flaps._times == {}
-        monitor.judge()
-        (alert,) = monitor.book.active
+        monitor.evaluate()
+        (alert,) = monitor.manager.active
         assert (alert.state, alert.node) == ("pending", "alpha")
         await monitor.close()
 
@@ -162,14 +162,14 @@ def test_a_disk_that_fills_up_while_nothing_happens_is_seen_and_shown(tmp_path, 
         nonlocal free
         plane = Plane(str(tmp_path / "journal.sqlite"))
         monitor = plane.alert_monitor
-        monitor.judge()
+        monitor.evaluate()
         assert plane.snapshots.now().status().cluster_health == "healthy"
         free = 0
         fired = asyncio.Event()
         monkeypatch.setattr(plane, "publish", lambda topic, _: topic == "alerts" and fired.set())
         monitor.on_sample()
         await asyncio.wait_for(fired.wait(), 10)
-        (alert,) = monitor.book.active
+        (alert,) = monitor.manager.active
         assert alert.severity == "critical"
         assert str(tmp_path) in alert.summary
         assert "Free space" in alert.summary

@@ -134,12 +134,12 @@ def test_what_a_killed_worker_said_changes_nothing_when_it_arrives_after_the_nex
     cluster, fresh
 ):
     def facts(dask_scheduler):
-        return dict(dask_scheduler.plugins["superlearner"].known["beta"])
+        return dict(dask_scheduler.plugins["superlearner"].node_facts["beta"])
 
     def say_late(dask_scheduler):
         plane = dask_scheduler.plugins["superlearner"]
         plane.on_report("node_ready", {**former, "incarnation": 2}, former["address"])
-        return dict(plane.known["beta"])
+        return dict(plane.node_facts["beta"])
 
     with Client(cluster.address, security=cluster.security, set_as_default=False) as client:
         former = client.run_on_scheduler(facts)

@@ -57,8 +57,8 @@ def alerts(plane, number):
     for n in range(number):
         plane.create(f"s-{n}", restart="temporary")
         plane.tell(InstanceExited, f"s-{n}", 1, "it broke", True)
-    plane.alert_monitor.judge()
-    assert len(plane.alert_monitor.book.active) == number
+    plane.alert_monitor.evaluate()
+    assert len(plane.alert_monitor.manager.active) == number
 
 
 def callers(plane, number):
@@ -80,7 +80,7 @@ def test_checks_for_alerts_leave_most_of_the_time_to_events():
         monitor._loop = SimpleNamespace(
             time=lambda: next(clock), call_later=loop.call_later, call_at=loop.call_at
         )
-        monitor.judge()
+        monitor.evaluate()
         ended = next(clock)
         plane.record(Event("sandbox_failed", sandbox="shop"))
         assert monitor._timer.when() >= ended + 4.5, "nine tenths are left"

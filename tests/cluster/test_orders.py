@@ -160,7 +160,7 @@ def test_an_order_that_a_later_one_has_overtaken_is_not_repeated():
             return ConnectionError("broken")
 
         plane = Plane(overtaken)
-        await plane._tell(ResumeInstance(*WHO), "resume")
+        await plane._send_order(ResumeInstance(*WHO), "resume")
         assert plane.nodes.asked == ["resume"], "it would wake what is to be at rest"
 
     run(work())

@@ -307,7 +307,7 @@ def test_dask_is_given_an_actor_for_each_sandbox_when_nothing_is_being_started(c
 def test_an_order_that_a_node_cannot_read_is_a_start_that_failed(cluster, fresh):
     async def order(dask_scheduler):
         plane = dask_scheduler.plugins["superlearner"]
-        (address,) = (facts["address"] for name, facts in plane.known.items() if name == "beta")
+        (address,) = (facts["address"] for name, facts in plane.node_facts.items() if name == "beta")
         told = asyncio.get_running_loop().create_future()
         report = dask_scheduler.stream_handlers["superlearner_report"]
 

@@ -12,7 +12,7 @@ from superlearner.cluster.control.unnamed_actors import UnnamedActors
 def test_what_no_client_asks_for_any_more_is_destroyed():
     async def watch():
         destroyed = asyncio.Queue()
-        actors = UnnamedActors(destroyed.put, patience=0.1)
+        actors = UnnamedActors(destroyed.put, grace=0.1)
         assert actors.keep(["gone", "wanted"])
         checking = asyncio.create_task(actors.check())
         while destroyed.empty():
@@ -35,9 +35,9 @@ def test_actors_of_a_client_that_has_disconnected_end_sooner_unless_it_comes_bac
         checking = asyncio.create_task(actors.check())
         actors.keep(["wanted"], "its new connection")
         for client in (broken, killed):
-            actors.disconnected(client, patience=0.01)
+            actors.disconnected(client, grace=0.01)
         assert await destroyed.get() == "gone"
-        actors.disconnected("its new connection", patience=0.01)
+        actors.disconnected("its new connection", grace=0.01)
         assert await destroyed.get() == "wanted"
         await checking
 

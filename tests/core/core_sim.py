@@ -123,7 +123,7 @@ class Sim(Driver):
             if group is not None and group.status == "failed":
                 assert record.status != "running", record
         for group in self.state._groups.by_id.values():
-            under_way = (group.todo, group.inbox, group.ending, group.starts)
+            under_way = (group.actions, group.inbox, group.awaiting_stop, group.starts)
             assert not any(under_way), group
         story = self.state.story()
         assert set(self.instances) == set(wanted), f"{self.instances}\n{wanted}\n{story}"

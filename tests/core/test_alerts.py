@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from superlearner.core.health.alert_rules import (
     REPLACED_WITHIN,
     DiskFacts,
-    Flaps,
+    FlapDetector,
     LostStates,
     NodeFacts,
     PlannedShutdowns,
@@ -85,7 +85,7 @@ def test_what_is_at_its_limit_or_was_not_measured_is_not_wrong():
 
 
 def test_a_silent_node_that_is_lost_has_failed_once():
-    flaps = Flaps(most=1, window=60.0)
+    flaps = FlapDetector(most=1, window=60.0)
     for at, kind in enumerate(["node_suspected", "node_lost"]):
         assert flaps.note(Event(kind, at=float(at), node="a"))
     assert flaps.conditions(2.0) == []
@@ -95,7 +95,7 @@ def test_a_silent_node_that_is_lost_has_failed_once():
 
 
 def test_flapping_counts_failures_and_nothing_that_was_asked_for():
-    flaps = Flaps(most=2, window=10.0)
+    flaps = FlapDetector(most=2, window=10.0)
     for at in (0.0, 1.0):
         flaps.note(Event("sandbox_restarting", at=at, sandbox="s", reason="its node was lost"))
     flaps.note(Event("sandbox_restarted", at=1.5, sandbox="s"))
@@ -121,15 +121,15 @@ def test_flapping_counts_failures_and_nothing_that_was_asked_for():
 
 @given(st.lists(st.floats(0, 50), max_size=30), st.integers(1, 4), st.floats(1, 20))
 def test_flapping_is_more_than_so_many_failures_within_the_window(times, most, window):
-    flaps, times = Flaps(most, window), sorted(times)
+    flaps, times = FlapDetector(most, window), sorted(times)
     for index, at in enumerate(times):
         flaps.note(Event("node_lost", at=at, node="a"))
-        lately = sum(at - window < earlier for earlier in times[: index + 1])
-        assert bool(flaps.conditions(at)) == (lately > most)
+        recent = sum(at - window < earlier for earlier in times[: index + 1])
+        assert bool(flaps.conditions(at)) == (recent > most)
 
 
 def test_workers_that_are_closed_as_planned_are_no_failures():
-    flaps, ends = Flaps(most=1, window=600.0), PlannedShutdowns()
+    flaps, ends = FlapDetector(most=1, window=600.0), PlannedShutdowns()
 
     def happens(kind, cause, **fields):
         event = Event(kind, at=1.0, cause=cause, **fields)
@@ -157,13 +157,13 @@ def test_a_planned_end_alarms_only_if_nothing_replaces_the_worker():
     nodes = [NodeFacts("a", reachable=False, planned=True)]
     found = conditions(nodes, [SandboxFacts("s", "lost", planned=True)])
     book = AlertManager()
-    assert book.judge(found, 5.0).due == 5.0 + REPLACED_WITHIN
-    assert len(book.judge(found, 5.0 + REPLACED_WITHIN).fired) == 2
+    assert book.evaluate(found, 5.0).due == 5.0 + REPLACED_WITHIN
+    assert len(book.evaluate(found, 5.0 + REPLACED_WITHIN).fired) == 2
     assert node_score(nodes[0], [], LIMITS).score is None
 
 
 def test_a_worker_that_is_known_to_be_closed_has_not_failed_however_it_ends():
-    flaps, ends = Flaps(most=0, window=600.0), PlannedShutdowns()
+    flaps, ends = FlapDetector(most=0, window=600.0), PlannedShutdowns()
 
     def happens(kind, **fields):
         event = Event(kind, at=1.0, cause="end", **fields)
@@ -296,29 +296,29 @@ def test_a_worker_that_cannot_join_is_critical():
 
 def test_an_alert_waits_fires_and_is_resolved():
     book = AlertManager({"resource_exhaustion": 10.0}, prefix="local-")
-    assert book.judge([wrong()], 0.0) == ((), (), 10.0)
+    assert book.evaluate([wrong()], 0.0) == ((), (), 10.0)
     assert [alert.state for alert in book.active] == ["pending"]
-    assert book.judge([wrong(says="Still.")], 9.9).fired == ()
-    (fired,) = book.judge([wrong(severity="critical", says="Worse.")], 10.0).fired
+    assert book.evaluate([wrong(says="Still.")], 9.9).fired == ()
+    (fired,) = book.evaluate([wrong(severity="critical", says="Worse.")], 10.0).fired
     assert (fired.id, fired.since, fired.fired_at) == ("local-resource_exhaustion-1", 0.0, 10.0)
     assert (fired.severity, fired.summary) == ("critical", "Worse.")
-    assert book.judge([wrong()], 20.0) == ((), (), None)
-    (over,) = book.judge([], 30.0).resolved
+    assert book.evaluate([wrong()], 20.0) == ((), (), None)
+    (over,) = book.evaluate([], 30.0).resolved
     assert (over.state, over.resolved_at) == ("resolved", 30.0)
-    assert (book.active, book.over) == ([], [over])
+    assert (book.active, book.resolved) == ([], [over])
 
 
 def test_an_alert_that_becomes_critical_fires_again_as_the_same_alert():
     book = AlertManager()
-    (first,) = book.judge([wrong()], 0.0).fired
+    (first,) = book.evaluate([wrong()], 0.0).fired
     book.acknowledge(first.id, "ann", 1.0)
-    (worse,) = book.judge([wrong(severity="critical", says="Worse.")], 2.0).fired
+    (worse,) = book.evaluate([wrong(severity="critical", says="Worse.")], 2.0).fired
     assert (worse.id, worse.fired_at, worse.acknowledged.by) == (first.id, 0.0, "ann")
     assert (worse.severity, worse.summary) == ("critical", "Worse.")
-    assert book.judge([wrong(severity="critical")], 3.0).fired == ()
-    assert book.judge([wrong()], 4.0).fired == (), "it is better, which is no alarm"
+    assert book.evaluate([wrong(severity="critical")], 3.0).fired == ()
+    assert book.evaluate([wrong()], 4.0).fired == (), "it is better, which is no alarm"
     other = AlertManager()
-    other.recall(
+    other.restore(
         [
             first.as_event("alert_firing", 0.0),
             book.active[0].as_event("alert_acknowledged", 1.0),
@@ -330,23 +330,23 @@ def test_an_alert_that_becomes_critical_fires_again_as_the_same_alert():
 
 def test_one_that_was_only_pending_is_forgotten():
     book = AlertManager({"resource_exhaustion": 10.0})
-    book.judge([wrong()], 0.0)
-    assert book.judge([], 5.0) == ((), (), None)
-    assert (book.active, book.over) == ([], [])
+    book.evaluate([wrong()], 0.0)
+    assert book.evaluate([], 5.0) == ((), (), None)
+    assert (book.active, book.resolved) == ([], [])
 
 
 def test_who_acknowledges_an_alert_does_not_acknowledge_the_next_one():
     book = AlertManager()
-    (fired,) = book.judge([wrong()], 0.0).fired
+    (fired,) = book.evaluate([wrong()], 0.0).fired
     known = book.acknowledge(fired.id, "ann", 1.0, "I am on it.")
     assert (known.state, known.acknowledged.by) == ("firing", "ann")
     assert known.as_event("alert_acknowledged", 1.0).detail["note"] == "I am on it."
     assert "by" not in fired.as_event("alert_firing", 0.0).detail
-    (over,) = book.judge([], 2.0).resolved
+    (over,) = book.evaluate([], 2.0).resolved
     assert over.acknowledged == known.acknowledged
     with pytest.raises(NoAlert):
         book.acknowledge(fired.id, "ann", 3.0)
-    (again,) = book.judge([wrong()], 4.0).fired
+    (again,) = book.evaluate([wrong()], 4.0).fired
     assert (again.id != fired.id, again.acknowledged) == (True, None)
     with pytest.raises(NoAlert) as caught:
         book.acknowledge("nothing-1", "ann", 5.0)
@@ -355,7 +355,7 @@ def test_who_acknowledges_an_alert_does_not_acknowledge_the_next_one():
 
 def test_an_event_of_a_sandbox_says_where_it_is():
     book = AlertManager()
-    (fired,) = book.judge(
+    (fired,) = book.evaluate(
         [Condition(Subject("sandbox_failure", sandbox="s"), "critical", "No.", "beta")], 0.0
     ).fired
     event = fired.as_event("alert_firing", 0.0)
@@ -367,25 +367,25 @@ def test_another_book_goes_on_from_the_events_of_the_first():
     """But for what was only pending, which no event tells: such a one is forgotten, also when it is acknowledged."""
     book, events = AlertManager({"flapping": 10.0}), [Event("node_lost", node="a")]
 
-    def judge(found, at):
-        judged = book.judge(found, at)
+    def evaluate(found, at):
+        judged = book.evaluate(found, at)
         events.extend(alert.as_event("alert_firing", at) for alert in judged.fired)
         events.extend(alert.as_event("alert_resolved", at) for alert in judged.resolved)
 
-    box = Condition(Subject("sandbox_failure", sandbox="s"), "critical", "No.", "beta")
-    judge([wrong("a"), wrong("b"), wrong("c", rule="flapping"), box], 1.0)
+    sandbox = Condition(Subject("sandbox_failure", sandbox="s"), "critical", "No.", "beta")
+    evaluate([wrong("a"), wrong("b"), wrong("c", rule="flapping"), sandbox], 1.0)
     for alert in list(book.active):
         known = book.acknowledge(alert.id, "ann", 2.0)
         events.append(known.as_event("alert_acknowledged", 2.0))
-    judge([wrong("b"), wrong("c", rule="flapping"), box], 3.0)
+    evaluate([wrong("b"), wrong("c", rule="flapping"), sandbox], 3.0)
     other = AlertManager()
-    other.recall(events)
+    other.restore(events)
     assert other.active == [alert for alert in book.active if alert.state == "firing"]
-    assert other.over == book.over
-    assert other.judge([wrong("b"), wrong("d")], 4.0).fired[0].id == "resource_exhaustion-5"
+    assert other.resolved == book.resolved
+    assert other.evaluate([wrong("b"), wrong("d")], 4.0).fired[0].id == "resource_exhaustion-5"
     lost = AlertManager()
-    lost.recall([event for event in events if event.kind != "alert_firing"])
-    assert (lost.active, lost.over) == ([], [])
+    lost.restore([event for event in events if event.kind != "alert_firing"])
+    assert (lost.active, lost.resolved) == ([], [])
 
 
 steps = st.lists(st.tuples(st.floats(0.1, 9.0), st.sets(st.sampled_from("abc"))), max_size=30)
@@ -398,7 +398,7 @@ def test_an_alert_fires_when_its_condition_has_held_without_a_gap_for_the_wait(s
     firing: set[str] = set()
     for step, names in steps:
         now += step
-        judged = book.judge([wrong(name) for name in sorted(names)], now)
+        judged = book.evaluate([wrong(name) for name in sorted(names)], now)
         assert {alert.node for alert in judged.resolved} == firing - names
         firing &= names
         began = {name: began.get(name, now) for name in names}
@@ -408,15 +408,15 @@ def test_an_alert_fires_when_its_condition_has_held_without_a_gap_for_the_wait(s
         waiting = [began[name] + wait for name in names - firing]
         assert judged.due == min(waiting, default=None)
         assert {alert.node for alert in book.active} == names
-        assert len(book.over) <= kept
-    ids = [alert.id for alert in [*book.active, *book.over]]
+        assert len(book.resolved) <= kept
+    ids = [alert.id for alert in [*book.active, *book.resolved]]
     assert len(set(ids)) == len(ids)
 
 
 @pytest.mark.parametrize(("severity", "health"), [("warning", "healthy"), ("critical", "degraded")])
 def test_a_cluster_with_a_critical_alert_is_not_healthy(severity, health):
     book = AlertManager()
-    fired = book.judge([wrong(severity=severity)], 0.0).fired
+    fired = book.evaluate([wrong(severity=severity)], 0.0).fired
     assert ClusterSnapshot(alerts=fired).status().cluster_health == health
 
 

@@ -671,10 +671,14 @@ def test_a_move_rests_starts_flips_and_stops_the_old_instance():
 
 def test_the_target_of_a_move_is_known_before_it_begins():
     sim = running("alpha", "beta")
-    assert sim.state.move_target("shop", "auto") == sim.state.move_target("shop", "beta") == sim.nodes["beta"]
-    assert sim.state.move_target("shop", "alpha") is None, "it runs there now"
-    assert sim.state.move_target("shop", "gamma") is None
-    assert sim.state.move_target("bank", "auto") is None
+    assert (
+        sim.state.migration_target("shop", "auto")
+        == sim.state.migration_target("shop", "beta")
+        == sim.nodes["beta"]
+    )
+    assert sim.state.migration_target("shop", "alpha") is None, "it runs there now"
+    assert sim.state.migration_target("shop", "gamma") is None
+    assert sim.state.migration_target("bank", "auto") is None
 
 
 def test_a_move_is_complete_when_nothing_is_left_of_the_old_instance():
@@ -700,14 +704,14 @@ def test_a_sandbox_that_was_started_again_since_its_move_does_not_tell_that_it_i
 
 def test_how_far_a_move_is_can_be_seen_while_it_is_under_way():
     sim = moving(until="rest")
-    assert sim.state.move_of("shop") == MoveInfo("alpha", "beta", "quiesce", since=100.0)
+    assert sim.state.migration_of("shop") == MoveInfo("alpha", "beta", "quiesce", since=100.0)
     out = sim.tell(Quiesced("shop", 1, 4, 77, cause="move", at=101.0))
-    assert sim.state.move_of("shop") == MoveInfo("alpha", "beta", "start", since=101.0, bytes=77)
+    assert sim.state.migration_of("shop") == MoveInfo("alpha", "beta", "start", since=101.0, bytes=77)
     (copying,) = [i.event for i in out if isinstance(i, RecordEvent)]
     assert (copying.kind, copying.detail) == ("sandbox_copying", {"target": "beta", "bytes": 77})
     sim.tell(InstanceStarted("shop", "beta", 2, 9, (1, 4), cause="move", at=103.5))
-    assert sim.state.move_of("shop") is None
-    assert sim.state.move_of("nowhere") is None
+    assert sim.state.migration_of("shop") is None
+    assert sim.state.migration_of("nowhere") is None
 
 
 @pytest.mark.parametrize(
@@ -961,7 +965,7 @@ def spoilt(**changes):
         (spoilt(highest_epoch=0), "above 0"),
         (lambda s: work(s).stopping.update({1: "alpha"}), "owner that is being stopped"),
         (spoilt(timer="x"), "has timer 'x'"),
-        (spoilt(move=object()), "has the move"),
+        (spoilt(migration=object()), "has the move"),
         (spoilt(phase="moving"), "has the move None"),
         (
             lambda s: (broken(node=None, address=None, pid=None)(s), spoilt(phase="destroying")(s)),

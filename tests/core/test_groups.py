@@ -701,7 +701,7 @@ def phase(state, id, phase):
     [
         (lambda s: of(s).members.pop("web"), "names the group 'shop'"),
         (lambda s: of(s).members.update(nobody=None), "members that are not there"),
-        (lambda s: of(s).todo.append(None), "something to do and does not do it"),
+        (lambda s: of(s).actions.append(None), "something to do and does not do it"),
         (lambda s: of(s).starts.update(web=None), "starts that are not under way"),
         (lambda s: of(s).restart_requests.append("x"), "owes answers"),
         (lambda s: setattr(of(s), "status", "failed"), "members that are not down"),

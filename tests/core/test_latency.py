@@ -9,7 +9,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from superlearner.core.health.latency import LatencyHistogram
-from superlearner.core.health.samples import lengthen, shorten
+from superlearner.core.health.samples import compact_sample, expand_sample
 
 
 @given(st.lists(st.floats(0, 3600), min_size=1))
@@ -31,9 +31,11 @@ def test_percentiles_are_within_one_percent_of_the_nearest_rank(durations):
 def test_a_stored_sample_keeps_percentiles_and_mailbox_length(calls, seconds, mailbox):
     shop = {"memory": 7, "cpu": 0, "calls": calls, "mailbox": mailbox}
     shop |= dict.fromkeys(("latency", "p50", "p99"), seconds)
-    assert lengthen(shorten("alpha", {"at": 1.0, "sandboxes": {"shop": shop}}))["sandboxes"] == {"shop": shop}
+    assert expand_sample(compact_sample("alpha", {"at": 1.0, "sandboxes": {"shop": shop}}))["sandboxes"] == {
+        "shop": shop
+    }
 
 
 def test_a_sample_of_an_earlier_release_has_no_percentiles():
-    shop = lengthen([1.0, "alpha", [1, 2, 3, 4], {"shop": [7, 1.5, 20, 0.25]}])["sandboxes"]["shop"]
+    shop = expand_sample([1.0, "alpha", [1, 2, 3, 4], {"shop": [7, 1.5, 20, 0.25]}])["sandboxes"]["shop"]
     assert (shop["latency"], shop["p50"], shop["p99"], shop["mailbox"]) == (0.25, None, None, None)

@@ -10,14 +10,14 @@ from core_sim import Sim
 from superlearner.core.control import facts
 from superlearner.core.control.events import ControlEvent
 from superlearner.core.control.records import Phase
-from superlearner.core.control.transitions import CHANGES, TABLE
+from superlearner.core.control.transitions import TABLE, TRANSITIONS
 from superlearner.errors import InvalidTransition
 
 
 def test_every_fact_and_every_phase_is_in_the_table_once():
-    assert set(CHANGES) == set(get_args(facts.Fact))
+    assert set(TRANSITIONS) == set(get_args(facts.Fact))
     assert {phase for phase, _fact in TABLE} == set(get_args(Phase))
-    assert len(TABLE) == sum(len(phases.split()) for changes in CHANGES.values() for phases in changes)
+    assert len(TABLE) == sum(len(phases.split()) for changes in TRANSITIONS.values() for phases in changes)
 
 
 def test_a_fact_that_cannot_be_in_this_phase_is_a_bug_whose_message_names_both():

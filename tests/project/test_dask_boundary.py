@@ -31,7 +31,7 @@ PUBLIC_IMPORTS = {
 SERVER = re.compile(r"_?(dask_)?(scheduler|worker|nanny)")
 PUBLIC_ATTRIBUTES = {
     *("address", "name", "status", "security", "plugins", "close", "finished", "log_event"),
-    *("workers", "add_plugin", "remove_worker", "retire_workers", "last_seen"),
+    *("workers", "add_plugin", "remove_worker", "retire_workers"),
     *("scheduler", "nanny", "local_directory", "pid"),
     *("plane", "killed_early", "reach_scheduler_at", "address_of"),  # of superlearner's subclasses
 }

@@ -10,8 +10,8 @@ import superlearner as sl
 from superlearner.errors import NoSandbox
 from superlearner.teaching.tour import Tour, result_of
 from superlearner.testing import VirtualCluster
-from superlearner.views.panels.timeline import Timeline
-from superlearner.views.stage.playback import Record
+from superlearner.views.panels.metric_history import MetricHistory
+from superlearner.views.stage.playback import Playback
 
 
 def test_a_button_of_a_closed_hall_says_how_to_open_it_again():
@@ -31,8 +31,8 @@ def test_the_alert_of_the_first_step_hides_none_of_the_later_ones():
 
     with VirtualCluster(nodes=3) as cluster:
         tour = Tour(cluster)
-        id, timeline = tour.sandbox.id, Timeline()
-        record = Record(cluster.snapshot(), only=id)
+        id, timeline = tour.sandbox.id, MetricHistory()
+        record = Playback(cluster.snapshot(), only=id)
         assert headline_after("process") == f"Sandbox {id} lost state."
         for what in ("sandbox", "node"):
             headline = headline_after(what)

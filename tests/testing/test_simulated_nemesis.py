@@ -106,7 +106,7 @@ def ignore_the_order_to_rejoin(self, verb, number, *, real=NodeAgent.on_lease):
         real(self, verb, number)
 
 
-async def forget_to_resume(self, instruction, method, *args, real=ControlDriver._tell):
+async def forget_to_resume(self, instruction, method, *args, real=ControlDriver._send_order):
     """The driver does not resume a sandbox whose migration was rolled back."""
     if method != "resume":
         await real(self, instruction, method, *args)
@@ -124,7 +124,7 @@ PLANTED = [
     (acknowledge_before_replicating, Replicator, "replicate", 2, NOTHING_LOST),
     (replicate_the_previous_state, Replicator, "replicate", 3, NOTHING_LOST),
     (ignore_the_order_to_rejoin, NodeAgent, "on_lease", 8, LIVENESS),
-    (forget_to_resume, ControlDriver, "_tell", 3, READABLE),
+    (forget_to_resume, ControlDriver, "_send_order", 3, READABLE),
     (forget_to_stop, ControlDriver, "_retry_until_done", 0, LEFT),
 ]
 SECONDS = 5.0

@@ -295,7 +295,7 @@ def test_killing_a_node_asks_first_and_says_which_state_would_be_lost():
     full = replace(BETA, sandboxes=("shop", "till"))
     desk, _ = ButtonState().press(
         Press("kill_node", "beta", turn=0),
-        actions(Selection(node=full, carried=(SHOP, saved)), [ALPHA, full]),
+        actions(Selection(node=full, hosted=(SHOP, saved)), [ALPHA, full]),
     )
     assert desk.status.text.endswith("shop would lose all state: there is no checkpoint.")
 

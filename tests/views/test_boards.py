@@ -53,39 +53,39 @@ def wait_for(widget, condition, timeout=10.0):
     widget.unobserve(look, "view")
 
 
-def desk(dashboard, condition, timeout=10.0):
-    """Wait until `condition(desk)` holds for the buttons and the status line."""
+def toolbar(dashboard, condition, timeout=10.0):
+    """Wait until `condition(toolbar)` holds for the buttons and the status line."""
     reached = threading.Event()
 
     def look(_change=None):
-        if condition(dashboard.stage.desk):
+        if condition(dashboard.stage.toolbar):
             reached.set()
 
-    dashboard.stage.observe(look, "desk")
+    dashboard.stage.observe(look, "toolbar")
     look()
-    assert reached.wait(timeout), dashboard.stage.desk["text"]
-    dashboard.stage.unobserve(look, "desk")
+    assert reached.wait(timeout), dashboard.stage.toolbar["text"]
+    dashboard.stage.unobserve(look, "toolbar")
 
 
 def says(dashboard, text):
     """Wait until the status line has `text`."""
-    desk(dashboard, lambda desk: text in desk["status"]["text"])
+    toolbar(dashboard, lambda toolbar: text in toolbar["status"]["text"])
 
 
 def select(dashboard, key):
     """Select something as the browser does."""
     dashboard.stage.selected = key
-    desk(dashboard, lambda desk: desk["for"] == key)
+    toolbar(dashboard, lambda toolbar: toolbar["for"] == key)
 
 
 def press(dashboard, name, **more):
     """Click a button as the browser does: when it can be clicked, on the turn that it sees."""
 
-    def button(desk):
-        return next(button for button in desk["buttons"] if button["name"] == name)
+    def button(toolbar):
+        return next(button for button in toolbar["buttons"] if button["name"] == name)
 
-    desk(dashboard, lambda desk: not desk["busy"] and not button(desk)["reason"])
-    seen = dashboard.stage.desk
+    toolbar(dashboard, lambda toolbar: not toolbar["busy"] and not button(toolbar)["reason"])
+    seen = dashboard.stage.toolbar
     dashboard._pressed(Press(name, button(seen)["target"], seen["turn"], **more))
 
 
@@ -181,7 +181,7 @@ def test_a_page_that_was_loaded_again_gets_the_whole_run(cluster):
         dashboard.stage.send = lambda content: (sent.append(content), answered.set())
         dashboard.stage._handle_custom_msg({"record": True}, [])
         assert answered.wait(5.0)
-        assert len(sent[0]["record"]["changes"]) == dashboard._record.count
+        assert len(sent[0]["record"]["changes"]) == dashboard._playback.count
 
 
 def test_create_move_and_destroy_really_do_it(cluster):
@@ -195,7 +195,7 @@ def test_create_move_and_destroy_really_do_it(cluster):
         says(dashboard, "callers waited")
         assert cluster.sandbox("shop-2").info().node != home
         press(dashboard, "destroy")
-        desk(dashboard, lambda desk: desk["armed"] is not None)
+        toolbar(dashboard, lambda toolbar: toolbar["armed"] is not None)
         assert len(cluster.sandboxes()) == 2  # the first click only asks
         press(dashboard, "destroy", answer="yes")
         wait_for(dashboard.stage, lambda view: list(view["state"]["sandboxes"]) == ["shop"])
@@ -219,8 +219,8 @@ def test_a_process_is_looked_into_suspended_and_resumed(cluster):
 def test_an_action_that_fails_says_why_and_whether_it_took_effect(cluster):
     with Dashboard(cluster) as dashboard:
         press(dashboard, "move", choice="nowhere")
-        desk(dashboard, lambda desk: desk["status"]["tone"] == "bad")
-        said = dashboard.stage.desk["status"]["text"]
+        toolbar(dashboard, lambda toolbar: toolbar["status"]["tone"] == "bad")
+        said = dashboard.stage.toolbar["status"]["text"]
         assert "Migrating shop failed: There is no node 'nowhere'; nothing was changed." in said
         assert said.count("othing was changed") == 1
 
@@ -266,8 +266,8 @@ def test_a_partition_without_a_majority_is_told_refuses_and_heals_while_somethin
         press(dashboard, "partition", choice="scheduler")
         wait_for(dashboard.stage, lambda view: "Only 1 of 2" in view["state"]["glance"]["text"])
         press(dashboard, "create")
-        desk(dashboard, lambda desk: desk["status"]["tone"] == "bad")
-        said = dashboard.stage.desk["status"]["text"]
+        toolbar(dashboard, lambda toolbar: toolbar["status"]["tone"] == "bad")
+        said = dashboard.stage.toolbar["status"]["text"]
         assert said.startswith("Creating a sandbox failed: Only 1 of 2 nodes can be reached: no quorum.")
         press(dashboard, "heal")
         says(dashboard, "1 fault reverted.")
@@ -280,19 +280,19 @@ def test_a_plan_is_shown_before_it_is_carried_out_and_draining_asks_and_says_wha
         cluster.create_sandbox(f"job-{number}", shop(), node="delta", resources=sl.Resources(cpu=0.4))
     with Dashboard(cluster) as dashboard:
         press(dashboard, "rebalance")
-        desk(dashboard, lambda desk: desk["armed"] is not None)
+        toolbar(dashboard, lambda toolbar: toolbar["armed"] is not None)
         planned = cluster.rebalance()
-        assert f"Migrate {planned[0].sandbox} from delta to" in dashboard.stage.desk["status"]["text"]
-        dashboard._pressed(Press("rebalance_now", "", dashboard.stage.desk["turn"], answer="yes"))
+        assert f"Migrate {planned[0].sandbox} from delta to" in dashboard.stage.toolbar["status"]["text"]
+        dashboard._pressed(Press("rebalance_now", "", dashboard.stage.toolbar["turn"], answer="yes"))
         says(dashboard, "Rebalancing … done in")
         assert cluster.rebalance() == []
         select(dashboard, "@delta")
         press(dashboard, "drain")
-        desk(dashboard, lambda desk: desk["armed"] is not None)
+        toolbar(dashboard, lambda toolbar: toolbar["armed"] is not None)
         press(dashboard, "drain", answer="yes")
         says(dashboard, "its worker was retired")
         wait_for(dashboard.stage, lambda view: list(view["state"]["nodes"]) == ["alpha", "beta"])
-        assert "job-" in dashboard.stage.desk["status"]["text"]
+        assert "job-" in dashboard.stage.toolbar["status"]["text"]
     for number in range(2):
         cluster.destroy_sandbox(f"job-{number}")
 
@@ -370,5 +370,5 @@ def test_a_manager_without_a_cluster_is_shown_as_well(kind):
         manager.create_sandbox("shop", shop())
         with Dashboard(manager) as dashboard:
             wait_for(dashboard.stage, lambda view: "local.shop" in process(view)["pid"])
-            reasons = {button["name"]: button["reason"] for button in dashboard.stage.desk["buttons"]}
+            reasons = {button["name"]: button["reason"] for button in dashboard.stage.toolbar["buttons"]}
             assert reasons["move"] == "No other node is up."

@@ -23,8 +23,8 @@ from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.otp import GenServer, Reply, child, supervisor
 from superlearner.testing import VirtualCluster
 from superlearner.views.panels import Chart, Plot, Series, series_panel
+from superlearner.views.panels.metric_history import MetricHistory
 from superlearner.views.panels.metrics import metric_plots
-from superlearner.views.panels.timeline import Timeline
 
 
 @pytest.fixture(autouse=True)
@@ -90,7 +90,7 @@ def test_bokeh_is_imported_by_the_first_chart():
 
 
 def test_a_long_line_is_bounded_and_keeps_its_peak_and_its_gap():
-    timeline = Timeline()
+    timeline = MetricHistory()
     times = [at for at in range(2, 3600, 2) if not 500 < at < 520]
     timeline.add_samples(
         {"alpha": [{"at": at, "cpu": 99 if at == 100 else at % 7, "memory": 5} for at in times]}
@@ -104,7 +104,7 @@ def test_a_long_line_is_bounded_and_keeps_its_peak_and_its_gap():
 
 
 def test_many_sandboxes_are_limited_to_the_busiest_and_old_runs_show_the_slowest_call():
-    timeline = Timeline()
+    timeline = MetricHistory()
     sandboxes = {f"s{n}": {"calls": n, "latency": 0.5} for n in range(10)}
     timeline.add_samples({"alpha": [{"at": 1, "sandboxes": sandboxes}]})
     calls, latency = metric_plots(timeline, ["calls", "latency"], real=True)
@@ -114,7 +114,7 @@ def test_many_sandboxes_are_limited_to_the_busiest_and_old_runs_show_the_slowest
 
 
 def test_sandboxes_from_before_the_window_are_neither_counted_nor_extended():
-    timeline = Timeline()
+    timeline = MetricHistory()
     timeline.add_samples({"alpha": [{"at": 1, "sandboxes": {f"s{n}": {"p99": 1} for n in range(6)}}]})
     for sandbox in ("old", "shop"):
         timeline.add_event(Event("process_restarted", at=2, sandbox=sandbox))
@@ -137,7 +137,7 @@ def test_coinciding_curves_are_nested_and_a_ring_adds_no_tooltip():
 
 
 def test_equal_restart_counts_are_nested_although_their_times_differ():
-    timeline = Timeline()
+    timeline = MetricHistory()
     for at, sandbox in enumerate("abcdd", 1):
         timeline.add_event(Event("sandbox_restarted", at=at, sandbox=sandbox))
     [plot] = metric_plots(timeline, ["restarts"], real=False)
@@ -146,7 +146,7 @@ def test_equal_restart_counts_are_nested_although_their_times_differ():
 
 
 def test_a_band_opens_and_closes_without_its_events():
-    timeline = Timeline()
+    timeline = MetricHistory()
     frozen = FaultRecord("pause-1", "pause_node", {"node": "beta"}, 3)
     timeline.reconcile(ClusterSnapshot(at=5, faults=(frozen,)))
     timeline.reconcile(ClusterSnapshot(at=8))

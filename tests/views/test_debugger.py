@@ -22,7 +22,7 @@ from superlearner.errors import InvalidSpec
 from superlearner.otp import GenServer, cast, self_, send_after
 from superlearner.testing import Network
 from superlearner.views.protocol import display
-from superlearner.views.protocol.controls import Controls
+from superlearner.views.protocol.controls import RunControls
 from superlearner.views.protocol.model import label, view
 from superlearner.views.protocol.plots import plots
 from superlearner.views.protocol.steps import Steps
@@ -162,7 +162,7 @@ def test_25_members_are_summarised_and_charted():
 
 def test_buttons_change_the_callers_run_and_can_be_undone():
     run = Network(Beating).run()
-    controls, versions = Controls(run), []
+    controls, versions = RunControls(run), []
     for action, argument, step in [("timeout", "alpha", 0), ("sleep", 0.3, 1), ("kill", "beta", 1)]:
         versions.append(transcript(run.trace))
         remark = controls.act(action, [argument], step)
@@ -181,7 +181,7 @@ def test_a_refused_action_at_an_earlier_step_discards_nothing(action, argument):
     run.sleep(0.3)
     before = run.steps
     with pytest.raises(InvalidSpec, match="nothing was done"):
-        Controls(run).act(action, [argument], 1)
+        RunControls(run).act(action, [argument], 1)
     assert run.steps == before
 
 

@@ -14,7 +14,7 @@ from superlearner.core.history import Event
 from superlearner.core.info import NodeInfo, SandboxInfo
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.rows import ClusterRow, Rows, with_rows
-from superlearner.views.stage.playback import Record
+from superlearner.views.stage.playback import Playback
 from superlearner.views.web.page import page as page_of
 from superlearner.views.web.page import recorded
 
@@ -63,7 +63,7 @@ def shared_page(tmp_path_factory):
     picture = ClusterSnapshot().changed(
         replace(rows, nodes=nodes | {"old": replace(nodes["beta"], name="old")}), 1
     )
-    record, lost = Record(picture), replace(nodes["beta"], status="down")
+    record, lost = Playback(picture), replace(nodes["beta"], status="down")
     for event in (
         with_rows(Event("node_forgotten", 2, 101.0, node="old"), Rows(at=101.0, nodes={"old": None})),
         with_rows(Event("node_lost", 3, 120.5, node="beta"), Rows(at=120.5, nodes={"beta": lost})),
@@ -91,7 +91,7 @@ def shared_page(tmp_path_factory):
         assert errors == []
 
 
-def saved(record: Record, folder: Path) -> str:
+def saved(record: Playback, folder: Path) -> str:
     """Save a run as a page, and return its address."""
     file = folder / "run.html"
     file.write_text(page_of(recorded(record.as_dict(), real=True), "Twenty seconds"), "utf-8")
@@ -322,7 +322,7 @@ def test_a_process_that_fails_again_and_again_has_one_line_which_stays_open_whil
     nodes = {"alpha": NodeInfo("alpha", "tls://alpha", 1, "up", "healthy")}
     sandboxes = {"shop": SandboxInfo("shop", "running", node="alpha", epoch=1)}
     picture = ClusterSnapshot().changed(Rows(100.0, True, cluster, nodes, sandboxes), 1)
-    record = Record(picture)
+    record = Playback(picture)
     for seq in range(2, 8):
         detail = {**FAILED, "path": ["till"]}
         failed = Event(

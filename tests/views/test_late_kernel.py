@@ -11,7 +11,7 @@ import pytest
 from superlearner.core.info import NodeInfo, SandboxInfo
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.rows import ClusterRow, Rows
-from superlearner.views.stage.playback import Record
+from superlearner.views.stage.playback import Playback
 from superlearner.views.web.page import SCRIPTS, STYLES, code, recorded
 
 pytestmark = [
@@ -23,18 +23,18 @@ pytestmark = [
 if not os.environ.get("CI"):
     pytest.importorskip("playwright")
 
-#: Shows a live stage; `told(desk)` is what the kernel tells of the buttons, `kernelIs(null, status)` its status.
+#: Shows a live stage; `told(toolbar)` is what the kernel tells of the buttons, `kernelIs(null, status)` its status.
 START = """
 const nothing = () => {}, heard = window.heard = {};
 const model = window.model = { get: name => traits[name], set: (name, value) => { traits[name] = value; },
   save_changes: nothing, send: nothing, on: (name, listener) => { heard[name] = listener; }, off: nothing,
   widget_manager: { kernel: { statusChanged: { connect: listener => { window.kernelIs = listener; } } } } };
-window.told = desk => { traits.desk = desk; heard["change:desk"](); };
+window.told = toolbar => { traits.toolbar = toolbar; heard["change:toolbar"](); };
 render({ model, el: document.body });
 """
 
 
-def desk(turn: int, of: str, *names: str) -> dict:
+def toolbar(turn: int, of: str, *names: str) -> dict:
     """Return what the kernel says can be done with this sandbox."""
     buttons = [
         {
@@ -67,9 +67,9 @@ def page():
         nodes={"alpha": NodeInfo("alpha", "tls://alpha", 1, "up", "healthy")},
         sandboxes={id: SandboxInfo(id, "running", node="alpha", epoch=1) for id in ("hall", "shop")},
     )
-    traits = recorded(Record(ClusterSnapshot().changed(rows, 1)).as_dict(), real=True)
+    traits = recorded(Playback(ClusterSnapshot().changed(rows, 1)).as_dict(), real=True)
     traits["view"] |= {"live": True, "n": 1, "now": time.time()}
-    traits |= {"selected": "hall", "desk": desk(1, "hall", "move", "destroy")}
+    traits |= {"selected": "hall", "toolbar": toolbar(1, "hall", "move", "destroy")}
     with lab.browser_page(width=900) as opened:
         errors: list[str] = []
         opened.on("pageerror", lambda error: errors.append(str(error)))
@@ -88,7 +88,7 @@ def test_escape_closes_the_actions_while_their_buttons_are_on_their_way(page):
     page.locator("[data-thing=hall]").focus()
     page.keyboard.press("Enter")
     page.wait_for_function("document.activeElement.dataset.action === 'move'")
-    page.evaluate("desk => told(desk)", desk(2, "shop", "move"))  # an answer to an older choice
+    page.evaluate("toolbar => told(toolbar)", toolbar(2, "shop", "move"))  # an answer to an older choice
     assert actions.locator("button").count() == 0
     page.keyboard.press("Escape")
     assert actions.is_hidden()
@@ -99,10 +99,10 @@ def test_the_focus_returns_to_the_buttons_when_they_come(page):
     page.locator("[data-thing=shop]").focus()
     page.keyboard.press("Enter")
     assert page.evaluate("document.activeElement.dataset.thing") == "shop"
-    page.evaluate("desk => told(desk)", desk(2, "shop", "move"))
+    page.evaluate("toolbar => told(toolbar)", toolbar(2, "shop", "move"))
     page.wait_for_function("document.activeElement.dataset.action === 'move'")
-    page.evaluate("desk => told(desk)", desk(3, "hall", "move"))
-    page.evaluate("desk => told(desk)", desk(4, "shop", "move"))
+    page.evaluate("toolbar => told(toolbar)", toolbar(3, "hall", "move"))
+    page.evaluate("toolbar => told(toolbar)", toolbar(4, "shop", "move"))
     page.wait_for_function("document.activeElement.dataset.action === 'move'")
     page.keyboard.press("Escape")
     assert page.locator(".actions").is_hidden()
@@ -113,7 +113,7 @@ def test_a_click_counts_also_while_the_buttons_change(page):
     page.evaluate("model.send = message => { window.sent = message }")
     page.locator("[data-action=destroy]").hover()
     page.mouse.down()
-    page.evaluate("desk => told(desk)", desk(2, "hall", "destroy", "restart"))
+    page.evaluate("toolbar => told(toolbar)", toolbar(2, "hall", "destroy", "restart"))
     page.mouse.up()
     page.wait_for_function("window.sent?.press === 'destroy'")
     page.locator(".actions [data-action=restart]").wait_for()
@@ -128,7 +128,7 @@ def test_live_is_now_also_when_nothing_has_happened_for_long(page):
 def test_the_actions_hide_nothing(page, chosen):
     page.locator(f"[data-thing={chosen}]").click()
     page.evaluate(
-        "desk => told(desk)", desk(2, chosen, "move", "restart", "kill", "destroy", "and more of it")
+        "toolbar => told(toolbar)", toolbar(2, chosen, "move", "restart", "kill", "destroy", "and more of it")
     )
     page.locator(".actions button").first.wait_for()
     bar = page.locator(".actions").bounding_box()

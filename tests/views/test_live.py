@@ -9,19 +9,19 @@ from typing import Any
 
 import pytest
 
-from superlearner.views.threads import InlineLive, Live
+from superlearner.views.threads import InlineUpdater, Updater
 
 NEVER = 3600.0
 
 
 class Probe:
-    """Counts what a `Live` does, and on which threads; each count can be awaited."""
+    """Counts what an `Updater` does, and on which threads; each count can be awaited."""
 
     def __init__(self, every: float = NEVER) -> None:
         self.changed = threading.Condition()
         self.draws: list[str] = []
         self.troubles: list[BaseException] = []
-        self.live = Live(self.draw, self.trouble, every=every, gather=0.01)
+        self.live = Updater(self.draw, self.trouble, every=every, gather=0.01)
 
     def note(self, where: list[Any], what: Any) -> None:
         with self.changed:
@@ -134,7 +134,7 @@ def test_without_threads_it_draws_at_once_and_a_burst_only_twice():
                 again.set()
             drawn.append(1)
 
-        live = InlineLive(draw, drawn.append, gather=0.05)
+        live = InlineUpdater(draw, drawn.append, gather=0.05)
         live.draw()
         assert drawn == [], "it was not started"
         live.start()
@@ -151,7 +151,7 @@ def test_without_threads_it_draws_at_once_and_a_burst_only_twice():
 
 def test_without_threads_work_is_carried_out_at_once_and_its_error_is_told():
     done, troubles = [], []
-    live = InlineLive(lambda: None, troubles.append)
+    live = InlineUpdater(lambda: None, troubles.append)
     live.do(lambda: done.append(1))
     live.do(lambda: 1 / 0)
     live.close()

@@ -13,7 +13,7 @@ from superlearner.core.history import Event
 from superlearner.core.info import NodeInfo, SandboxInfo
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.rows import ClusterRow, Rows, with_rows
-from superlearner.views.stage.playback import Record
+from superlearner.views.stage.playback import Playback
 from superlearner.views.web.page import live_page, recorded
 from superlearner.views.web.page import page as page_of
 
@@ -40,14 +40,14 @@ def page():
         assert errors == []
 
 
-def show(page, folder, record: Record) -> None:
+def show(page, folder, record: Playback) -> None:
     file = folder / "run.html"
     file.write_text(page_of(recorded(record.as_dict(), real=True), "A run"), "utf-8")
     page.goto(file.as_uri())
 
 
 def test_a_failed_sandbox_says_why_and_stands_in_the_column_of_no_node(page, tmp_path):
-    show(page, tmp_path, Record(run(kiosk=KIOSK)))
+    show(page, tmp_path, Playback(run(kiosk=KIOSK)))
     kiosk = page.locator("[data-thing=kiosk]")
     assert "its child 'till' did not start" in kiosk.text_content()
     assert WHY in kiosk.get_attribute("aria-label")
@@ -59,7 +59,7 @@ def test_a_failed_sandbox_says_why_and_stands_in_the_column_of_no_node(page, tmp
 
 def test_the_stage_gives_back_the_room_of_sandboxes_that_are_gone(page, tmp_path):
     picture = run(**MANY)
-    record = Record(picture)
+    record = Playback(picture)
     gone = with_rows(Event("sandbox_destroyed", 2, 101.0), Rows(at=101.0, sandboxes=dict.fromkeys(MANY)))
     record.add(gone, picture.after(gone))
     page.clock.install()
@@ -76,7 +76,7 @@ def test_the_stage_gives_back_the_room_of_sandboxes_that_are_gone(page, tmp_path
 
 def test_a_page_whose_cluster_and_server_have_ended_says_what_starts_them(page, tmp_path):
     picture = run()
-    record = Record(replace(picture, cluster=replace(picture.cluster, control_plane="ended")))
+    record = Playback(replace(picture, cluster=replace(picture.cluster, control_plane="ended")))
     traits = recorded(record.as_dict(), real=True)
     traits["view"] |= {"live": True}
     news = json.dumps({**traits, "record": record.as_dict(), "now": 100.0})

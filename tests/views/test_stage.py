@@ -18,8 +18,8 @@ from superlearner.core.snapshot.rows import ClusterRow, Rows, with_rows
 from superlearner.core.snapshot.trees import TreeRows
 from superlearner.views.controls.actions import Action
 from superlearner.views.controls.effects import execute
-from superlearner.views.stage.layout import MAX_EXITS, STORM, Recent, stage, text
-from superlearner.views.stage.playback import BURST, Record, merged
+from superlearner.views.stage.layout import MAX_EXITS, STORM, RecentEvents, stage, text
+from superlearner.views.stage.playback import BURST, Playback, merged
 from superlearner.views.stage.still import still
 from superlearner.views.web.page import page, recorded
 
@@ -49,9 +49,9 @@ def told(kind: str, seq: int, at: float, rows: Rows | None = None, **more) -> Ev
     return with_rows(Event(kind, seq=seq, at=at, **more), rows or Rows(at=at))
 
 
-def after(*events: Event) -> tuple[ClusterSnapshot, Recent]:
+def after(*events: Event) -> tuple[ClusterSnapshot, RecentEvents]:
     """Return the cluster after some events, with what has just ended."""
-    snapshot, recent = WELL, Recent()
+    snapshot, recent = WELL, RecentEvents()
     for event in events:
         recent = recent.after(event, snapshot)
         snapshot = snapshot.after(event)
@@ -197,7 +197,7 @@ def test_a_process_that_fails_again_and_again_is_told_until_it_has_run_for_as_lo
     assert now["text"] == "counter in shop keeps crashing."
     assert now["advice"] == "KeyError: 'tea'. The event log shows what it was doing."
     assert glance(*fails, again, told("node_measured", 6, 27.5)) == "All is well again."
-    record = Record(WELL)
+    record = Playback(WELL)
     changes = record.follow([*fails, again], after(*fails, again)[0])
     assert [change.get("with") for change in changes] == [None, None, *["shop/counter fails"] * 2]
 
@@ -228,7 +228,7 @@ def test_processes_that_somebody_ended_are_no_trouble(reason):
 
 
 def test_processes_that_end_for_good_are_forgotten():
-    recent = Recent()
+    recent = RecentEvents()
     for n in range(MAX_EXITS + 5):
         ended = Event(
             "process_exited",
@@ -274,7 +274,7 @@ def test_a_suspended_process_is_told_with_what_to_do():
 
 
 def test_a_restart_of_the_scheduler_stays_on_the_time_axis_also_when_its_events_bring_no_rows():
-    record = Record(WELL)
+    record = Playback(WELL)
     cluster = ClusterRow(run=20.0, lease=3.0, reachable=3, known=3)
     began = ClusterSnapshot().changed(replace(WELL.rows(), at=22.0, cluster=cluster), 60)
     storm = [Event("process_started", seq, 21.0, sandbox="shop", name=f"p{seq}") for seq in range(3, 60)]
@@ -350,7 +350,7 @@ def test_the_most_important_thing_is_said_first(rows, said):
 
 
 def test_a_record_holds_only_what_changes_and_leads_to_the_same_moment():
-    record = Record(WELL)
+    record = Playback(WELL)
     events = [EXITED, AGAIN]
     snapshot, _ = after(*events)
     changes = record.follow(events, snapshot)
@@ -367,7 +367,7 @@ def test_a_record_holds_only_what_changes_and_leads_to_the_same_moment():
 def test_of_a_storm_only_the_last_changes_are_played():
     events = [told("process_started", seq, 11.0, sandbox="shop", name=f"p{seq}") for seq in range(2, 502)]
     snapshot, _ = after(*events)
-    assert len(Record(WELL).follow(events, snapshot)) <= BURST
+    assert len(Playback(WELL).follow(events, snapshot)) <= BURST
 
 
 def test_what_a_lost_node_leads_to_is_one_line_but_a_lost_state_has_its_own():
@@ -375,7 +375,7 @@ def test_what_a_lost_node_leads_to_is_one_line_but_a_lost_state_has_its_own():
         told("sandbox_restarted", seq, 11.0, sandbox=f"s{seq}", cause="lost-1", detail={"restored": restored})
         for seq, restored in enumerate([[1, 4], None, [1, 2]], 2)
     ]
-    changes = Record(WELL).follow(again, after(*again)[0])
+    changes = Playback(WELL).follow(again, after(*again)[0])
     assert [change.get("with") for change in changes] == [
         "sandbox_restarted lost-1",
         None,
@@ -386,19 +386,19 @@ def test_what_a_lost_node_leads_to_is_one_line_but_a_lost_state_has_its_own():
 def test_a_failure_brings_what_the_process_was_doing():
     detail = {**EXITED.detail, "message": "call 'milk'", "state": "{'tea': 2}"}
     failed = replace(EXITED, reason="KeyError: 'milk'", detail=detail)
-    (change,) = Record(WELL).follow([failed], after(failed)[0])
+    (change,) = Playback(WELL).follow([failed], after(failed)[0])
     assert change["doing"] == ["It was handling call 'milk'; its state was {'tea': 2}."]
 
 
 def test_events_that_cannot_be_continued_lead_to_the_newest_moment_at_once():
     later = WELL.changed(Rows(at=20.0, nodes={"alpha": None}), 90)
-    record = Record(WELL)
+    record = Playback(WELL)
     assert record.follow([told("node_forgotten", 90, 20.0, node="alpha")], later)
     assert sorted(record.state["nodes"]) == ["beta", "gamma"]
 
 
 def test_a_record_of_one_sandbox_leaves_the_others_out():
-    record = Record(
+    record = Playback(
         WELL.changed(Rows(sandboxes={"till": SandboxInfo("till", "running", "beta")}), 2), only="till"
     )
     assert list(record.state["sandboxes"]) == ["till"]
@@ -406,7 +406,7 @@ def test_a_record_of_one_sandbox_leaves_the_others_out():
 
 def test_a_page_plays_alone_and_cannot_be_broken_by_what_it_shows():
     wild = WELL.changed(Rows(sandboxes={"</script><b>": SandboxInfo("</script><b>", "running", "alpha")}), 2)
-    traits = recorded(Record(wild).as_dict(), real=True)
+    traits = recorded(Playback(wild).as_dict(), real=True)
     made = page(traits, "<A run>")
     assert "</script><b>" not in made
     assert "&lt;A run&gt;" in made
@@ -415,7 +415,7 @@ def test_a_page_plays_alone_and_cannot_be_broken_by_what_it_shows():
 
 
 def test_samples_are_kept_once_and_a_panel_has_only_its_own_sandbox():
-    record = Record(ClusterSnapshot(), only="shop")
+    record = Playback(ClusterSnapshot(), only="shop")
     idle = {"memory": 7, "cpu": 0.0, "calls": 0.0, "latency": None}
     first, second = (
         {"at": at, "cpu": 1.0, "memory": 9, "sandboxes": {"shop": idle, "hall": idle}} for at in (1.0, 3.0)
@@ -426,7 +426,7 @@ def test_samples_are_kept_once_and_a_panel_has_only_its_own_sandbox():
 
 
 def test_two_sandboxes_that_are_placed_at_once_both_tell_why():
-    record, row = Record(ClusterSnapshot()), {"node": "beta", "total": 0.5, "reason": "the freest"}
+    record, row = Playback(ClusterSnapshot()), {"node": "beta", "total": 0.5, "reason": "the freest"}
     events = [
         Event("sandbox_restarting", seq, 5.0, sandbox=id, detail={"placement": [row]})
         for seq, id in ((1, "shop"), (2, "hall"))

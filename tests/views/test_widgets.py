@@ -12,13 +12,13 @@ import ipywidgets
 
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.errors import InvalidSpec, NoQuorum, ProcessDied, SandboxFailed
-from superlearner.views.stage.playback import Record
+from superlearner.views.stage.playback import Playback
 from superlearner.views.text.error_text import explain
 from superlearner.views.web.page import recorded
 from superlearner.views.widgets import StageWidget
-from superlearner.views.widgets.board import origin_of, refuse_async
+from superlearner.views.widgets.board import is_real, refuse_async
 
-TRAITS = recorded(Record(ClusterSnapshot()).as_dict(), real=False)
+TRAITS = recorded(Playback(ClusterSnapshot()).as_dict(), real=False)
 CLASSES = (StageWidget,)
 
 
@@ -100,7 +100,7 @@ def test_what_does_not_say_that_it_is_real_counts_as_simulated():
 
     impostor = type("Cluster", (), {"__module__": "superlearner.cluster.client.cluster", "real": False})
     own = type("Cluster", (), {"__module__": "superlearner.cluster.client.cluster"})
-    assert [origin_of(cls()) for cls in (Stranger, Simulator, impostor, own)] == [False, False, False, True]
+    assert [is_real(cls()) for cls in (Stranger, Simulator, impostor, own)] == [False, False, False, True]
 
 
 def test_an_asynchronous_cluster_is_refused_with_what_to_write_instead():

@@ -11,7 +11,7 @@ from typing import Any
 from superlearner._util.paths import local_path, state_dir
 from superlearner.cluster.storage.journal import read_changes, read_journal, read_samples
 from superlearner.core.event_kinds import validate_kind
-from superlearner.core.health.samples import lengthen
+from superlearner.core.health.samples import expand_sample
 from superlearner.core.history import Event
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.legacy_journal import rows_for
@@ -79,7 +79,7 @@ class History:
         """Return the recorded samples of each node after `since`, oldest first, as ``cluster.metrics()`` does."""
         found: dict[str, list[dict[str, Any]]] = {}
         for sample in read_samples(self.path, since):
-            found.setdefault(sample[1], []).append(lengthen(sample))
+            found.setdefault(sample[1], []).append(expand_sample(sample))
         return found
 
     def snapshots(self, since: float = 0.0) -> Iterator[tuple[Event, ClusterSnapshot]]:

@@ -20,7 +20,7 @@ from superlearner.core.event_kinds import validate_filter
 from superlearner.core.history import Event
 from superlearner.core.info import (
     ApplicationVersion,
-    Checkpoints,
+    CheckpointListing,
     ChildCounts,
     ChildInfo,
     Migration,
@@ -383,7 +383,7 @@ class SandboxHandle(HasMode[Mode]):
         return self._session.ask("checkpoint", sandbox=self.id)
 
     @awaitable_if_async
-    def checkpoints(self, timeout: float = 3.0) -> Checkpoints:
+    def checkpoints(self, timeout: float = 3.0) -> CheckpointListing:
         """Return the checkpoints on the nodes and in ``state_dir``, newest first, and which did not respond."""
         return self._session.ask("checkpoints", sandbox=self.id, timeout=seconds(timeout))
 

@@ -41,7 +41,7 @@ class SandboxRequests(Protocol):
         """Take a checkpoint."""
 
 
-class ActorOwner(ClusterView, EventSink, Protocol):
+class CollectorHost(ClusterView, EventSink, Protocol):
     """What the collector needs of the control plane."""
 
     nodes: NodeClient
@@ -58,7 +58,7 @@ class ActorCollector:
     """Destroys the unnamed actors of one control plane; `spawn` starts a task that is cancelled when that stops."""
 
     def __init__(
-        self, plane: ActorOwner, spawn: Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]]
+        self, plane: CollectorHost, spawn: Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]]
     ) -> None:
         self._plane = plane
         self._spawn = spawn

@@ -24,7 +24,7 @@ from superlearner.cluster.control.webhook import Webhook
 from superlearner.core.control.records import SandboxRecord
 from superlearner.core.health.alert_rules import (
     DiskFacts,
-    Flaps,
+    FlapDetector,
     LostStates,
     NodeFacts,
     PlannedShutdowns,
@@ -44,7 +44,7 @@ from superlearner.core.scheduling.quorum import can_decide
 from superlearner.errors import in_words
 
 logger = logging.getLogger(__name__)
-#: Events that trigger an immediate check, besides the failures that `Flaps` counts.
+#: Events that trigger an immediate check, besides the failures that `FlapDetector` counts.
 _URGENT = frozenset(
     {
         *("sandbox_failed", "sandbox_lost", "state_on_self", "sandbox_not_kept", "group_not_kept"),
@@ -70,7 +70,7 @@ BATCH_DELAY = 0.02
 #: Samples read per sandbox: twice as many as are scored, since some may lack a metric.
 RECENT = 2 * SAMPLES
 #: Maximum fraction of the control plane's time spent on checks during a burst of events.
-MOST_CHECKING = 0.1
+MAX_CHECK_SHARE = 0.1
 #: Bytes per second that count as a saturated network: 1 Gbit/s.
 FULL_NETWORK = 125_000_000
 
@@ -110,10 +110,12 @@ class AlertMonitor:
         self._plane = plane
         self._interval = float(setting.get("alerts.interval"))
         waits = {"resource_exhaustion": float(setting.get("alerts.resource-wait"))}
-        self.book = AlertManager(waits, setting.get("alerts.keep"), prefix=prefix)  # type: ignore[arg-type]
-        self.book.recall(plane.log)
+        self.manager = AlertManager(waits, setting.get("alerts.keep"), prefix=prefix)  # type: ignore[arg-type]
+        self.manager.restore(plane.log)
         self._show_alerts()
-        self._flaps = Flaps(setting.get("alerts.flapping-most"), float(setting.get("alerts.flapping-window")))
+        self._flaps = FlapDetector(
+            setting.get("alerts.flapping-most"), float(setting.get("alerts.flapping-window"))
+        )
         self._lost, self._delayed = LostStates(), DelayedCheckpoints()
         for event in plane.log:
             plane.snapshots.unsaved.note(event)
@@ -130,7 +132,7 @@ class AlertMonitor:
         self._scored_at = 0.0
         #: Seconds from a relevant event to the check; adaptive, because a check scans every sandbox.
         self._delay = BATCH_DELAY
-        self._timer = self._loop.call_later(self._interval, self.judge)
+        self._timer = self._loop.call_later(self._interval, self.evaluate)
 
     def note(self, event: Event) -> None:
         """Record an event, and schedule a check if it may change an alert."""
@@ -140,28 +142,28 @@ class AlertMonitor:
         if (loss := self._delayed.note(event)) is not None:
             self._loop.call_soon(self._plane.record, loss)  # after the events that are being recorded
         if failed or event.kind in _URGENT or (event.kind in _RECOVERIES and self._concerns(event)):
-            self._judge_within(self._delay)
+            self._evaluate_within(self._delay)
 
-    def judge(self) -> None:
+    def evaluate(self) -> None:
         """Check all rules now."""
         self._timer.cancel()
         began, now = self._loop.time(), self._plane.now()
         unwritten = self._plane.save_unwritten()
-        lately = [*self._flaps.conditions(now), *self._lost.conditions(now), *unwritten]
-        lately += of_failed_nodes(self._plane.failed)
+        recent = [*self._flaps.conditions(now), *self._lost.conditions(now), *unwritten]
+        recent += of_failed_nodes(self._plane.failed)
         disk = self.disk()
         self._disk_conditions = of_disk(disk)
-        found = conditions(self.nodes(), self.sandboxes(), lately, self._plane.thresholds, disk)
-        fired, resolved, due = self.book.judge(found, now)
+        found = conditions(self.nodes(), self.sandboxes(), recent, self._plane.thresholds, disk)
+        fired, resolved, due = self.manager.evaluate(found, now)
         wait = self._interval if due is None else max(BATCH_DELAY, min(self._interval, due - now))
-        self._timer = self._loop.call_later(wait, self.judge)
+        self._timer = self._loop.call_later(wait, self.evaluate)
         self._show_alerts()
         self._show_health()
         for alert in fired:
-            self._tell(alert, "alert_firing")
+            self._announce(alert, "alert_firing")
         for alert in resolved:
-            self._tell(alert, "alert_resolved")
-        self._delay = max(BATCH_DELAY, (self._loop.time() - began) / MOST_CHECKING)
+            self._announce(alert, "alert_resolved")
+        self._delay = max(BATCH_DELAY, (self._loop.time() - began) / MAX_CHECK_SHARE)
 
     def on_sample(self) -> None:
         """Rescore health at most once per telemetry interval, and poll the disk, which raises no event when full."""
@@ -170,11 +172,11 @@ class AlertMonitor:
             self._scored_at = now
             self._show_health()
             if of_disk(self.disk()) != self._disk_conditions:
-                self._judge_within(self._delay)
+                self._evaluate_within(self._delay)
 
     def _show_alerts(self) -> None:
         """Put the active alerts in the snapshot, and index their sandboxes and nodes."""
-        active = self._plane.snapshots.alerts = tuple(self.book.active)
+        active = self._plane.snapshots.alerts = tuple(self.manager.active)
         self._alerted = {alert.sandbox for alert in active}
         self._alerted_nodes = {alert.node for alert in active}
 
@@ -184,9 +186,9 @@ class AlertMonitor:
 
     def acknowledge(self, id: str, by: str, note: str | None) -> Alert:
         """Acknowledge an alert."""
-        alert = self.book.acknowledge(id, by, self._plane.now(), note)
+        alert = self.manager.acknowledge(id, by, self._plane.now(), note)
         self._show_alerts()
-        self._tell(alert, "alert_acknowledged")
+        self._announce(alert, "alert_acknowledged")
         return alert
 
     def score(self, *, quorum: bool) -> ClusterScore:
@@ -197,7 +199,10 @@ class AlertMonitor:
                 node_score(node, list(samples.get(node.name, ())), self._plane.thresholds)
                 for node in self.nodes()
             ],
-            [sandbox_score(box, self._samples_of(box), self._plane.thresholds) for box in self.sandboxes()],
+            [
+                sandbox_score(sandbox, self._samples_of(sandbox), self._plane.thresholds)
+                for sandbox in self.sandboxes()
+            ],
             quorum=quorum,
             disk=self.disk(),
         )
@@ -208,8 +213,8 @@ class AlertMonitor:
         resources: list[Resource] = []
         for node in self.nodes():
             resources += of_node(node, list(samples.get(node.name, ())), FULL_NETWORK)
-        for box in self.sandboxes():
-            resources += of_sandbox(box, self._samples_of(box))
+        for sandbox in self.sandboxes():
+            resources += of_sandbox(sandbox, self._samples_of(sandbox))
         return bottlenecks(resources, self._plane.thresholds)
 
     async def close(self) -> None:
@@ -222,7 +227,7 @@ class AlertMonitor:
 
     def nodes(self) -> list[NodeFacts]:
         """Return the facts about all nodes, by name."""
-        return [self._node(name, facts) for name, facts in sorted(self._plane.known.items())]
+        return [self._node(name, facts) for name, facts in sorted(self._plane.node_facts.items())]
 
     def sandboxes(self) -> list[SandboxFacts]:
         """Return the facts about all sandboxes, by id."""
@@ -259,37 +264,37 @@ class AlertMonitor:
 
     def _sandbox(self, record: SandboxRecord) -> SandboxFacts:
         samples = self._plane.samples.get(record.node or "")
-        figures = samples[-1]["sandboxes"].get(record.id, {}) if samples else {}
+        metrics = samples[-1]["sandboxes"].get(record.id, {}) if samples else {}
         running, limit = record.status == "running", record.spec.resources.memory_bytes
-        used = figures.get("memory")
+        used = metrics.get("memory")
         return SandboxFacts(
             record.id,
             "suspended" if self._plane.snapshots.is_suspended(record) else record.status,
             node=record.node,
             reason=None if record.reason is None else in_words(record.reason),
-            responsive=figures.get("responsive") if running else None,
+            responsive=metrics.get("responsive") if running else None,
             memory=used / limit if running and limit and used is not None else None,
             unsaved=self._plane.snapshots.unsaved.of(record.id),
             planned=record.id in self.planned.sandboxes or record.node in self.planned.nodes,
         )
 
-    def _samples_of(self, box: SandboxFacts) -> list[dict[str, Any]]:
+    def _samples_of(self, sandbox: SandboxFacts) -> list[dict[str, Any]]:
         """Return a sandbox's newest samples from its current node, oldest first."""
-        samples = list(self._plane.samples.get(box.node or "", ()))[-RECENT:]
-        return [figures for sample in samples if (figures := sample["sandboxes"].get(box.id)) is not None]
+        samples = list(self._plane.samples.get(sandbox.node or "", ()))[-RECENT:]
+        return [metrics for sample in samples if (metrics := sample["sandboxes"].get(sandbox.id)) is not None]
 
     # -- Implementation ------------------------------------------------------------------------------
 
     def _concerns(self, event: Event) -> bool:
         return event.sandbox in self._alerted if event.sandbox else event.node in self._alerted_nodes
 
-    def _judge_within(self, seconds: float) -> None:
+    def _evaluate_within(self, seconds: float) -> None:
         when = self._loop.time() + seconds
         if self._timer.when() > when:
             self._timer.cancel()
-            self._timer = self._loop.call_at(when, self.judge)
+            self._timer = self._loop.call_at(when, self.evaluate)
 
-    def _tell(self, alert: Alert, kind: str) -> None:
+    def _announce(self, alert: Alert, kind: str) -> None:
         event = alert.as_event(kind, self._plane.now())
         self._plane.record(event)
         self._plane.publish("alerts", asdict(alert))

@@ -110,7 +110,7 @@ class ControlDriver(Effects):
         #: The newest samples of each node, oldest first.
         self.samples: dict[str, deque[dict[str, Any]]] = {}
         #: The last ``node_ready`` report of each node; lost nodes stay until they are removed.
-        self.known: dict[str, dict[str, Any]] = {}
+        self.node_facts: dict[str, dict[str, Any]] = {}
         #: The nodes that failed to start, with the reason.
         self.failed: dict[str, str] = {}
         self.versions = ApplicationVersions()
@@ -193,9 +193,6 @@ class ControlDriver(Effects):
     async def wait_first_node(self) -> None:
         """Wait for a node if there is none and nodes are started externally."""
 
-    def last_seen(self, node: str) -> float | None:
-        """Return the time of a node's last sign of life, apart from its samples; None if unknown."""
-
     # -- Reports of the nodes --------------------------------------------------------------------
 
     def on_report(self, kind: str, fields: dict[str, Any], worker: str) -> None:
@@ -213,7 +210,12 @@ class ControlDriver(Effects):
                 self._drop_orphans(fields["address"], fields.pop("replicas", {}))
                 self._end_predecessors(fields)
                 self.failed.pop(node, None)
-                self.known[node] = {**fields, "up": True, "joined_at": now, "watched": self.watch(fields)}
+                self.node_facts[node] = {
+                    **fields,
+                    "up": True,
+                    "joined_at": now,
+                    "watched": self.watch(fields),
+                }
                 self.samples.setdefault(fields["node"], deque(maxlen=setting.get("telemetry.samples")))
                 self._announce_rejoined(fields["address"])
                 self.nodes.prepare(fields["address"])
@@ -221,12 +223,15 @@ class ControlDriver(Effects):
                 domain = self.failure_domain(fields["address"])
                 self.handle(control_event(kind, {**fields, "domain": domain}, cause, now))
             case "node_leaving":
-                if self._is_up(fields["node"]) and self.known[fields["node"]]["address"] == fields["address"]:
+                if (
+                    self._is_up(fields["node"])
+                    and self.node_facts[fields["node"]]["address"] == fields["address"]
+                ):
                     self.alert_monitor.planned.expect(fields["node"])
             case "node_left":
                 self._node_ended(fields["node"], fields["address"], LEFT)
             case "checkpoint_left":
-                self.keep_left(CheckpointVersion(**fields["version"]))
+                self.hold_checkpoint(CheckpointVersion(**fields["version"]))
                 if "number" in fields:  # a node that is leaving does not wait
                     self.send_to_node(worker, SETTLED_OP, number=fields["number"])
             case "large_checkpoint_left":
@@ -250,7 +255,7 @@ class ControlDriver(Effects):
             case _:
                 self.handle(control_event(kind, fields, cause, now))
                 if kind == "checkpoint_stored" and "trouble" not in fields:
-                    self.drop_left(fields["sandbox"], (fields["epoch"], fields["seq"]))
+                    self.release_checkpoint(fields["sandbox"], (fields["epoch"], fields["seq"]))
 
     def _drop_orphans(self, address: str, replicas: Mapping[str, int]) -> None:
         """Have a joining node delete the replicas, given with their epochs, of sandboxes destroyed in its absence."""
@@ -268,7 +273,7 @@ class ControlDriver(Effects):
         if "manifest" in version or (here := hold_here(version)) is None:
             self._spawn(self._copy_large(worker, version, address, number), address)
         else:  # synchronously: the node and its files may be about to vanish
-            self.keep_left(here)
+            self.hold_checkpoint(here)
             self.send_to_node(worker, SETTLED_OP, number=number)
 
     async def _copy_large(self, worker: str, head: dict[str, Any], address: str, number: int) -> None:
@@ -280,12 +285,14 @@ class ControlDriver(Effects):
 
         segment = partial(self.nodes.ask, address, "segment", head["sandbox"])
         with suppress(OSError):  # the next checkpoint may succeed
-            self.keep_left(await hold_copy(head, read, segment, self._left.get(head["sandbox"])))
+            self.hold_checkpoint(
+                await hold_copy(head, read, segment, self._held_checkpoints.get(head["sandbox"]))
+            )
             self.send_to_node(worker, SETTLED_OP, number=number)
 
     def _end_predecessors(self, joined: Mapping[str, Any]) -> None:
         """Remove the unnamed workers that this one replaces under the same nanny."""
-        for name, facts in list(self.known.items()):
+        for name, facts in list(self.node_facts.items()):
             if joined["nanny"] is not None and facts["nanny"] == joined["nanny"] and name != joined["node"]:
                 self._node_ended(name, facts["address"], "its nanny has started another worker")
                 self.forget(name)
@@ -297,13 +304,13 @@ class ControlDriver(Effects):
         """
         if address in self._lost_addresses:
             self._lost_addresses.discard(address)
-            for facts in self.known.values():
+            for facts in self.node_facts.values():
                 self.send_to_node(facts["address"], NODE_REJOINED_OP, address=address)
 
     def _announce_lost(self, node: str, address: str) -> None:
         """Mark a node as down and inform the other nodes; skip the mark if it has rejoined at another address."""
-        if node in self.known and self.known[node]["address"] == address:
-            self.known[node]["up"] = False
+        if node in self.node_facts and self.node_facts[node]["address"] == address:
+            self.node_facts[node]["up"] = False
         self._lost_addresses.add(address)
         for other in self.state.nodes.values():
             self.send_to_node(other.address, NODE_LOST_OP, address=address)
@@ -332,9 +339,9 @@ class ControlDriver(Effects):
         """Update the newest sample's responsiveness from a later event."""
         samples = self.samples.get(event.node or "")
         if event.kind in {"sandbox_unresponsive", "sandbox_responsive"} and samples:
-            figures = samples[-1]["sandboxes"].get(event.sandbox)
-            if figures is not None:
-                figures["responsive"] = event.kind == "sandbox_responsive"
+            metrics = samples[-1]["sandboxes"].get(event.sandbox)
+            if metrics is not None:
+                metrics["responsive"] = event.kind == "sandbox_responsive"
 
     def _on_sample(self, sample: dict[str, Any], cause: str) -> None:
         node = sample["node"]
@@ -421,12 +428,12 @@ class ControlDriver(Effects):
             await self.wait_change()
 
     def _is_up(self, node: str) -> bool:
-        return node in self.known and bool(self.known[node]["up"])
+        return node in self.node_facts and bool(self.node_facts[node]["up"])
 
     def not_up(self, node: str) -> UnknownNode:
         """Return the error for a node that is down or unknown."""
-        up = (name for name, facts in self.known.items() if facts["up"])
-        return no_such_node(node, up, known=node in self.known)
+        up = (name for name, facts in self.node_facts.items() if facts["up"])
+        return no_such_node(node, up, known=node in self.node_facts)
 
     async def wait_for_nodes(self, names: Iterable[str]) -> None:
         """Wait until all named nodes have joined; raise `StartFailed` if one failed to start."""
@@ -492,8 +499,8 @@ class ControlDriver(Effects):
             match instruction:
                 case RecordEvent(logged):
                     events.append(logged)
-                    if logged.kind == "node_lost" and logged.node in self.known:
-                        self.known[logged.node]["reason"] = logged.reason
+                    if logged.kind == "node_lost" and logged.node in self.node_facts:
+                        self.node_facts[logged.node]["reason"] = logged.reason
                 case StartInstance():
                     self._spawn(self._start(instruction), instruction.address)
                 case StopInstance():
@@ -504,9 +511,9 @@ class ControlDriver(Effects):
                     self._spawn(self._quiesce(instruction), instruction.address)
                     self._spawn(self.expect(target, instruction.sandbox), target)
                 case ResumeInstance():
-                    before.append(self._spawn(self._tell(instruction, "resume"), instruction.address))
+                    before.append(self._spawn(self._send_order(instruction, "resume"), instruction.address))
                 case SetPeers():
-                    work = self._tell(instruction, "set_peers", instruction.peers)
+                    work = self._send_order(instruction, "set_peers", instruction.peers)
                     before.append(self._spawn(work, instruction.address))
                 case DropCheckpoints():
                     before.append(self._spawn(self._drop(instruction)))
@@ -550,7 +557,7 @@ class ControlDriver(Effects):
 
         An externally managed node is also forgotten: it may never be replaced, and a replacement joins as a new node.
         """
-        if self._stopping or node not in self.known or self.known[node]["address"] != address:
+        if self._stopping or node not in self.node_facts or self.node_facts[node]["address"] != address:
             return
         if self._is_up(node):
             cause = self.new_cause("node-lost")
@@ -561,7 +568,7 @@ class ControlDriver(Effects):
     def forget(self, node: str) -> None:
         """Remove a node permanently."""
         if not self._is_up(node):
-            self.known.pop(node, None)
+            self.node_facts.pop(node, None)
             self.samples.pop(node, None)
             self.snapshots.note_node(node)
             self.handle(NodeForgotten(node, cause=self.new_cause("forget"), at=self.now()))

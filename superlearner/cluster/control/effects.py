@@ -48,7 +48,7 @@ from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.health.alert_rules import of_outdated, of_registry, of_store, of_unreadable
 from superlearner.core.health.alerts import Condition
 from superlearner.core.history import Event
-from superlearner.core.info import CheckpointInfo, Checkpoints
+from superlearner.core.info import CheckpointInfo, CheckpointListing
 from superlearner.core.spec import SandboxSpec
 from superlearner.errors import NotDurable, StaleEpoch, SuperlearnerError
 
@@ -83,7 +83,7 @@ class Effects:
         self._causes = itertools.count(1)
         self._waiting: dict[str, asyncio.Future[Any]] = {}
         #: The last checkpoints of sandboxes whose nodes shut down, until another node has a newer one.
-        self._left: dict[str, CheckpointVersion] = {}
+        self._held_checkpoints: dict[str, CheckpointVersion] = {}
         #: By sandbox: the (epoch, seq) of a migration's final checkpoint, and the output up to it.
         self._outputs: dict[str, tuple[tuple[int, int], bytes]] = {}
         #: Running effects, with the address of the node that each waits for.
@@ -139,13 +139,15 @@ class Effects:
             logger.error("superlearner: an effect of the control plane failed", exc_info=error)
 
     async def _start(self, i: StartInstance) -> None:
-        refused = self._make_way(i.spec.id)
+        refused = self._set_aside_files(i.spec.id)
         if refused is None and i.seed is not None:
             refused = await self._store_seed(i, i.seed)
         if refused is not None:
             self._start_failed(i.spec.id, i.node, i.epoch, refused, i.cause)
             return
-        if self._files is not None and (why := self._files.save(SavedSandbox(self._asked(i.spec), i.epoch))):
+        if self._files is not None and (
+            why := self._files.save(SavedSandbox(self._requested_spec(i.spec), i.epoch))
+        ):
             if self.must_save and self.state.sandboxes[i.spec.id].status == "starting":
                 self._start_failed(i.spec.id, i.node, i.epoch, why, i.cause)
                 return
@@ -158,10 +160,10 @@ class Effects:
                 why = f"it could not be written to {self._store.path}: {error}"
                 self._start_failed(i.spec.id, i.node, i.epoch, why, i.cause)
                 return
-        if (left := self._left.get(i.spec.id)) is not None:
+        if (held := self._held_checkpoints.get(i.spec.id)) is not None:
             with suppress(OSError, TimeoutError):  # the next start sends it again
                 async with asyncio.timeout(PEER_TIMEOUT):
-                    plain = await asyncio.to_thread(left.plain) if left.large else left.plain()
+                    plain = await asyncio.to_thread(held.plain) if held.large else held.plain()
                     await self.nodes.ask(i.address, "store", plain, i.spec.checkpoint.keep)
         final, output = self._outputs.pop(i.spec.id, (None, b""))
         if output and i.exact == final:
@@ -212,35 +214,35 @@ class Effects:
         )
         raise error
 
-    async def stored_checkpoints(self, sandbox: str, timeout: float) -> Checkpoints:
+    async def stored_checkpoints(self, sandbox: str, timeout: float) -> CheckpointListing:
         """List a sandbox's checkpoints in the state directory or the object store."""
         if self._directory is None:
-            return Checkpoints()
+            return CheckpointListing()
         try:
             async with asyncio.timeout(timeout):
-                return Checkpoints(tuple(await asyncio.to_thread(self._directory.checkpoints, sandbox)))
+                return CheckpointListing(tuple(await asyncio.to_thread(self._directory.checkpoints, sandbox)))
         except OSError as error:
             why = str(error) or f"it did not respond within {timeout:g} s"
-            return Checkpoints(failed={str(self._directory.path): why})
+            return CheckpointListing(failed={str(self._directory.path): why})
 
-    def keep_left(self, version: CheckpointVersion) -> None:
+    def hold_checkpoint(self, version: CheckpointVersion) -> None:
         """Hold the last checkpoint of a sandbox whose node is shutting down."""
-        known = self._left.get(version.sandbox)
+        known = self._held_checkpoints.get(version.sandbox)
         if version.sandbox in self.state.sandboxes and (known is None or known < version):
-            self._left[version.sandbox] = version
+            self._held_checkpoints[version.sandbox] = version
 
-    def left(self, sandbox: str) -> CheckpointInfo | None:
+    def held_checkpoint(self, sandbox: str) -> CheckpointInfo | None:
         """Return a sandbox's checkpoint that only the control plane holds."""
-        version = self._left.get(sandbox)
+        version = self._held_checkpoints.get(sandbox)
         return (
             None if version is None else CheckpointInfo(version.epoch, version.seq, version.size, version.at)
         )
 
-    def drop_left(self, sandbox: str, version: tuple[int, int]) -> None:
+    def release_checkpoint(self, sandbox: str, version: tuple[int, int]) -> None:
         """Drop the held checkpoint if it is older than `version`, which a node has stored."""
-        left = self._left.get(sandbox)
-        if left is not None and left.version < version:
-            del self._left[sandbox]
+        held = self._held_checkpoints.get(sandbox)
+        if held is not None and held.version < version:
+            del self._held_checkpoints[sandbox]
 
     def restore_sandboxes(self, sandboxes: Iterable[SavedSandbox], groups: Iterable[SavedGroup] = ()) -> None:
         """Restore the sandboxes and groups of an earlier run; requests to a sandbox wait until it runs."""
@@ -272,7 +274,7 @@ class Effects:
                 Event("checkpoint_refused", at=self.now(), sandbox=sandbox, reason=reason, detail=detail)
             )
 
-    def _make_way(self, sandbox: str) -> str | None:
+    def _set_aside_files(self, sandbox: str) -> str | None:
         """Set aside the files of an unreadable sandbox with the same id; return the reason if that fails."""
         if self._directory is None:
             return None
@@ -290,7 +292,7 @@ class Effects:
             return
         self._save_sandbox(SavedSandbox(record.spec, record.epoch))
 
-    def _asked(self, spec: SandboxSpec) -> SandboxSpec:
+    def _requested_spec(self, spec: SandboxSpec) -> SandboxSpec:
         """Return a sandbox's spec as the user requested it; the spec of an instance may differ."""
         record = self.state.sandboxes.get(spec.id)
         return spec if record is None else record.spec
@@ -398,7 +400,7 @@ class Effects:
             async with asyncio.timeout(PREPARE_TIMEOUT):
                 await self.nodes.ask(address, "expect", record.spec, tuple(places - {address}))
 
-    async def _tell(self, i: ResumeInstance | SetPeers, method: str, *args: Any) -> None:
+    async def _send_order(self, i: ResumeInstance | SetPeers, method: str, *args: Any) -> None:
         self._orders[i.topic] = i
         with suppress(OSError, InstanceGone, SuperlearnerError):  # its loss arrives as a separate event
             await self._retry_until_done(i, method, *args)
@@ -417,7 +419,7 @@ class Effects:
                     raise
 
     async def _drop(self, i: DropCheckpoints) -> None:
-        self._left.pop(i.sandbox, None)
+        self._held_checkpoints.pop(i.sandbox, None)
         self._outputs.pop(i.sandbox, None)
         for topic in ("move", "peers"):
             self._orders.pop((i.sandbox, topic), None)

@@ -117,7 +117,7 @@ class FaultControl:
             self._plane.launcher.signal(node, number)
             return
         with suppress(OSError):  # the process may die before it responds
-            await self._nodes.ask(self._plane.known[node]["address"], "signal", number)
+            await self._nodes.ask(self._plane.node_facts[node]["address"], "signal", number)
 
     async def signal_sandbox(self, address: str, sandbox: str, epoch: int, number: int) -> None:
         """Let a node send a signal to a sandbox's OS process; after SIGKILL, wait until its exit is detected."""
@@ -146,16 +146,16 @@ class FaultControl:
     # -- Links ---------------------------------------------------------------------------------------
 
     async def _break(self, kind: str, detail: dict[str, Any]) -> ActiveFault:
-        known = self._plane.known
+        known = self._plane.node_facts
         links, rule = link_fault(kind, detail, sorted(known))
         self.rules.check_breakable()
         active = self._begin(kind, {**detail, "links": [list(link) for link in links]})
         active.links, active.rule = links, rule
         named = await self._publish()
-        if strangers := sorted(node for node, name in named.items() if name != node):
+        if unnamed := sorted(node for node, name in named.items() if name != node):
             await self.revert(active.record.id)
             raise Unsupported(
-                f"The nodes {', '.join(strangers)} do not know their names, so their links could not be identified; "
+                f"The nodes {', '.join(unnamed)} do not know their names, so their links could not be identified; "
                 "the fault was reverted. Start the scheduler and workers with --preload superlearner.cluster.preload."
             )
         if kind == "flap":
@@ -183,7 +183,7 @@ class FaultControl:
     async def _pause_node(
         self, node: str, seconds: float | None = None, *, sandboxes: bool = False
     ) -> ActiveFault:
-        facts = self._plane.known.get(node)
+        facts = self._plane.node_facts.get(node)
         if facts is None or not facts["up"]:
             raise self._plane.not_up(node)
         if self._plane.launcher is None:

@@ -180,8 +180,8 @@ def _dashboard(client: Client) -> str | None:
 async def check_directory(client: Client, workers: list[str], state_dir: str) -> None:
     """Refuse a state directory that a worker does not share with the scheduler."""
     expected = await client.run_on_scheduler(_make_directory, state_dir)
-    answers = await client.run(probe.why_not_shared, state_dir, expected, workers=workers, on_error="return")
-    for worker, why in answers.items():
+    replies = await client.run(probe.why_not_shared, state_dir, expected, workers=workers, on_error="return")
+    for worker, why in replies.items():
         if isinstance(why, str):  # unresponsive workers are checked when they join
             raise Unsupported(
                 f"The directory {state_dir} {why} on the worker at {worker}; no sandbox was started. {probe.ADVICE}"
@@ -208,8 +208,8 @@ async def _check_scheduler(client: Client) -> None:
 async def _check_dask(client: Client, workers: list[str]) -> None:
     """Refuse a scheduler or a worker whose Dask lacks an internal that superlearner needs."""
     found = {"the scheduler": await client.run_on_scheduler(features.why_unsupported, "scheduler")}
-    answers = await client.run(features.why_unsupported, "worker", workers=workers, on_error="return")
-    found |= {f"the worker at {address}": answer for address, answer in answers.items()}
+    replies = await client.run(features.why_unsupported, "worker", workers=workers, on_error="return")
+    found |= {f"the worker at {address}": answer for address, answer in replies.items()}
     for who, problem in found.items():
         if isinstance(problem, str):  # unresponsive workers are checked when they join
             raise Unsupported(f"Cannot use {who}. {problem}")
@@ -218,8 +218,8 @@ async def _check_dask(client: Client, workers: list[str]) -> None:
 async def _check_settings(client: Client, workers: list[str]) -> None:
     """Reject invalid settings on the scheduler or a worker."""
     found = {"the scheduler": await client.run_on_scheduler(_settings)}
-    answers = await client.run(_settings, workers=workers, on_error="return")
-    found |= {f"the worker at {address}": answer for address, answer in answers.items()}
+    replies = await client.run(_settings, workers=workers, on_error="return")
+    found |= {f"the worker at {address}": answer for address, answer in replies.items()}
     for who, answer in found.items():
         if not isinstance(answer, BaseException):  # an exception means the worker has left
             unknown, wrong = answer

@@ -43,7 +43,7 @@ class LinkRulePublisher:
 
     def check_breakable(self) -> None:
         """Raise `Unsupported` unless the scheduler and all nodes use a comm backend with fault injection."""
-        up = [facts["address"] for facts in self._plane.known.values() if facts["up"]]
+        up = [facts["address"] for facts in self._plane.node_facts.values() if facts["up"]]
         for address in [self._plane.address, *up]:
             if not can_break(address):
                 raise Unsupported(
@@ -78,7 +78,7 @@ class LinkRulePublisher:
 
         sending = {
             self.spawn(send(node, facts["address"])): node
-            for node, facts in self._plane.known.items()
+            for node, facts in self._plane.node_facts.items()
             if can_break(facts["address"])
             and facts["address"] not in self._ended
             and (facts["up"] or node == waking or facts["address"] in self._informed)

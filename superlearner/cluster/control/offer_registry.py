@@ -26,7 +26,7 @@ class OfferRegistry:
     def __init__(self) -> None:
         self._held: dict[str, _Held] = {}
         #: Pending calls by number: the client's channel, the offer's name, and the response future.
-        self._asked: dict[int, tuple[ServedChannel, str, asyncio.Future[bytes | None]]] = {}
+        self._pending: dict[int, tuple[ServedChannel, str, asyncio.Future[bytes | None]]] = {}
         self._numbers = itertools.count(1)
         #: Changes whenever an offer is added or removed.
         self.mark = secrets.token_hex(8)
@@ -70,26 +70,26 @@ class OfferRegistry:
             raise NotOffered(name, tuple(self._held))
         number = next(self._numbers)
         future: asyncio.Future[bytes | None] = asyncio.get_running_loop().create_future()
-        self._asked[number] = held.channel, name, future
+        self._pending[number] = held.channel, name, future
         held.channel.push(("carry_out", (number, name, mark, body)))
         try:
-            answer = await future
+            response = await future
         finally:
-            self._asked.pop(number, None)
-        if answer is None:
+            self._pending.pop(number, None)
+        if response is None:
             raise NotOffered(name, tuple(self._held))
-        return answer
+        return response
 
-    def carried_out(self, channel: ServedChannel, number: int, answer: bytes | None) -> None:
+    def respond(self, channel: ServedChannel, number: int, response: bytes | None) -> None:
         """Handle a client's response; None means that the offer was withdrawn. A late response is dropped."""
-        asked = self._asked.get(number)
-        if asked is not None and asked[0] is channel and not asked[2].done():
-            asked[2].set_result(answer)
+        pending = self._pending.get(number)
+        if pending is not None and pending[0] is channel and not pending[2].done():
+            pending[2].set_result(response)
 
     def gone(self, channel: ServedChannel) -> list[Offer]:
         """Remove the offers of a closed channel and return them."""
-        for asked, name, future in self._asked.values():
-            if asked is channel and not future.done():
+        for pending, name, future in self._pending.values():
+            if pending is channel and not future.done():
                 future.set_exception(NoConnection(name, "the process that registered it has exited"))
         gone = [held.offer for held in self._held.values() if held.channel is channel]
         for offer in gone:

@@ -121,7 +121,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         self._actor_timer: asyncio.TimerHandle | None = None
         self._process_watcher = ProcessWatcher()
         #: The placeholder task that requests a worker.
-        self._wanted: Any = None
+        self._placeholder: Any = None
         #: Addresses of retired workers that are saving their sandboxes.
         self._leaving: set[str] = set()
         #: Set once clients may send requests: sandboxes of an earlier run are known by then.
@@ -133,7 +133,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         self._scaling = Scaling(
             scheduler,
             hosts=lambda: (one.address for one in self.state.sandboxes.values()),
-            waiting=lambda: self._wanted is not None,
+            waiting=lambda: self._placeholder is not None,
         )
         connection_args = servers.connection_args(scheduler)
         servers.add_handlers(
@@ -162,7 +162,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         if self._directory is None:
             self._ready.set()
         elif self.launcher is None:
-            self._spawn(self._restore_alone())
+            self._spawn(self._restore_external())
 
     async def _take_over_store(self, bucket: Bucket) -> None:
         """Take ownership of an object store, once the previous owner's leases have certainly expired."""
@@ -182,25 +182,25 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
     def _on_store_failure(self) -> None:
         """Publish that the store has failed or recovered; called in the store's thread."""
 
-        def judge() -> None:
+        def evaluate() -> None:
             if not self._stopping and self._store is not None:
                 self.snapshots.set_store_expired(expired=self._store.expired)
-                self.alert_monitor.judge()
+                self.alert_monitor.evaluate()
 
         if not self._stopping:
-            self._loop.call_soon_threadsafe(judge)
+            self._loop.call_soon_threadsafe(evaluate)
 
     def _first_events(self) -> list[Event]:
         """Return a run's initial events, preceded by ``run_ended`` if the previous run ended uncleanly."""
         began = Event("cluster_started", at=self.now(), detail={"address": self.scheduler.address})
-        before = self._recorder.broken_off
+        before = self._recorder.crashed_after
         if before is None:
             return [began]
         reason = "the cluster exited without a clean shutdown"
         last_heard = max(before.at, self._recorder.last_sample_at)
         return [Event("run_ended", at=began.at, reason=reason, detail={"last_heard": last_heard}), began]
 
-    async def _restore_alone(self) -> None:
+    async def _restore_external(self) -> None:
         """Restore the sandboxes of an externally managed cluster."""
         assert self._directory is not None
         lease = self.state.policy.lease
@@ -234,17 +234,17 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
             if any(record.status not in {"failed", "stopped"} for record in self.state.sandboxes.values()):
                 self._ask_for_worker()
         elif self.state.nodes:
-            self._wanted = None  # Dask does not retire the only worker that holds a result
+            self._placeholder = None  # Dask does not retire the only worker that holds a result
 
     def _ask_for_worker(self) -> None:
         """Submit a placeholder task, so that an adaptive cluster starts a worker."""
-        if not self._stopping and (self._wanted is None or self._wanted.done()):
-            self._wanted = self.client.submit(int, key=f"superlearner-wants-a-worker-{time.time()}")
-            self._wanted.add_done_callback(self._on_asked)
+        if not self._stopping and (self._placeholder is None or self._placeholder.done()):
+            self._placeholder = self.client.submit(int, key=f"superlearner-wants-a-worker-{time.time()}")
+            self._placeholder.add_done_callback(self._on_placeholder_done)
 
-    def _on_asked(self, wanted: Any) -> None:
+    def _on_placeholder_done(self, placeholder: Any) -> None:
         """Resubmit if `Client.restart` cancelled the task; Dask calls this in another thread."""
-        if wanted.cancelled() and not self._stopping:
+        if placeholder.cancelled() and not self._stopping:
             self._loop.call_soon_threadsafe(self._notify_waiters)
 
     async def wait_for_agents(self, timeout: float) -> None:
@@ -252,7 +252,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         with suppress(TimeoutError):
             async with asyncio.timeout(timeout):
                 while any(
-                    worker.address not in {facts["address"] for facts in self.known.values()}
+                    worker.address not in {facts["address"] for facts in self.node_facts.values()}
                     and node_name(worker.name) not in self.failed
                     for worker in self.scheduler.workers.values()
                 ):
@@ -310,7 +310,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
             await self.before_close()
 
     def _node_at(self, address: str) -> str | None:
-        return next((name for name, facts in self.known.items() if facts["address"] == address), None)
+        return next((name for name, facts in self.node_facts.items() if facts["address"] == address), None)
 
     # -- Dask's hooks ----------------------------------------------------------------------------
 
@@ -329,23 +329,23 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         node = self._node_at(worker)
         if node is None:
             return
-        facts = self.known[node]
+        facts = self.node_facts[node]
         if not self._stopping:
             stays = self.launcher is not None
             self.handle(WorkerRemoved(node, worker, stays, cause=self.new_cause("removed"), at=self.now()))
         if self._process_watcher.is_ending(facts["pid"]):
             self._node_ended(node, worker, "its process has ended")
         elif servers.is_retirement(stimulus_id) and not self._stopping:
-            self._spawn(self._take_over(node, worker))
+            self._spawn(self._fail_over_retired(node, worker))
         elif not facts["watched"] and self.state.policy.lease is None:
             self._node_ended(node, worker, "its connection was closed")
 
-    async def _take_over(self, node: str, address: str) -> None:
+    async def _fail_over_retired(self, node: str, address: str) -> None:
         """Have a retired worker save and stop its sandboxes, and start them elsewhere."""
-        if await self._let_leave(address):
+        if await self._ask_to_leave(address):
             self._node_ended(node, address, RETIRED)
 
-    async def _let_leave(self, address: str) -> bool:
+    async def _ask_to_leave(self, address: str) -> bool:
         """Ask a worker to save and stop its sandboxes; return whether it did.
 
         On failure, it does so when it is closed or its lease expires.
@@ -359,13 +359,13 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         finally:
             self._leaving.discard(address)
         for version in left:
-            self.keep_left(CheckpointVersion(**version))
+            self.hold_checkpoint(CheckpointVersion(**version))
         return True
 
     async def save_all(self) -> None:
         """Save and stop all sandboxes before cluster shutdown, since nannies allow too little time for it."""
         await asyncio.gather(
-            *(self._let_leave(facts["address"]) for facts in self.known.values() if facts["up"])
+            *(self._ask_to_leave(facts["address"]) for facts in self.node_facts.values() if facts["up"])
         )
 
     def restart(self, scheduler: Scheduler) -> None:
@@ -492,9 +492,9 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         """Send a message without a response to a worker."""
         sent = servers.send_to_worker(self.scheduler, to, {"op": op, **fields})
         if not sent and op == LEASE_OP and to in self._leaving:  # keeps its lease valid while it saves
-            self._spawn(self._answer_lease(to, **fields))
+            self._spawn(self._send_lease(to, **fields))
 
-    async def _answer_lease(self, address: str, verb: str, number: int) -> None:
+    async def _send_lease(self, address: str, verb: str, number: int) -> None:
         with suppress(OSError):  # it has exited
             await self.nodes.ask(address, "lease", verb, number)
 
@@ -514,8 +514,3 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
             await self.launcher.remove(node)
         else:
             await self.scheduler.retire_workers(workers=[address], close_workers=True, remove=True)
-
-    def last_seen(self, node: str) -> float | None:
-        """Return the time of a worker's last heartbeat."""
-        worker = self.scheduler.workers.get(self.known[node]["address"])
-        return None if worker is None else float(worker.last_seen)

@@ -11,14 +11,14 @@ from superlearner.core.health.alerts import Rule, Severity
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 
 #: Name, sample key, factor to the base unit, and help text. Counter names end in ``_total``.
-Figure = tuple[str, str, float, str]
-_NODES: tuple[Figure, ...] = (
+Metric = tuple[str, str, float, str]
+_NODES: tuple[Metric, ...] = (
     ("node_cpu_ratio", "cpu", 0.01, "Share of the machine's CPUs used by a node and its sandboxes"),
     ("node_memory_bytes", "memory", 1, "Memory used by a node and its sandboxes"),
     ("node_network_bytes_per_second", "network", 1, "Network traffic of a node's machine"),
     ("node_loop_delay_seconds", "delay", 1, "Longest delay of a node's event loop since the last sample"),
 )
-_SANDBOXES: tuple[Figure, ...] = (
+_SANDBOXES: tuple[Metric, ...] = (
     ("sandbox_cpu_cores", "cpu", 1, "CPU cores used by a sandbox"),
     ("sandbox_memory_bytes", "memory", 1, "Memory used by a sandbox"),
     ("sandbox_calls_total", "answered", 1, "Calls handled by a sandbox since it started on its node"),
@@ -63,15 +63,15 @@ class Collector:
         alerts = ((alert.state, alert.rule, alert.severity) for alert in snapshot.alerts)
         yield _counts("alerts", "Alerts", ("state", "rule", "severity"), alerts, always=_FIRING)
         yield _restarts(snapshot)
-        for figure in _NODES:
-            yield _family(figure, ("node",), (((name,), sample) for name, sample in samples.items()))
-        for figure in _SANDBOXES:
+        for metric in _NODES:
+            yield _family(metric, ("node",), (((name,), sample) for name, sample in samples.items()))
+        for metric in _SANDBOXES:
             found = (
-                ((id, name), figures)
+                ((id, name), metrics)
                 for name, sample in samples.items()
-                for id, figures in sample.get("sandboxes", {}).items()
+                for id, metrics in sample.get("sandboxes", {}).items()
             )
-            yield _family(figure, ("sandbox", "node"), found)
+            yield _family(metric, ("sandbox", "node"), found)
 
 
 def _counts(
@@ -110,11 +110,11 @@ def _restarts(snapshot: ClusterSnapshot) -> Any:
 
 
 def _family(
-    figure: Figure, labels: tuple[str, ...], found: Iterator[tuple[tuple[str, ...], Mapping[str, Any]]]
+    metric: Metric, labels: tuple[str, ...], found: Iterator[tuple[tuple[str, ...], Mapping[str, Any]]]
 ) -> Any:
     from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 
-    name, key, factor, what = figure
+    name, key, factor, what = metric
     kind = CounterMetricFamily if name.endswith("_total") else GaugeMetricFamily
     family = kind(f"superlearner_{name}", what, labels=labels)
     for values, sample in found:

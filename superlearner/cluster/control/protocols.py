@@ -17,7 +17,7 @@ class ClusterView(Protocol):
 
     state: ControlState
     #: The last ``node_ready`` report of each node.
-    known: dict[str, dict[str, Any]]
+    node_facts: dict[str, dict[str, Any]]
     #: The address at which clients reach the control plane.
     address: str
 

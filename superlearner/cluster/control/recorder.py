@@ -15,7 +15,7 @@ from typing import Any, Protocol
 
 from superlearner._util.clocks import unix_time
 from superlearner.cluster.storage.journal import Journal, is_damage, set_aside
-from superlearner.core.health.samples import shorten
+from superlearner.core.health.samples import compact_sample
 from superlearner.core.history import Event, EventLog
 from superlearner.core.snapshot.rows import Rows, with_rows
 
@@ -33,7 +33,7 @@ class ChangeSource(Protocol):
     def take_changes(self, events: Sequence[Event]) -> Rows:
         """Return the rows of everything that has changed since the last event, for the last of `events`."""
 
-    def begin_again(self) -> None:
+    def send_full_snapshot(self) -> None:
         """Attach a full snapshot to the next event."""
 
 
@@ -63,7 +63,7 @@ class Recorder:
         #: Sequence number of the last event in the journal.
         self._written = 0
         #: The last event of an earlier run that ended without a stop; None if there was no such run.
-        self.broken_off: Event | None = None
+        self.crashed_after: Event | None = None
         #: When a node of an earlier run last sent a sample.
         self.last_sample_at = 0.0
         failure: Exception | None = None
@@ -74,7 +74,7 @@ class Recorder:
                 self._written = self._journal.last_seq
                 earlier = self._journal.newest(limit) if recall else []
                 self.last_sample_at = self._journal.last_sample_at
-                self.broken_off = _broken_off(self._journal.newest(LAST_EVENTS))
+                self.crashed_after = _crashed_after(self._journal.newest(LAST_EVENTS))
             except (sqlite3.Error, OSError, ValueError, TypeError, LookupError) as error:
                 failure = error
         self.log = EventLog(limit, self._written + 1, earlier)
@@ -104,7 +104,7 @@ class Recorder:
         """Write a node's sample to the journal; one that cannot be written is dropped."""
         if self._journal is not None:
             try:
-                self._journal.add_sample(shorten(node, sample))
+                self._journal.add_sample(compact_sample(node, sample))
             except sqlite3.Error as error:
                 self._fail(error)
 
@@ -146,7 +146,7 @@ class Recorder:
         else:
             self._retry = self.failure = None
             if self._changes is not None:
-                self._changes.begin_again()  # the backfilled events have no rows
+                self._changes.send_full_snapshot()  # the backfilled events have no rows
             self.record(Event("journal_recovered", at=unix_time(), detail={"path": self._path, **detail}))
 
     def _reopen(self) -> dict[str, int]:
@@ -170,11 +170,11 @@ class Recorder:
                 journal.close()
 
 
-def _broken_off(newest: Sequence[Event]) -> Event | None:
+def _crashed_after(newest: Sequence[Event]) -> Event | None:
     """Return the last of a journal's newest events if its last run did not end with a stop.
 
     >>> started, stopped, joined = map(Event, ("cluster_started", "cluster_stopped", "node_joined"))
-    >>> _broken_off([started, stopped, joined]), _broken_off([stopped, started, joined]) is joined
+    >>> _crashed_after([started, stopped, joined]), _crashed_after([stopped, started, joined]) is joined
     (None, True)
     """
     bounds = [event.kind for event in newest if event.kind in {"cluster_started", "cluster_stopped"}]

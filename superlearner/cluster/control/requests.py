@@ -17,7 +17,7 @@ import msgpack
 from superlearner import setting
 from superlearner._util.protocol_version import PROTOCOL_VERSION
 from superlearner._util.signal_numbers import SIGKILL, signal_name
-from superlearner.cluster.control.actor_collector import ActorCollector, ActorOwner
+from superlearner.cluster.control.actor_collector import ActorCollector, CollectorHost
 from superlearner.cluster.control.alert_monitor import AlertMonitor
 from superlearner.cluster.control.application_versions import ApplicationVersions
 from superlearner.cluster.control.faults import FaultControl, FaultTarget
@@ -47,7 +47,7 @@ from superlearner.core.history import Event, EventLog
 from superlearner.core.info import (
     ApplicationVersion,
     CheckpointInfo,
-    Checkpoints,
+    CheckpointListing,
     ClusterStatus,
     GroupInfo,
     Migration,
@@ -96,7 +96,7 @@ class _Serialised(bytes):
     """A response that is already serialised."""
 
 
-class ServedPlane(ActorOwner, FaultTarget, Protocol):
+class ServedPlane(CollectorHost, FaultTarget, Protocol):
     """What the request handlers need of the control plane."""
 
     actor_collector: ActorCollector
@@ -116,7 +116,7 @@ class ServedPlane(ActorOwner, FaultTarget, Protocol):
     async def require_stored(self, id: str, change: str) -> None:
         """Raise `NotDurable` if the object store lacks a change that has taken effect."""
 
-    async def stored_checkpoints(self, sandbox: str, timeout: float) -> Checkpoints:
+    async def stored_checkpoints(self, sandbox: str, timeout: float) -> CheckpointListing:
         """List a sandbox's checkpoints in the state directory or the object store."""
 
     def inventory(self) -> dict[str, Any]:
@@ -180,10 +180,10 @@ class Requests:
                 channel.answer(id, OK, payload.dumps(None))
             elif verb == "offer":
                 channel.spawn(
-                    self._answer(channel, id, partial(self._offer, channel, **payload.loads(body[0])))
+                    self._respond(channel, id, partial(self._offer, channel, **payload.loads(body[0])))
                 )
             elif verb == "carried_out":
-                self._offers.carried_out(channel, *body)
+                self._offers.respond(channel, *body)
             elif verb in REQUESTS:
                 if verb == "snapshot":
                     self._followers.add(channel)
@@ -191,7 +191,7 @@ class Requests:
                 if verb == "keep":
                     kwargs["client"] = channel
                 method = self._list if verb == "sandboxes" else getattr(self, verb)
-                channel.spawn(self._answer(channel, id, partial(method, **kwargs)))
+                channel.spawn(self._respond(channel, id, partial(method, **kwargs)))
             else:
                 channel.answer(
                     id,
@@ -213,7 +213,7 @@ class Requests:
             for offer in self._offers.gone(channel):
                 self._record_offer(offer, "operation_removed", reason="its process has ended")
 
-    async def _answer(
+    async def _respond(
         self, channel: ServedChannel, id: int, work: Callable[[], Coroutine[Any, Any, Any]]
     ) -> None:
         try:
@@ -329,7 +329,7 @@ class Requests:
 
     async def move(self, sandbox: str, node: str) -> Migration:
         """Migrate a sandbox; return once it serves requests on the new node."""
-        target = self._plane.state.move_target(sandbox, node)
+        target = self._plane.state.migration_target(sandbox, node)
         if target is not None:
             await self._plane.expect(target, sandbox)  # before callers have to wait
         moved: Migration = await self._ask("move", MigrationRequested, sandbox, node)
@@ -342,24 +342,24 @@ class Requests:
         await self._wait_stored(sandbox, epoch, stored)
         return stored
 
-    async def checkpoints(self, sandbox: str, timeout: float) -> Checkpoints:
+    async def checkpoints(self, sandbox: str, timeout: float) -> CheckpointListing:
         """Return a sandbox's checkpoints on all nodes, and in the state directory or the object store."""
         await self.sandbox(sandbox)
         state = self._plane.state
         keep, discarded = state.sandboxes[sandbox].spec.checkpoint.keep, state.discarded(sandbox)
-        (answers, failed), stored = await asyncio.gather(
+        (replies, failed), stored = await asyncio.gather(
             self._ask_nodes("held", sandbox, timeout=timeout),
             self._plane.stored_checkpoints(sandbox, timeout),
         )
         found: dict[tuple[int, int], CheckpointInfo] = {}
-        for node, held in answers.items():
+        for node, held in replies.items():
             for epoch, seq, size, at in held:
                 known = found.get((epoch, seq), CheckpointInfo(epoch, seq, size, at))
                 found[epoch, seq] = replace(known, nodes=(*known.nodes, node))
         for one in stored.found[:keep]:  # a directory may have more files, which are about to be reused
             found.setdefault((one.epoch, one.seq), one)
         newest_first = tuple(found[key] for key in sorted(found, reverse=True) if key[0] > discarded)
-        return Checkpoints(newest_first, {**failed, **stored.failed})
+        return CheckpointListing(newest_first, {**failed, **stored.failed})
 
     async def restore(self, sandbox: str, epoch: int, seq: int) -> dict[str, Any]:
         """Restart a sandbox from one of its checkpoints; return the new checkpoint with the same content."""
@@ -502,8 +502,8 @@ class Requests:
 
     async def survey(self, timeout: float) -> dict[str, NodeSurvey]:
         """Return what runs on each known node; waits at most `timeout` seconds."""
-        answers, failed = await self._ask_nodes("running", timeout=timeout)
-        found = {node: NodeSurvey(sandboxes) for node, sandboxes in answers.items()}
+        replies, failed = await self._ask_nodes("running", timeout=timeout)
+        found = {node: NodeSurvey(sandboxes) for node, sandboxes in replies.items()}
         return found | {node: NodeSurvey(failure=reason) for node, reason in failed.items()}
 
     async def metrics(self) -> dict[str, list[dict[str, Any]]]:
@@ -512,7 +512,7 @@ class Requests:
 
     async def alerts(self) -> list[Alert]:
         """Return the pending and firing alerts, then the resolved ones."""
-        return [*self._plane.alert_monitor.book.active, *self._plane.alert_monitor.book.over]
+        return [*self._plane.alert_monitor.manager.active, *self._plane.alert_monitor.manager.resolved]
 
     async def acknowledge(self, alert: str, by: str, note: str | None = None) -> Alert:
         """Acknowledge an alert."""
@@ -532,16 +532,16 @@ class Requests:
         All lists are empty once all sandboxes are destroyed; tests use this to find leaks.
         """
         nodes = self._plane.state.nodes
-        answers = await asyncio.gather(
+        replies = await asyncio.gather(
             *(self._plane.nodes.ask(n.address, "inventory") for n in nodes.values())
         )
-        return {SCHEDULER: self._plane.inventory(), **dict(zip(nodes, answers, strict=True))}
+        return {SCHEDULER: self._plane.inventory(), **dict(zip(nodes, replies, strict=True))}
 
     async def add_node(self, node: str, labels: Mapping[str, str] | None = None) -> NodeInfo:
         """Start a node; return once it has joined."""
         node_id(node)
         labels = validate_labels(labels or {}, "labels")
-        if node in self._plane.known:
+        if node in self._plane.node_facts:
             raise InvalidSpec(
                 f"A node named {node!r} already exists; nothing was added. Choose another name."
             )
@@ -555,14 +555,14 @@ class Requests:
 
     async def remove_node(self, node: str) -> None:
         """Stop a node permanently; its sandboxes restart elsewhere."""
-        if self._plane.launcher is None and not self._plane.known.get(node, {"up": True})["up"]:
+        if self._plane.launcher is None and not self._plane.node_facts.get(node, {"up": True})["up"]:
             self._plane.forget(node)  # the user confirms that it will not return
             return
         launcher = self._launcher()
         self._address(node)
         self._plane.alert_monitor.planned.expect(node)
         await launcher.remove(node)
-        while self._plane.known[node]["up"]:
+        while self._plane.node_facts[node]["up"]:
             await self._plane.wait_change()
         self._plane.forget(node)
 
@@ -571,7 +571,7 @@ class Requests:
         moved = await self._ask("drain", DrainRequested, node)
         address = self._address(node)
         await self._plane.retire(node, address)
-        while self._plane.known.get(node, {}).get("up"):
+        while self._plane.node_facts.get(node, {}).get("up"):
             await self._plane.wait_change()
         self._plane.forget(node)
         return list(moved)
@@ -599,13 +599,13 @@ class Requests:
     async def signal_node(self, node: str, number: int) -> int:
         """Send a signal to a node's worker process; after SIGKILL, return once the loss is detected."""
         self._address(node)
-        pid: int = self._plane.known[node]["pid"]
+        pid: int = self._plane.node_facts[node]["pid"]
         self._note_fault(number, node=node, pid=pid)
         await self._plane.faults.signal_node(node, number)
         while (
             number == SIGKILL
             and not self._plane.faults.rules.hides(node)
-            and (facts := self._plane.known.get(node)) is not None  # None: exited and forgotten
+            and (facts := self._plane.node_facts.get(node)) is not None  # None: exited and forgotten
             and facts["up"]
             and facts["pid"] == pid
         ):
@@ -694,7 +694,7 @@ class Requests:
             except OSError:
                 return NoConnection(node, "its connection broke")
 
-        names = sorted(self._plane.known)
+        names = sorted(self._plane.node_facts)
         results = dict(zip(names, await asyncio.gather(*map(ask, names)), strict=True))
         failed = {node: str(e.reason) for node, e in results.items() if isinstance(e, NoConnection)}
         return {node: answer for node, answer in results.items() if node not in failed}, failed
@@ -731,7 +731,7 @@ class Requests:
         return self._plane.launcher
 
     def _address(self, node: str) -> str:
-        facts = self._plane.known.get(node)
+        facts = self._plane.node_facts.get(node)
         if facts is None or not facts["up"]:
             raise self._plane.not_up(node)
         return str(facts["address"])

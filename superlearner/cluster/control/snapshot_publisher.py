@@ -31,7 +31,7 @@ _FREQUENT = frozenset({"checkpoint_stored"})
 class SnapshotSource(ClusterView, Protocol):
     """What snapshots are built from."""
 
-    def left(self, sandbox: str) -> CheckpointInfo | None:
+    def held_checkpoint(self, sandbox: str) -> CheckpointInfo | None:
         """Return the checkpoint of a sandbox that only the control plane holds."""
 
 
@@ -122,7 +122,7 @@ class SnapshotPublisher:
         """Show the cluster as ended from the next event on."""
         self._run = replace(self._run, control_plane="ended")
 
-    def begin_again(self) -> None:
+    def send_full_snapshot(self) -> None:
         """Attach a full snapshot to the next event, since readers may have missed earlier ones."""
         self._until_full = 0
 
@@ -197,7 +197,7 @@ class SnapshotPublisher:
         return rows | dict.fromkeys(id for id in gone if id in self.snapshot.tree_rows or id in rows)
 
     def _node(self, name: str) -> NodeInfo | None:
-        facts, record = self._plane.known.get(name), self._plane.state.nodes.get(name)
+        facts, record = self._plane.node_facts.get(name), self._plane.state.nodes.get(name)
         if facts is None:
             return None
         status: NodeStatus = "down"
@@ -230,14 +230,18 @@ class SnapshotPublisher:
         state = self._plane.state
         info = record.info(
             failed_starts=state.failed_starts(record.id),
-            move=state.move_of(record.id),
+            move=state.migration_of(record.id),
             unsaved=self.unsaved.of(record.id),
         )
         if record.id in self._downloads and record.status in {"starting", "restarting"}:
             info = replace(info, reason=self._downloads[record.id])
         if self.is_suspended(record):
             info = replace(info, status="suspended", reason="the scheduler cannot write to its object store")
-        return info if info.checkpoint is not None else replace(info, checkpoint=self._plane.left(record.id))
+        return (
+            info
+            if info.checkpoint is not None
+            else replace(info, checkpoint=self._plane.held_checkpoint(record.id))
+        )
 
 
 def _changed(

@@ -20,8 +20,8 @@ async def check_bucket(client: Client, workers: list[str], bucket: Bucket) -> No
     """Refuse a bucket that the scheduler or a worker cannot use, or whose conditional writes are not atomic."""
     found = {"the scheduler": await client.run_on_scheduler(_why_unusable, bucket, race=True)}
     if found["the scheduler"] is None:
-        answers = await client.run(_why_unusable, bucket, race=False, workers=workers, on_error="return")
-        found |= {f"the worker at {address}": answer for address, answer in answers.items()}
+        replies = await client.run(_why_unusable, bucket, race=False, workers=workers, on_error="return")
+        found |= {f"the worker at {address}": answer for address, answer in replies.items()}
     for who, why in found.items():
         if isinstance(why, str):  # unresponsive workers are checked when they join
             raise InvalidSpec(f"No sandbox was started. On {who}, the store {bucket} {why}.")
@@ -34,8 +34,8 @@ async def check_bucket(client: Client, workers: list[str], bucket: Bucket) -> No
 async def find_problem(client: Client, workers: list[str]) -> str | None:
     """Return why a running cluster cannot use its bucket, or None, without transferring its credentials."""
     found = {"the scheduler": await client.run_on_scheduler(_on_scheduler)}
-    answers = await client.run(_on_worker, workers=workers, on_error="return")
-    found |= {f"the worker at {address}": answer for address, answer in answers.items()}
+    replies = await client.run(_on_worker, workers=workers, on_error="return")
+    found |= {f"the worker at {address}": answer for address, answer in replies.items()}
     return next((f"on {who}, the store {why}" for who, why in found.items() if isinstance(why, str)), None)
 
 

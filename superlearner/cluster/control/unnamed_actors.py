@@ -10,12 +10,12 @@ from contextlib import suppress
 class UnnamedActors:
     """Tracks the sandboxes that live only while their client sends heartbeats.
 
-    An actor stays for `patience` seconds after its client's last heartbeat. `destroy` must ignore one that is gone.
+    An actor stays for `grace` seconds after its client's last heartbeat. `destroy` must ignore one that is gone.
     """
 
-    def __init__(self, destroy: Callable[[str], Awaitable[None]], patience: float = 300.0) -> None:
+    def __init__(self, destroy: Callable[[str], Awaitable[None]], grace: float = 300.0) -> None:
         self._destroy = destroy
-        self._patience = patience
+        self._patience = grace
         #: Each actor's expiry time and client.
         self._until: dict[str, tuple[float, object]] = {}
         self._changed = asyncio.Event()
@@ -29,10 +29,10 @@ class UnnamedActors:
         self._checking = self._checking or begins
         return begins
 
-    def disconnected(self, client: object, patience: float) -> None:
-        """Expire a disconnected client's actors unless it renews them within `patience` seconds."""
-        until = asyncio.get_running_loop().time() + patience
-        self._until |= {id: (until, None) for id, (_, wants) in self._until.items() if wants is client}
+    def disconnected(self, client: object, grace: float) -> None:
+        """Expire a disconnected client's actors unless it renews them within `grace` seconds."""
+        until = asyncio.get_running_loop().time() + grace
+        self._until |= {id: (until, None) for id, (_, owner) in self._until.items() if owner is client}
         self._changed.set()
 
     async def check(self) -> None:

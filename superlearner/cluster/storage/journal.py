@@ -11,7 +11,7 @@ from pathlib import Path
 
 from superlearner._util.clocks import unix_time
 from superlearner.cluster.storage.connection_file import DAMAGED
-from superlearner.core.health.samples import KEPT, Short
+from superlearner.core.health.samples import KEPT, CompactSample
 from superlearner.core.history import Event
 from superlearner.core.snapshot.serialization import event_from_plain, event_to_plain
 from superlearner.errors import SuperlearnerError
@@ -84,7 +84,7 @@ class Journal:
         with self._database:
             self._database.executemany(_INSERT, map(_row, events))
 
-    def add_sample(self, sample: Short) -> None:
+    def add_sample(self, sample: CompactSample) -> None:
         """Append a node's sample, pruning old ones; raise `sqlite3.Error` if it cannot be written."""
         text = json.dumps(sample, separators=(",", ":"))
         done = self._database.execute("INSERT INTO samples (at, sample) VALUES (?, ?)", (sample[0], text))
@@ -182,7 +182,7 @@ def read_changes(path: str | Path, time: float) -> Iterator[Event]:
             yield event_from_plain(json.loads(text))
 
 
-def read_samples(path: str | Path, since: float = 0.0) -> list[Short]:
+def read_samples(path: str | Path, since: float = 0.0) -> list[CompactSample]:
     """Return the samples after `since`, in arrival order; older journals have none."""
     with _opened(path) as database:
         if not database.execute("SELECT 1 FROM sqlite_master WHERE name = 'samples'").fetchone():

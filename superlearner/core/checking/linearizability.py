@@ -129,7 +129,7 @@ class _Search:
     history: Iterable[Operation]
     model: Model
     #: The completed operations, by start time.
-    _answered: list[Operation] = field(init=False)
+    _completed: list[Operation] = field(init=False)
     #: The operations of unknown outcome, by start time, except reads, which have no effect.
     _unknown: list[Operation] = field(init=False)
     #: The index of one of these -> the index of the previous identical one.
@@ -141,7 +141,7 @@ class _Search:
 
     def __post_init__(self) -> None:
         ordered = sorted(self.history, key=lambda operation: operation.invoked)
-        self._answered = [o for o in ordered if o.outcome == "ok"]
+        self._completed = [o for o in ordered if o.outcome == "ok"]
         self._unknown = [o for o in ordered if o.outcome == "unknown" and o.kind != "read"]
         latest: dict[tuple[str, str], int] = {}
         self._twin = {}
@@ -155,7 +155,7 @@ class _Search:
 
     def run(self, steps: int) -> Verdict:
         start = _Configuration(0, 0, 0, self.model.initial)
-        if not self._answered:
+        if not self._completed:
             return Verdict(LINEARIZABLE, holds=True, why="no operation got a reply")
         self._is_new(start)
         stack = [self._next(start)]
@@ -168,9 +168,9 @@ class _Search:
                     )
                 if following is None:
                     continue
-                if following.low == len(self._answered):
+                if following.low == len(self._completed):
                     return Verdict(
-                        LINEARIZABLE, holds=True, why=f"{len(self._answered)} operations are linearizable"
+                        LINEARIZABLE, holds=True, why=f"{len(self._completed)} operations are linearizable"
                     )
                 if self._is_new(following):
                     stack.append(self._next(following))
@@ -192,8 +192,8 @@ class _Search:
         """Place one more operation in each possible way; yield None for one whose result does not fit."""
         open_, first_end = [], inf
         blocked: Operation | None = None
-        for place in range(c.low, len(self._answered)):
-            operation = self._answered[place]
+        for place in range(c.low, len(self._completed)):
+            operation = self._completed[place]
             if operation.invoked > first_end:
                 break
             if not c.mask >> (place - c.low) & 1:

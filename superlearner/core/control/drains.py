@@ -57,29 +57,31 @@ class Drains:
                 self._fail(name, event, "it was lost meanwhile")
             elif not here and not self._registry.by_target.at(name):
                 del self._active[name]
-                self._outbox.record("node_drained", event, node=name, detail={"moved": list(drain.tries)})
-                self._outbox.add(Reply(drain.cause, tuple(drain.tries)))
+                self._outbox.record("node_drained", event, node=name, detail={"moved": list(drain.attempts)})
+                self._outbox.add(Reply(drain.cause, tuple(drain.attempts)))
             else:
-                self._move_away(name, drain, here, event)
+                self._migrate_away(name, drain, here, event)
 
-    def _move_away(self, name: str, drain: Drain, here: list[str], event: ControlEvent) -> None:
+    def _migrate_away(self, name: str, drain: Drain, here: list[str], event: ControlEvent) -> None:
         entries = self._registry.entries
-        migrating = (sandbox for sandbox in here if entries[sandbox].move is not None)
+        migrating = (sandbox for sandbox in here if entries[sandbox].migration is not None)
         moving = len(list(islice(migrating, MAX_CONCURRENT)))  # the oldest migrate first, so few are visited
         for sandbox in here:
             if moving == MAX_CONCURRENT:
                 return
             if entries[sandbox].phase != "running":
                 continue
-            drain.tries[sandbox] = drain.tries.get(sandbox, 0) + 1
-            if drain.tries[sandbox] <= MAX_ATTEMPTS:
-                cause = f"{drain.cause} {sandbox}#{drain.tries[sandbox]}"
+            drain.attempts[sandbox] = drain.attempts.get(sandbox, 0) + 1
+            if drain.attempts[sandbox] <= MAX_ATTEMPTS:
+                cause = f"{drain.cause} {sandbox}#{drain.attempts[sandbox]}"
                 self._lifecycle.apply(
                     entries[sandbox], MigrateCommand("auto"), ControlEvent(cause=cause, at=event.at)
                 )
                 moving += 1
-            if entries[sandbox].move is None:
-                reason = f"its sandbox {sandbox!r} could not be moved away: {entries[sandbox].move_failure}"
+            if entries[sandbox].migration is None:
+                reason = (
+                    f"its sandbox {sandbox!r} could not be moved away: {entries[sandbox].migration_failure}"
+                )
                 self._fail(name, event, reason)
                 return
 

@@ -103,12 +103,12 @@ class Group:
         #: The ids of its sandboxes, in start order.
         self.members: dict[str, None] = {}
         #: The supervisor's instructions that have not been executed yet.
-        self.todo: deque[GroupAction] = deque()
+        self.actions: deque[GroupAction] = deque()
         self.inbox: deque[Pending] = deque()
         #: The members whose instance is starting.
         self.starts: dict[str, None] = {}
         #: The member whose instances must be gone before the next action.
-        self.ending: str | None = None
+        self.awaiting_stop: str | None = None
         #: Numbers the successful starts.
         self.serial = 0
         #: The cause of the actions in progress.
@@ -164,7 +164,7 @@ class Group:
         self.inbox.append(Pending(queued, event.cause, start))
         self.wake()
 
-    def keep(self) -> None:
+    def save(self) -> None:
         """Save the group for the next run of the control plane."""
         if not self.destroying:
             self._outbox.add(SaveGroup(self.saved))
@@ -176,7 +176,7 @@ class Group:
         self.cause = event.cause
         children = (child_of(self._registry.entries[id].record.spec) for id in self.members)
         self.sup = supervisor_of(self.spec, tuple(children))
-        self.todo.extend(self.sup.handle(Resume(down)))
+        self.actions.extend(self.sup.handle(Resume(down)))
         self.wake()
 
     def restart(self, event: ControlEvent) -> None:
@@ -195,9 +195,9 @@ class Group:
         self._reply_to_restarts(NoGroup(self.spec.id))
         self.inbox.clear()
         self.starts.clear()
-        self.ending = None
-        self.todo.clear()
-        self.todo.extend(Remove(key) for key in reversed(self.members))
+        self.awaiting_stop = None
+        self.actions.clear()
+        self.actions.extend(Remove(key) for key in reversed(self.members))
         self.wake()
 
     # -- As the restarter of its members --
@@ -205,7 +205,7 @@ class Group:
     def created(self, entry: SandboxEntry, event: ControlEvent, placement: Placement) -> None:
         """Start a new member in its turn."""
         self.members[entry.id] = None
-        self.keep()
+        self.save()
         self._registry.set(entry, "held")
         self._enqueue(StartRequested(child_of(entry.record.spec)), event)
 
@@ -240,7 +240,7 @@ class Group:
         self.sup.handle(ChildStarted(entry.id, self.serial))
         self.wake()
 
-    def ended(self, entry: SandboxEntry, event: ControlEvent, reason: Any) -> None:
+    def exited(self, entry: SandboxEntry, event: ControlEvent, reason: Any) -> None:
         """Pass the exit to the supervisor."""
         self._registry.set(entry, "held")
         if entry.id in self.starts:
@@ -257,7 +257,7 @@ class Group:
         else:
             self._exited(entry, event, reason, counts=False)
 
-    def owner_lost_in_move(
+    def owner_lost_in_migration(
         self, entry: SandboxEntry, event: ControlEvent, reason: Any, *, node_lost: bool
     ) -> None:
         """Roll back the migration: the supervisor must decide before anything starts."""
@@ -271,16 +271,18 @@ class Group:
         """Continue with the action that may be waiting for this."""
         self.wake()
 
-    def left(self, entry: SandboxEntry, event: ControlEvent) -> None:
+    def destroyed(self, entry: SandboxEntry, event: ControlEvent) -> None:
         """Forget a member, with its pending actions and events."""
         id = entry.id
         del self.members[id]
-        self.keep()
+        self.save()
         self.starts.pop(id, None)
-        if self.ending == id:
-            self.ending = None
+        if self.awaiting_stop == id:
+            self.awaiting_stop = None
         about_one = (StartChild, StopChild, Retry, Remove)
-        self.todo = deque(step for step in self.todo if not (isinstance(step, about_one) and step.key == id))
+        self.actions = deque(
+            step for step in self.actions if not (isinstance(step, about_one) and step.key == id)
+        )
         self.inbox = deque(pending for pending in self.inbox if _member_of(pending) != id)
         if id in self.sup.children:
             self.sup.handle(ChildStopped(id))
@@ -291,18 +293,18 @@ class Group:
 
     def step(self, event: ControlEvent) -> bool:
         """Execute the next action unless one is still in progress; return whether another may follow immediately."""
-        if self.ending is not None:
-            entry = self._registry.entries.get(self.ending)
+        if self.awaiting_stop is not None:
+            entry = self._registry.entries.get(self.awaiting_stop)
             if entry is not None and entry.stopping:
                 return False
-            key, self.ending = self.ending, None
+            key, self.awaiting_stop = self.awaiting_stop, None
             self._stopped(key, ControlEvent(cause=self.cause, at=event.at))
             return True
         if self.starts and self.in_order:
             return False
-        if self.todo:
+        if self.actions:
             # Actions keep the cause of the event that began them, not of the report that unblocks them.
-            self._do(self.todo.popleft(), ControlEvent(cause=self.cause, at=event.at))
+            self._do(self.actions.popleft(), ControlEvent(cause=self.cause, at=event.at))
             return True
         if self.inbox:
             if self.starts and isinstance(self.inbox[0].event, StopRequested):
@@ -320,7 +322,7 @@ class Group:
                 self._lifecycle.apply(
                     entries[str(key)], GroupStopCommand(f"group {self.spec.id!r} restarts"), event
                 )
-                self.ending = str(key)
+                self.awaiting_stop = str(key)
             case StartChild(key):
                 self._start(entries[str(key)], event)
             case Retry(key):
@@ -338,7 +340,7 @@ class Group:
                 self._end(step, event)
             case Remove(key):
                 self._lifecycle.apply(entries[key], DestroyCommand("its group was destroyed"), event)
-                self.ending = key
+                self.awaiting_stop = key
             case _:
                 pass  # other records of the supervisor repeat the events of the members
 
@@ -350,12 +352,12 @@ class Group:
                 child = self.sup.children.get(key)
                 if child is None or child.pid != pending.start:
                     return  # stopped or restarted since
-                self.todo.extend(self.sup.handle(pending.event))
+                self.actions.extend(self.sup.handle(pending.event))
                 self._leave_down(self._registry.entries[str(key)], event, reason)
             case RetryDue(key) if self._registry.entries[str(key)].phase != "held":
                 pass  # restarted with a sibling since
             case other:
-                self.todo.extend(self.sup.handle(other))
+                self.actions.extend(self.sup.handle(other))
 
     def _on_idle(self, event: ControlEvent) -> bool:
         """Reply to the pending requests, and start the members that nothing else will start."""
@@ -402,7 +404,7 @@ class Group:
         del self.members[entry.id]
         self._registry.set(entry, spec=entry.record.spec.without_group())
         entry.restarter = self._standalone
-        self.keep()
+        self.save()
 
     def _start(self, entry: SandboxEntry, event: ControlEvent) -> None:
         placement = self._sandboxes.choose_node(entry)
@@ -414,7 +416,7 @@ class Group:
             self._sandboxes.start(entry, event, placement)
             self._outbox.record("sandbox_created", event, entry, detail=explain(placement))
         else:
-            self._sandboxes.start_again(entry, event, placement)
+            self._sandboxes.restart(entry, event, placement)
 
     def _no_node(self, entry: SandboxEntry, event: ControlEvent, placement: Placement) -> None:
         if entry.fresh:
@@ -431,8 +433,8 @@ class Group:
         self.starts.pop(entry.id, None)
         out = self.sup.handle(ChildStartFailed(entry.id, reason))
         if self.in_order:
-            self.todo.clear()
-        self.todo.extendleft(reversed(out))
+            self.actions.clear()
+        self.actions.extendleft(reversed(out))
         self.wake()
 
     def _start_refused(self, error: SuperlearnerError, event: ControlEvent) -> None:
@@ -441,7 +443,7 @@ class Group:
             return  # it is already running
         if self.starting:
             self.reason = f"{error.what_failed!r} could not start: {error.reason}"
-            self.todo.extend(self.sup.handle(StopRequested("shutdown")))
+            self.actions.extend(self.sup.handle(StopRequested("shutdown")))
         else:
             entry = self._registry.entries[str(error.what_failed)]
             self._sandboxes.leave_down(entry, event, error.reason, failed=True)
@@ -475,14 +477,14 @@ class Group:
             self._start_all(event)
         else:
             self.stopping = True
-            self.todo.extend(self.sup.handle(StopRequested("shutdown")))
+            self.actions.extend(self.sup.handle(StopRequested("shutdown")))
 
     def _start_all(self, event: ControlEvent) -> None:
         """Start all members in their order, with a new supervisor."""
         self.sup = supervisor_of(self.spec)
         self.sup.handle(Begin())
         self.status, self.reason, self.stopping, self.starting = "running", None, False, True
-        self.keep()
+        self.save()
         self.inbox.clear()
         detail = {"group": self.spec.id, "starts": list(self.members)}
         self._outbox.record("group_restarting", event, reason="it was asked for", detail=detail)
@@ -501,8 +503,8 @@ class Group:
             if entry.phase in OWNED:  # it was starting, so the supervisor did not stop it
                 self.starts.pop(key, None)
                 self._lifecycle.apply(entry, GroupStopCommand(f"group {self.spec.id!r} has given up"), event)
-                self.ending = key
-                self.todo.appendleft(step)
+                self.awaiting_stop = key
+                self.actions.appendleft(step)
                 return
         if self.stopping:
             self._start_all(event)
@@ -523,7 +525,7 @@ class Group:
             elif entry.phase not in ("stopped", "failed"):
                 reason = entry.record.reason if is_state_lost(entry.record.reason) else self.failure
                 self._sandboxes.leave_down(entry, event, reason, failed=True)
-        self.keep()
+        self.save()
         if not self.inbox:
             self._reply_to_restarts(error)
 

@@ -78,7 +78,7 @@ class Groups:
         group.sup.handle(Begin())
         detail = {"group": spec.id, "strategy": spec.strategy}
         self._outbox.record("group_created", event, detail=detail)
-        group.keep()
+        group.save()
         self._outbox.add(Reply(event.cause, group.info))
 
     def destroy(self, event: GroupDestroyRequested) -> None:
@@ -127,7 +127,7 @@ class Groups:
                 down.add(known.spec.id)
         detail = {"group": spec.id, "strategy": spec.strategy, "status": group.status}
         self._outbox.record("group_restored", event, reason=group.reason, detail=detail)
-        group.keep()
+        group.save()
         if not saved.failed:
             group.resume(frozenset(down), event)
 

@@ -39,7 +39,7 @@ from superlearner.core.control.facts import BackoffElapsed
 from superlearner.core.control.groups import Groups
 from superlearner.core.control.instructions import Addresses, Instruction
 from superlearner.core.control.leases import Leases
-from superlearner.core.control.migrations import Migrations, move_info
+from superlearner.core.control.migrations import Migrations, migration_info
 from superlearner.core.control.node_events import NodeEvents
 from superlearner.core.control.nodes import Nodes
 from superlearner.core.control.outbox import Outbox
@@ -100,7 +100,7 @@ class ControlState:
         self.members = nodes.members
         self._handlers: dict[type[events.ControlEvent], Callable[[Any], None]] = {
             events.NodeJoined: node_events.joined,
-            events.HeartbeatReceived: node_events.heard,
+            events.HeartbeatReceived: node_events.heartbeat_received,
             events.WorkerRemoved: node_events.removed,
             events.NodeForgotten: node_events.forgotten,
             events.NodeLost: node_events.lost,
@@ -109,7 +109,7 @@ class ControlState:
             events.DestroyRequested: requests.destroy,
             events.RestartRequested: requests.restart,
             events.ResetRequested: requests.reset,
-            events.MigrationRequested: requests.move,
+            events.MigrationRequested: requests.migrate,
             events.RegistryRestored: requests.restore,
             events.DrainRequested: drains.begin,
             events.GroupCreateRequested: groups.create,
@@ -209,7 +209,7 @@ class ControlState:
         """Return the epoch up to which a reset has discarded a sandbox's checkpoints; 0 if there was none."""
         return self._registry.entries[sandbox].above
 
-    def move_target(self, sandbox: str, node: str) -> str | None:
+    def migration_target(self, sandbox: str, node: str) -> str | None:
         """Return the address of the node to which a sandbox would migrate now, if any."""
         entry = self._registry.entries.get(sandbox)
         if entry is None or node not in {"auto", *self._nodes.records}:
@@ -217,10 +217,10 @@ class ControlState:
         target = self._migrations.place(entry, node).node
         return None if target is None else self._nodes.records[target].address
 
-    def move_of(self, sandbox: str) -> MoveInfo | None:
+    def migration_of(self, sandbox: str) -> MoveInfo | None:
         """Return the progress of a sandbox's migration, if any."""
         entry = self._registry.entries.get(sandbox)
-        return None if entry is None else move_info(entry)
+        return None if entry is None else migration_info(entry)
 
     def failed_starts(self, sandbox: str) -> int:
         """Return how many restarts of a sandbox have failed."""

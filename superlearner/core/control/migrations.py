@@ -14,7 +14,7 @@ from superlearner.core.control.facts import MigrateCommand, OwnerQuiesced, Start
 from superlearner.core.control.instructions import QuiesceInstance, Refuse, Reply, ResumeInstance
 from superlearner.core.control.nodes import Nodes
 from superlearner.core.control.outbox import Outbox
-from superlearner.core.control.records import Move, Phase, SandboxEntry
+from superlearner.core.control.records import ActiveMigration, Phase, SandboxEntry
 from superlearner.core.control.registry import Registry
 from superlearner.core.control.replicas import Replicas
 from superlearner.core.control.sandboxes import Sandboxes, explain
@@ -48,7 +48,7 @@ class Migrations:
         if placement.node is None:
             self.refuse(entry, event, error)
             return
-        entry.move = Move(event.cause, here, placement.node, event.at)
+        entry.migration = ActiveMigration(event.cause, here, placement.node, event.at)
         self._registry.by_target.add(placement.node, entry.id)
         self._nodes.reserve(placement.node, entry.record.spec)
         self._registry.set(entry, "quiescing")
@@ -67,27 +67,27 @@ class Migrations:
 
     def refuse(self, entry: SandboxEntry, event: ControlEvent, error: SuperlearnerError) -> None:
         """Reject a migration, and keep the reason for a drain."""
-        entry.move_failure = in_words(error)
+        entry.migration_failure = in_words(error)
         self._outbox.add(Refuse(event.cause, error))
 
     def start_target(self, entry: SandboxEntry, fact: OwnerQuiesced, event: ControlEvent) -> None:
         """Start the new instance, now that the old one is quiesced."""
-        move = _move_of(entry)
-        target = self._nodes.records[move.target]
+        active = _active(entry)
+        target = self._nodes.records[active.target]
         entry.highest_epoch += 1
-        move.epoch, move.quiesced_at, move.size = entry.highest_epoch, event.at, fact.size
-        move.peers = self._replicas.choose_peers(entry, target.name)
+        active.epoch, active.quiesced_at, active.size = entry.highest_epoch, event.at, fact.size
+        active.peers = self._replicas.choose_peers(entry, target.name)
         self._registry.set(entry, "moving")
-        detail = {"target": move.target, "bytes": move.size}
+        detail = {"target": active.target, "bytes": active.size}
         self._outbox.record("sandbox_copying", event, entry, detail=detail)
         # The old instance has just stored its last checkpoint on its own node, even if that was not reported yet.
-        own = self._nodes.addresses((move.source,))
+        own = self._nodes.addresses((active.source,))
         sources = own + tuple(pair for pair in self._replicas.sources(entry, None) if pair not in own)
-        peers = self._nodes.addresses(move.peers)
+        peers = self._nodes.addresses(active.peers)
         self._sandboxes.order_start(
             entry,
             target,
-            move.epoch,
+            active.epoch,
             event,
             sources=sources,
             peers=peers,
@@ -97,28 +97,28 @@ class Migrations:
 
     def finish(self, entry: SandboxEntry, fact: Started, event: ControlEvent) -> None:
         """Make the new instance the owner, and stop the old one."""
-        move = _move_of(entry)
+        active = _active(entry)
         old_epoch, old_pid = entry.record.epoch, entry.record.pid
-        migration = _migration(entry, move, event.at)
+        migration = _migration(entry, active, event.at)
         self._take_over(entry, "running", pid=fact.pid, moved=migration)
         detail = migration.as_detail() | {"old_pid": old_pid}
         self._outbox.record("sandbox_moved", event, entry, detail=detail)
-        self._replicas.set_peers(entry, self._replicas.choose_peers(entry, move.target, move.peers))
+        self._replicas.set_peers(entry, self._replicas.choose_peers(entry, active.target, active.peers))
         self._replicas.send_peers(entry)
-        entry.moved_from = (old_epoch, event.at)
-        self._sandboxes.stop_instance(entry, old_epoch, move.source, event, f"moved to {move.target}")
-        entry.move = None
-        self._outbox.add(Reply(move.cause, migration))
+        entry.handover = (old_epoch, event.at)
+        self._sandboxes.stop_instance(entry, old_epoch, active.source, event, f"moved to {active.target}")
+        entry.migration = None
+        self._outbox.add(Reply(active.cause, migration))
 
     def old_instance_stopped(self, entry: SandboxEntry, event: InstanceStopped) -> None:
         """Record how many buffered requests the old instance has forwarded to the new one."""
-        moved, left = entry.record.moved, entry.moved_from
-        if left is None or left[0] != event.epoch:
+        moved, handover = entry.record.moved, entry.handover
+        if handover is None or handover[0] != event.epoch:
             return
-        entry.moved_from = None
+        entry.handover = None
         if moved is None or moved.epoch != entry.record.epoch:
             return  # it has restarted since, so the record describes another instance
-        phases = {**moved.phases, "resume": event.at - left[1]}
+        phases = {**moved.phases, "resume": event.at - handover[1]}
         moved = replace(moved, phases=phases, buffered=event.buffered)
         self._registry.set(entry, moved=moved)
         self._outbox.record("move_completed", event, entry, detail=moved.as_detail())
@@ -129,74 +129,82 @@ class Migrations:
         self, entry: SandboxEntry, event: ControlEvent, reason: Any, *, resume: bool = True
     ) -> None:
         """Abort the migration; with `resume`, the old instance is alive and serves again."""
-        move = _move_of(entry)
-        entry.move_failure = in_words(reason)
-        if move.epoch:
-            self._sandboxes.stop_instance(entry, move.epoch, move.target, event, "the move was rolled back")
-        self._registry.by_target.remove(move.target, entry.id)
-        self._nodes.release(move.target, entry.record.spec, move.asked_at)
-        entry.move = None
+        active = _active(entry)
+        entry.migration_failure = in_words(reason)
+        if active.epoch:
+            self._sandboxes.stop_instance(
+                entry, active.epoch, active.target, event, "the move was rolled back"
+            )
+        self._registry.by_target.remove(active.target, entry.id)
+        self._nodes.release(active.target, entry.record.spec, active.requested_at)
+        entry.migration = None
         entry.early.clear()
         self._registry.set(entry, "running")
         record = entry.record
-        detail = {"target": move.target}
+        detail = {"target": active.target}
         self._outbox.record("move_rolled_back", event, entry, reason=reason, detail=detail)
         if resume:
             node, address = str(record.node), str(record.address)
             self._outbox.add(ResumeInstance(entry.id, node, address, record.epoch, event.cause))
-        self._outbox.add(Refuse(move.cause, MoveFailed(entry.id, reason, resume)))
+        self._outbox.add(Refuse(active.cause, MoveFailed(entry.id, reason, resume)))
         if resume and entry.waiters:
             self._sandboxes.restart_host(entry, event)  # requested during the migration
 
     def adopt(self, entry: SandboxEntry, event: ControlEvent, reason: Any) -> None:
         """Make the starting instance the owner, since the old one is gone: a restart on the target."""
-        move = _move_of(entry)
+        active = _active(entry)
         self._take_over(entry, "starting", pid=None, reason=reason)
-        self._replicas.set_peers(entry, self._replicas.choose_peers(entry, move.target, move.peers))
-        detail = {"note": f"its instance on {move.source!r} was lost during the move, which goes on"}
+        self._replicas.set_peers(entry, self._replicas.choose_peers(entry, active.target, active.peers))
+        detail = {"note": f"its instance on {active.source!r} was lost during the move, which goes on"}
         self._outbox.record("sandbox_restarting", event, entry, reason=reason, detail=detail)
 
-    def end_adopted(self, entry: SandboxEntry, event: ControlEvent, failure: str | None) -> None:
+    def finish_adopted(self, entry: SandboxEntry, event: ControlEvent, failure: str | None) -> None:
         """Reply to the migration whose new instance was adopted, if any; a `failure` of None means success."""
-        move = entry.move
-        if move is not None:
-            entry.move = None
+        active = entry.migration
+        if active is not None:
+            entry.migration = None
             if failure is None:
-                migration = _migration(entry, move, event.at)
+                migration = _migration(entry, active, event.at)
                 self._registry.set(entry, moved=migration)
-                self._outbox.add(Reply(move.cause, migration))
+                self._outbox.add(Reply(active.cause, migration))
             else:
-                self._outbox.add(Refuse(move.cause, MoveFailed(entry.id, failure, stays=False)))
+                self._outbox.add(Refuse(active.cause, MoveFailed(entry.id, failure, stays=False)))
 
     def _take_over(self, entry: SandboxEntry, phase: Phase, **changes: Any) -> None:
         """Make the target the owner's node, with the epoch that was started there."""
-        move = _move_of(entry)
+        active = _active(entry)
         self._registry.disown(entry)
-        self._registry.by_target.remove(move.target, entry.id)
-        self._registry.by_node.add(move.target, entry.id)
-        entry.placed_at = move.asked_at
-        address = self._nodes.records[move.target].address
-        self._registry.set(entry, phase, node=move.target, address=address, epoch=move.epoch, **changes)
+        self._registry.by_target.remove(active.target, entry.id)
+        self._registry.by_node.add(active.target, entry.id)
+        entry.placed_at = active.requested_at
+        address = self._nodes.records[active.target].address
+        self._registry.set(entry, phase, node=active.target, address=address, epoch=active.epoch, **changes)
         entry.peers_sent = None  # the new instance stores checkpoints once it is sent its peers
 
 
-def move_info(entry: SandboxEntry) -> MoveInfo | None:
+def migration_info(entry: SandboxEntry) -> MoveInfo | None:
     """Return the progress of a sandbox's migration, if any."""
-    move = entry.move
-    if move is None:
+    active = entry.migration
+    if active is None:
         return None
-    if not move.epoch:
-        return MoveInfo(move.source, move.target, "quiesce", move.asked_at)
-    return MoveInfo(move.source, move.target, "start", move.quiesced_at, move.size)
+    if not active.epoch:
+        return MoveInfo(active.source, active.target, "quiesce", active.requested_at)
+    return MoveInfo(active.source, active.target, "start", active.quiesced_at, active.size)
 
 
-def _move_of(entry: SandboxEntry) -> Move:
-    assert entry.move is not None
-    return entry.move
+def _active(entry: SandboxEntry) -> ActiveMigration:
+    assert entry.migration is not None
+    return entry.migration
 
 
-def _migration(entry: SandboxEntry, move: Move, at: float) -> Migration:
-    phases = {"quiesce": move.quiesced_at - move.asked_at, "start": at - move.quiesced_at}
+def _migration(entry: SandboxEntry, active: ActiveMigration, at: float) -> Migration:
+    phases = {"quiesce": active.quiesced_at - active.requested_at, "start": at - active.quiesced_at}
     return Migration(
-        entry.id, move.source, move.target, move.epoch, phases, bytes=move.size, pause=at - move.asked_at
+        entry.id,
+        active.source,
+        active.target,
+        active.epoch,
+        phases,
+        bytes=active.size,
+        pause=at - active.requested_at,
     )

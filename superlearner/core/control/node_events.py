@@ -49,7 +49,7 @@ class NodeEvents:
                 self._nodes.put(replace(known, load=load, labels=event.labels))
                 return
             if not same:
-                self._nodes.process_ended(known)
+                self._nodes.process_exited(known)
             why = "it had stopped everything, past its lease" if same else "it was restarted"
             self._lose(known, event, why)
         load = NodeLoad(event.node, memory_limit=event.memory, cpus=event.cpus, labels=event.labels)
@@ -76,7 +76,7 @@ class NodeEvents:
         """Fail over the sandboxes of a lost node; an event about a former address is stale."""
         node = self._nodes.records.get(event.node)
         if node is not None and node.address == event.address:
-            self._nodes.process_ended(node)
+            self._nodes.process_exited(node)
             self._lose(node, event, str(event.reason))
 
     def _lose(self, node: NodeRecord, event: ControlEvent, why: str) -> None:
@@ -85,13 +85,13 @@ class NodeEvents:
         self._leases.unwatch(name)
         self._outbox.add(AbandonNode(name, node.address))
         reason = f"node {name!r} was lost: {why}"
-        carried = self._registry.by_node.at(name)
-        detail = {"address": node.address, "sandboxes": len(carried)}
+        hosted = self._registry.by_node.at(name)
+        detail = {"address": node.address, "sandboxes": len(hosted)}
         self._outbox.record("node_lost", event, node=name, reason=why, detail=detail)
         self._replicas.holder_lost(name)
         for sandbox in self._registry.by_target.at(name):
             self._lifecycle.apply(entries[sandbox], TargetLost(reason), event)
-        for sandbox in carried:
+        for sandbox in hosted:
             self._lifecycle.apply(entries[sandbox], OwnerLost(reason), event)
         for sandbox, epoch in self._registry.by_stop.at(name):
             self._lifecycle.apply(entries[sandbox], InstanceGone(epoch), event)
@@ -116,7 +116,7 @@ class NodeEvents:
             self._outbox.record("node_forgotten", event, node=event.node)
             self._lifecycle.start_lost(event)
 
-    def heard(self, event: HeartbeatReceived) -> None:
+    def heartbeat_received(self, event: HeartbeatReceived) -> None:
         """Extend a node's lease."""
         if self._leases.renew(event):
             self._lifecycle.start_lost(event)  # the node may be the one that was missing for the quorum

@@ -40,7 +40,7 @@ class Nodes:
         #: Whether resources were released since the last reset, so that a lost sandbox may now fit.
         self.freed = False
         #: Node -> the start time of its last worker process that is known to have exited.
-        self._last_ended: dict[str, float] = {}
+        self._last_exited: dict[str, float] = {}
 
     # -- Records --
 
@@ -63,7 +63,7 @@ class Nodes:
         """Remove a lost node from the members."""
         del self.members[name]
         self.changed.add(name)
-        self._last_ended.pop(name, None)
+        self._last_exited.pop(name, None)
 
     def addresses(self, names: Iterable[str]) -> Addresses:
         """Return the live nodes among `names`, with their addresses."""
@@ -85,10 +85,10 @@ class Nodes:
 
     # -- Exited worker processes --
 
-    def process_ended(self, node: NodeRecord) -> None:
+    def process_exited(self, node: NodeRecord) -> None:
         """Record that a node's worker process has exited."""
         if node.began is not None:
-            self._last_ended[node.name] = node.began
+            self._last_exited[node.name] = node.began
 
     def has_exited(self, name: str, began: float | None) -> bool:
         """Return whether a worker process was seen to exit, or was replaced by a later one.
@@ -100,7 +100,7 @@ class Nodes:
             return False
         known = self.records.get(name)
         replaced = known is not None and known.began is not None and began < known.began
-        return replaced or self._last_ended.get(name) == began
+        return replaced or self._last_exited.get(name) == began
 
     # -- Quorum --
 
@@ -138,10 +138,10 @@ class Nodes:
 
     def release(self, name: str, spec: SandboxSpec, placed_at: float) -> None:
         """Release what was reserved at `placed_at`; the node may be lost."""
-        kept_others_away = self.labels.remove(name, spec)
+        excluded_others = self.labels.remove(name, spec)
         record = self.records.get(name)
         if record is not None:
             fresh = record.sampled_at is None or placed_at > record.sampled_at
             self.put(replace(record, load=record.load.release(spec, fresh=fresh)))
             scarce = spec.resources.memory is not None or bool(spec.worker_resources)
-            self.freed = self.freed or kept_others_away or scarce
+            self.freed = self.freed or excluded_others or scarce

@@ -38,7 +38,7 @@ class Outbox:
             fields["sandbox"] = entry.id
         self.add(RecordEvent(Event(kind, at=event.at, cause=event.cause, **fields)))
 
-    def answer(self, entry: SandboxEntry, value: Any = None) -> None:
+    def reply(self, entry: SandboxEntry, value: Any = None) -> None:
         """Reply to all requests that wait for this sandbox."""
         waiters, entry.waiters = entry.waiters, []
         for waiter in waiters:

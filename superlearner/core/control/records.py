@@ -160,14 +160,14 @@ class Waiter(NamedTuple):
 
 
 @dataclass(slots=True)
-class Move:
+class ActiveMigration:
     """A migration in progress."""
 
     cause: str
     source: str
     target: str
     #: Unix time in seconds.
-    asked_at: float
+    requested_at: float
     #: The new instance's epoch; 0 before it starts.
     epoch: int = 0
     quiesced_at: float = 0.0
@@ -183,7 +183,7 @@ class Drain:
 
     cause: str
     #: Migration attempts by sandbox.
-    tries: dict[str, int] = field(default_factory=dict)
+    attempts: dict[str, int] = field(default_factory=dict)
 
 
 @dataclass(slots=True)
@@ -217,11 +217,11 @@ class SandboxEntry:
     stopping: dict[int, str] = field(default_factory=dict)
     #: The epochs among them whose start was reported after the order, which may have missed them.
     stop_again: set[int] = field(default_factory=set)
-    move: Move | None = None
+    migration: ActiveMigration | None = None
     #: The old instance's epoch and the time of the handover, until that instance is gone.
-    moved_from: tuple[int, float] | None = None
+    handover: tuple[int, float] | None = None
     #: Why the last migration was rejected or rolled back.
-    move_failure: str = ""
+    migration_failure: str = ""
     #: When the owner's node was chosen: Unix time in seconds.
     placed_at: float = 0.0
     #: Reports of an instance that arrived before that of its start.

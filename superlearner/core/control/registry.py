@@ -32,7 +32,7 @@ class Registry:
         #: Sandboxes outside of groups that failed because their state is lost; a joining node may have a replica.
         self.without_state: dict[str, None] = {}
         #: Owned sandboxes with fewer peers than their spec asks for, the longest waiting first.
-        self.short: dict[str, None] = {}
+        self.under_replicated: dict[str, None] = {}
         #: Token of a backoff timer -> its sandbox.
         self.timers: dict[str, str] = {}
         #: Sandboxes that have changed since `ControlState.take_changes`.
@@ -49,7 +49,7 @@ class Registry:
         """Return an upper bound on the epochs of destroyed sandboxes with this id; 0 if there were none."""
         return max(self.tombstones.get(sandbox, 0), self._floor)
 
-    def enter(self, entry: SandboxEntry) -> None:
+    def add(self, entry: SandboxEntry) -> None:
         """Add a sandbox."""
         self.entries[entry.id] = entry
         self.held += entry.phase == "held"
@@ -57,7 +57,7 @@ class Registry:
         self.changed.add(entry.id)
         self.tombstones.pop(entry.id, None)
 
-    def leave(self, entry: SandboxEntry) -> None:
+    def remove(self, entry: SandboxEntry) -> None:
         """Remove a sandbox; its highest epoch stays known."""
         del self.entries[entry.id], self.sandboxes[entry.id]
         self.changed.add(entry.id)
@@ -81,7 +81,7 @@ class Registry:
             self.starting += (phase == "starting") - (entry.phase == "starting")
             self.held += (phase == "held") - (entry.phase == "held")
             entry.phase = phase
-            self.mark_short(entry)
+            self.index_peers(entry)
         entry.record = self.sandboxes[entry.id] = replace(entry.record, status=entry.status, **changes)
         if entry.phase == "failed" and entry.group is None and is_state_lost(entry.record.reason):
             self.without_state[entry.id] = None
@@ -89,12 +89,12 @@ class Registry:
             self.without_state.pop(entry.id, None)
         self.changed.add(entry.id)
 
-    def mark_short(self, entry: SandboxEntry) -> None:
+    def index_peers(self, entry: SandboxEntry) -> None:
         """Index a sandbox by whether it has fewer peers than it should have."""
         if entry.phase in OWNED and len(entry.peers) < self.policy.replica_count(entry.record.spec):
-            self.short[entry.id] = None
+            self.under_replicated[entry.id] = None
         else:
-            self.short.pop(entry.id, None)
+            self.under_replicated.pop(entry.id, None)
 
     def own(self, entry: SandboxEntry, node: str, at: float) -> None:
         """Index the owner's node and reserve resources there; `set` must follow."""

@@ -36,7 +36,9 @@ class Replicas:
 
         An owner reports its newest checkpoint again whenever another node gets a replica.
         """
-        current = {entry.record.epoch} | ({entry.move.epoch} if entry.move and entry.move.epoch else set())
+        current = {entry.record.epoch} | (
+            {entry.migration.epoch} if entry.migration and entry.migration.epoch else set()
+        )
         current |= {entry.seed.epoch} if entry.seed else set()
         if event.epoch not in current or event.epoch <= entry.above:
             detail = {"epoch": event.epoch, "seq": event.seq}
@@ -109,7 +111,7 @@ class Replicas:
         for peer in peers:
             self.by_peer.add(peer, entry.id)
         entry.peers = peers
-        self._registry.mark_short(entry)
+        self._registry.index_peers(entry)
 
     def send_peers(self, entry: SandboxEntry) -> None:
         """Send the owner its peers if they have changed; a starting one gets them once it runs."""
@@ -124,7 +126,7 @@ class Replicas:
     def node_joined(self, *, wider: bool) -> None:
         """Offer the new node to sandboxes with too few peers; to all, if it makes the cluster's spread `wider`."""
         owned = [id for id, entry in self._registry.entries.items() if entry.phase in OWNED] if wider else ()
-        for sandbox in list(owned or self._registry.short):
+        for sandbox in list(owned or self._registry.under_replicated):
             entry = self._registry.entries[sandbox]
             self.set_peers(entry, self.choose_peers(entry, entry.record.node, entry.peers))
             self.send_peers(entry)

@@ -1,14 +1,14 @@
 """Turns the reports of instances into facts, depending on the role of the sender.
 
-=================  ==============  ====================  ==============  =======================
-report             owner           awaited               stopping        stale
-=================  ==============  ====================  ==============  =======================
-started            (twice)         `Started`             stopped again   stopped
-start failed       `OwnerExited`         `FailedToStart`          `InstanceGone`  (late)
-restarted          `HostRestarted` kept until `Started`  (late)          (late)
-exited             `OwnerExited`         kept until `Started`  (late)          (late)
-stopped            `OwnerExited`         (late)                `InstanceGone`  (late)
-=================  ==============  ====================  ==============  =======================
+============  ===============  ====================  ==============  =======
+report        owner            awaited               stopping        stale
+============  ===============  ====================  ==============  =======
+started       (twice)          `Started`             stopped again   stopped
+start failed  `OwnerExited`    `FailedToStart`       `InstanceGone`  (late)
+restarted     `HostRestarted`  kept until `Started`  (late)          (late)
+exited        `OwnerExited`    kept until `Started`  (late)          (late)
+stopped       `OwnerExited`    (late)                `InstanceGone`  (late)
+============  ===============  ====================  ==============  =======
 
 Messages can be reordered: a report of an instance may arrive before that of its start.
 """
@@ -71,7 +71,7 @@ def role_of(entry: SandboxEntry | None, epoch: int) -> Role:
         return Role.STALE
     if entry.phase in OWNED and entry.record.epoch == epoch:
         return Role.AWAITED if entry.phase == "starting" else Role.OWNER
-    if entry.phase == "moving" and entry.move is not None and entry.move.epoch == epoch:
+    if entry.phase == "moving" and entry.migration is not None and entry.migration.epoch == epoch:
         return Role.AWAITED
     return Role.STOPPING if epoch in entry.stopping else Role.STALE
 
@@ -139,7 +139,7 @@ class Reports:
                     fact = HostRestarted(event.pid, event.reason, event.restored, event.restored_at)
                     self._lifecycle.apply(entry, fact, event)
                 case Role.AWAITED:
-                    _keep(entry, event)
+                    _buffer(entry, event)
 
     def exited(self, event: InstanceExited) -> None:
         """Handle the exit of an instance."""
@@ -151,7 +151,7 @@ class Reports:
                     reason = tuple(event.reason) if isinstance(event.reason, list) else event.reason
                     self._lifecycle.apply(entry, OwnerExited(reason, event.gave_up), event)
                 case Role.AWAITED:
-                    _keep(entry, event)
+                    _buffer(entry, event)
 
     def stopped(self, event: InstanceStopped) -> None:
         """Handle the removal of an instance."""
@@ -182,9 +182,9 @@ class Reports:
     def _quiescing(self, event: Quiesced | QuiesceFailed) -> SandboxEntry | None:
         """Return the sandbox if the event belongs to its current migration, not to an earlier one."""
         entry = self._registry.entries.get(event.sandbox)
-        if entry is None or entry.phase != "quiescing" or entry.move is None:
+        if entry is None or entry.phase != "quiescing" or entry.migration is None:
             return None
-        return entry if (entry.record.epoch, entry.move.cause) == (event.epoch, event.cause) else None
+        return entry if (entry.record.epoch, entry.migration.cause) == (event.epoch, event.cause) else None
 
     # -- What instances store and run --
 
@@ -202,7 +202,7 @@ class Reports:
             self._outbox.record("sandbox_reloaded", event, entry)
 
 
-def _keep(entry: SandboxEntry, event: InstanceRestarted | InstanceExited) -> None:
+def _buffer(entry: SandboxEntry, event: InstanceRestarted | InstanceExited) -> None:
     """Buffer a report that overtook the report of the start, without duplicates."""
     if event not in entry.early and len(entry.early) < MAX_EARLY_REPORTS:
         entry.early.append(event)

@@ -60,10 +60,10 @@ class Requests:
             )
             self._outbox.add(Refuse(event.cause, error))
             return
-        entry = self._enter(event)
+        entry = self._register(event)
         entry.restarter.created(entry, event, placement)
 
-    def _enter(self, event: CreateRequested) -> SandboxEntry:
+    def _register(self, event: CreateRequested) -> SandboxEntry:
         """Add a sandbox to the registry, with an epoch above that of any destroyed sandbox with its id."""
         spec, seed = event.spec, event.checkpoint
         before = above = self._registry.last_epoch(spec.id)
@@ -76,7 +76,7 @@ class Requests:
         intensity = self._sandboxes.new_intensity()
         entry = SandboxEntry(record, "waiting", intensity, before, restarter, above=above, seed=seed)
         entry.waiters.append(Waiter("create", event.cause))
-        self._registry.enter(entry)
+        self._registry.add(entry)
         return entry
 
     def destroy(self, event: DestroyRequested) -> None:
@@ -121,7 +121,7 @@ class Requests:
         else:
             self._lifecycle.apply(entry, RestartCommand(), event)
 
-    def move(self, event: MigrationRequested) -> None:
+    def migrate(self, event: MigrationRequested) -> None:
         """Migrate a running sandbox."""
         entry = self._registry.entries.get(event.sandbox)
         if entry is None or entry.phase == "destroying":

@@ -24,13 +24,13 @@ class Restarter(Protocol):
     def started(self, entry: SandboxEntry, event: ControlEvent) -> None:
         """Handle a successful start."""
 
-    def ended(self, entry: SandboxEntry, event: ControlEvent, reason: Any) -> None:
+    def exited(self, entry: SandboxEntry, event: ControlEvent, reason: Any) -> None:
         """Handle an exit or a failed start; the sandbox is on no node."""
 
     def node_lost(self, entry: SandboxEntry, event: ControlEvent, reason: Any) -> None:
         """Handle the loss of the instance's node; the sandbox is on no node."""
 
-    def owner_lost_in_move(
+    def owner_lost_in_migration(
         self, entry: SandboxEntry, event: ControlEvent, reason: Any, *, node_lost: bool
     ) -> None:
         """Handle the exit or loss of the owner while the new instance of a migration is starting."""
@@ -38,5 +38,5 @@ class Restarter(Protocol):
     def instance_gone(self, entry: SandboxEntry) -> None:
         """Handle the removal of an instance that was ordered to stop."""
 
-    def left(self, entry: SandboxEntry, event: ControlEvent) -> None:
+    def destroyed(self, entry: SandboxEntry, event: ControlEvent) -> None:
         """Forget a sandbox that is about to be destroyed."""

@@ -86,7 +86,7 @@ class Sandboxes:
             entry, node, entry.highest_epoch, event, sources=sources, peers=entry.peers_sent, expects=expects
         )
 
-    def start_again(self, entry: SandboxEntry, event: ControlEvent, placement: Placement) -> None:
+    def restart(self, entry: SandboxEntry, event: ControlEvent, placement: Placement) -> None:
         """Restart a sandbox, and log why."""
         reason = entry.record.reason
         self.start(entry, event, placement)
@@ -207,7 +207,7 @@ class Sandboxes:
             entry.floor = (before + 1, 0)  # above every checkpoint that is left: none of them was enough
         elif isinstance(event, RegistryRestored) and spec.id in event.checkpointed:
             entry.floor = ANY_VERSION
-        self._registry.enter(entry)
+        self._registry.add(entry)
         if saved.down is not None:
             self.leave_down(entry, event, saved.reason, failed=saved.down == "failed")
         return entry
@@ -233,7 +233,7 @@ class Sandboxes:
 
     def destroy(self, entry: SandboxEntry, event: ControlEvent) -> None:
         """Stop the owner; `finish_destroy` follows when all instances are gone."""
-        entry.restarter.left(entry, event)
+        entry.restarter.destroyed(entry, event)
         if entry.phase in OWNED:
             self.stop_owner(entry, event, "destroyed")
             self.leave_node(entry, "destroyed", "destroying")
@@ -249,8 +249,8 @@ class Sandboxes:
         self._outbox.add(DropCheckpoints(entry.id, addresses, entry.highest_epoch))
         self._outbox.record("sandbox_destroyed", event, entry)
         self._replicas.forget(entry)
-        self._registry.leave(entry)
-        self._outbox.answer(entry)
+        self._registry.remove(entry)
+        self._outbox.reply(entry)
 
 
 def explain(placement: Placement, spec: SandboxSpec | None = None) -> dict[str, Any]:

@@ -45,14 +45,14 @@ class StandaloneRestarter:
         """Start it on some node, or leave it lost until a node can take it."""
         placement = self._sandboxes.choose_node(entry)
         if placement.node is not None:
-            self._sandboxes.start_again(entry, event, placement)
+            self._sandboxes.restart(entry, event, placement)
         elif entry.phase != "lost":
             self._sandboxes.lose(entry, event, placement)
 
     def started(self, entry: SandboxEntry, event: ControlEvent) -> None:
         """Do nothing: no other sandbox waits for it."""
 
-    def ended(self, entry: SandboxEntry, event: ControlEvent, reason: Any) -> None:
+    def exited(self, entry: SandboxEntry, event: ControlEvent, reason: Any) -> None:
         """Restart it according to its restart type, after any backoff, while its intensity allows."""
         restart = entry.record.spec.restart
         if not should_restart(restart, reason):
@@ -76,7 +76,7 @@ class StandaloneRestarter:
         else:
             self.start_due(entry, event)
 
-    def owner_lost_in_move(
+    def owner_lost_in_migration(
         self, entry: SandboxEntry, event: ControlEvent, reason: Any, *, node_lost: bool
     ) -> None:
         """Adopt the new instance of the migration as the restart."""
@@ -85,5 +85,5 @@ class StandaloneRestarter:
     def instance_gone(self, entry: SandboxEntry) -> None:
         """Do nothing: no other sandbox waits for it."""
 
-    def left(self, entry: SandboxEntry, event: ControlEvent) -> None:
+    def destroyed(self, entry: SandboxEntry, event: ControlEvent) -> None:
         """Do nothing: no other sandbox is affected."""

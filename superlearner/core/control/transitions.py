@@ -50,7 +50,7 @@ from superlearner.errors import CheckpointFailed, InvalidTransition, MoveFailed,
 
 @dataclass(eq=False, repr=False)
 class Lifecycle:
-    """Applies facts to sandboxes; the methods are the transitions in `CHANGES`."""
+    """Applies facts to sandboxes; the methods are the transitions in `TRANSITIONS`."""
 
     _registry: Registry
     _nodes: Nodes
@@ -61,12 +61,12 @@ class Lifecycle:
 
     def apply(self, entry: SandboxEntry, fact: Fact, event: ControlEvent) -> None:
         """Run the transition for a fact; `event` supplies the cause and the time."""
-        change = TABLE.get((entry.phase, type(fact)))
-        if change is None:
+        transition = TABLE.get((entry.phase, type(fact)))
+        if transition is None:
             raise InvalidTransition(
                 f"There is no change for {entry.id!r} in the phase {entry.phase!r} by {fact}."
             )
-        change(self, entry, fact, event)
+        transition(self, entry, fact, event)
 
     def start_lost(self, event: ControlEvent, limit: int | None = None) -> None:
         """Retry the sandboxes that have been lost longest; those that still fit nowhere move to the back."""
@@ -95,17 +95,17 @@ class Lifecycle:
         self._outbox.record(kind, event, entry, detail=_restored(fact))
         self._replicas.send_peers(entry)
         entry.restarter.started(entry, event)
-        self._migrations.end_adopted(entry, event, None)
-        self._outbox.answer(entry, entry.record)
+        self._migrations.finish_adopted(entry, event, None)
+        self._outbox.reply(entry, entry.record)
 
-    def finish_move(self, entry: SandboxEntry, fact: Started, event: ControlEvent) -> None:
+    def finish_migration(self, entry: SandboxEntry, fact: Started, event: ControlEvent) -> None:
         """Make the new instance of a migration the owner."""
         self._migrations.finish(entry, fact, event)
-        self._outbox.answer(entry, entry.record)
+        self._outbox.reply(entry, entry.record)
 
     def fail_to_start(self, entry: SandboxEntry, fact: FailedToStart, event: ControlEvent) -> None:
         """Reject a creation, or retry a restart on another node."""
-        self._migrations.end_adopted(entry, event, str(fact.reason))
+        self._migrations.finish_adopted(entry, event, str(fact.reason))
         node = str(entry.record.node)
         self._outbox.record("start_failed", event, entry, reason=fact.reason)
         self._sandboxes.leave_node(entry, fact.reason)
@@ -117,15 +117,15 @@ class Lifecycle:
             self._outbox.refuse(entry, {"restart": CheckpointFailed(entry.id, fact.reason)})
         entry.failed_starts += 1
         _avoid(entry, event, node, f"it could not start there: {fact.reason}")
-        entry.restarter.ended(entry, event, fact.reason)
+        entry.restarter.exited(entry, event, fact.reason)
 
-    def fail_to_move(self, entry: SandboxEntry, fact: FailedToStart, event: ControlEvent) -> None:
+    def fail_to_migrate(self, entry: SandboxEntry, fact: FailedToStart, event: ControlEvent) -> None:
         """Roll back a migration whose new instance could not start."""
-        assert entry.move is not None
-        entry.move.epoch = 0  # the new instance is gone, so it needs no stop
+        assert entry.migration is not None
+        entry.migration.epoch = 0  # the new instance is gone, so it needs no stop
         self._migrations.roll_back(entry, event, fact.reason)
 
-    def note_host(self, entry: SandboxEntry, fact: HostRestarted, event: ControlEvent) -> None:
+    def record_host(self, entry: SandboxEntry, fact: HostRestarted, event: ControlEvent) -> None:
         """Record the new OS process of the owner."""
         if fact.pid is not None and fact.pid == entry.record.pid:
             return  # reported twice: by the instance itself and as the outcome of an order
@@ -133,11 +133,11 @@ class Lifecycle:
         self._registry.set(entry, phase, pid=fact.pid, restarts=entry.record.restarts + 1)
         self._outbox.record("sandbox_restarted", event, entry, reason=fact.reason, detail=_restored(fact))
         if entry.phase == "running":
-            self._outbox.answer(entry, entry.record)
+            self._outbox.reply(entry, entry.record)
 
     # -- The owner exits or is lost --
 
-    def end(self, entry: SandboxEntry, fact: OwnerExited, event: ControlEvent) -> None:
+    def exit_owner(self, entry: SandboxEntry, fact: OwnerExited, event: ControlEvent) -> None:
         """Remove the exited owner, and let the restarter decide."""
         node = str(entry.record.node)
         # A group member's instance always gives up at its first exit, which says nothing about the node.
@@ -151,33 +151,33 @@ class Lifecycle:
             _avoid(entry, event, node, f"it ended there: {fact.reason}")
         else:
             entry.prefer = node
-        entry.restarter.ended(entry, event, fact.reason)
+        entry.restarter.exited(entry, event, fact.reason)
 
-    def end_quiescing(self, entry: SandboxEntry, fact: OwnerExited, event: ControlEvent) -> None:
+    def exit_quiescing(self, entry: SandboxEntry, fact: OwnerExited, event: ControlEvent) -> None:
         """Roll back the migration, then handle the owner's exit."""
         self._migrations.roll_back(entry, event, f"it ended during the move: {fact.reason}", resume=False)
-        self.end(entry, fact, event)
+        self.exit_owner(entry, fact, event)
 
-    def end_moving(self, entry: SandboxEntry, fact: OwnerExited, event: ControlEvent) -> None:
+    def exit_moving(self, entry: SandboxEntry, fact: OwnerExited, event: ControlEvent) -> None:
         """Handle the owner's exit during a migration, whose new instance can serve as the restart."""
         if not should_restart(entry.record.spec.restart, fact.reason):
-            self.end_quiescing(entry, fact, event)
+            self.exit_quiescing(entry, fact, event)
             return
         detail = {"gave_up": fact.gave_up}
         self._outbox.record("sandbox_exited", event, entry, reason=fact.reason, detail=detail)
         self._sandboxes.stop_owner(entry, event, "its application has ended")
-        entry.restarter.owner_lost_in_move(entry, event, fact.reason, node_lost=False)
+        entry.restarter.owner_lost_in_migration(entry, event, fact.reason, node_lost=False)
 
     def lose_owner(self, entry: SandboxEntry, fact: OwnerLost, event: ControlEvent) -> None:
         """Fail over to another node; reject a creation that no other node can take."""
-        self._migrations.end_adopted(entry, event, fact.reason)
+        self._migrations.finish_adopted(entry, event, fact.reason)
         self._sandboxes.leave_node(entry, fact.reason)
         if not entry.fresh:
             entry.restarter.node_lost(entry, event, fact.reason)
             return
         placement = self._sandboxes.choose_node(entry)
         if placement.node is not None:
-            self._sandboxes.start_again(entry, event, placement)
+            self._sandboxes.restart(entry, event, placement)
             return
         detail = explain(placement)
         self._outbox.record("placement_refused", event, entry, reason=fact.reason, detail=detail)
@@ -190,11 +190,11 @@ class Lifecycle:
 
     def lose_owner_moving(self, entry: SandboxEntry, fact: OwnerLost, event: ControlEvent) -> None:
         """Let the restarter decide about the instance that is starting on the target."""
-        entry.restarter.owner_lost_in_move(entry, event, fact.reason, node_lost=True)
+        entry.restarter.owner_lost_in_migration(entry, event, fact.reason, node_lost=True)
 
     # -- Migrations --
 
-    def copy(self, entry: SandboxEntry, fact: OwnerQuiesced, event: ControlEvent) -> None:
+    def start_target(self, entry: SandboxEntry, fact: OwnerQuiesced, event: ControlEvent) -> None:
         """Start the new instance of a migration, unless the quorum has been lost."""
         refusal = self._nodes.no_quorum
         if refusal is not None:
@@ -202,17 +202,17 @@ class Lifecycle:
         else:
             self._migrations.start_target(entry, fact, event)
 
-    def cancel_move(
+    def cancel_migration(
         self, entry: SandboxEntry, fact: FailedToQuiesce | TargetLost, event: ControlEvent
     ) -> None:
         """Roll back a migration; the owner resumes."""
         self._migrations.roll_back(entry, event, fact.reason)
 
-    def begin_move(self, entry: SandboxEntry, fact: MigrateCommand, event: ControlEvent) -> None:
+    def begin_migration(self, entry: SandboxEntry, fact: MigrateCommand, event: ControlEvent) -> None:
         """Begin a migration."""
         self._migrations.begin(entry, fact, event)
 
-    def refuse_move(self, entry: SandboxEntry, fact: MigrateCommand, event: ControlEvent) -> None:
+    def refuse_migration(self, entry: SandboxEntry, fact: MigrateCommand, event: ControlEvent) -> None:
         """Reject the migration of a sandbox that is not running."""
         self._migrations.refuse(entry, event, MoveFailed(entry.id, f"it is {entry.status}"))
 
@@ -252,7 +252,7 @@ class Lifecycle:
 
     def destroy(self, entry: SandboxEntry, fact: DestroyCommand, event: ControlEvent) -> None:
         """Destroy the sandbox and its checkpoints."""
-        self._migrations.end_adopted(entry, event, fact.reason)
+        self._migrations.finish_adopted(entry, event, fact.reason)
         errors = {"create": StartFailed(fact.reason, entry.id), "restart": NoSandbox(entry.id)}
         self._outbox.refuse(entry, errors)
         self._sandboxes.destroy(entry, event)
@@ -293,25 +293,25 @@ def _restored(fact: Started | HostRestarted) -> dict[str, Any]:
 
 
 #: A method of `Lifecycle`.
-Change: TypeAlias = Callable[[Lifecycle, SandboxEntry, Any, ControlEvent], None]
+Transition: TypeAlias = Callable[[Lifecycle, SandboxEntry, Any, ControlEvent], None]
 
 #: Every transition: fact -> phases -> method. A fact in any other phase is a bug.
-CHANGES: dict[type[Fact], dict[str, Change]] = {
+TRANSITIONS: dict[type[Fact], dict[str, Transition]] = {
     Started: {
         "starting": Lifecycle.serve,
-        "moving": Lifecycle.finish_move,
+        "moving": Lifecycle.finish_migration,
     },
     FailedToStart: {
         "starting": Lifecycle.fail_to_start,
-        "moving": Lifecycle.fail_to_move,
+        "moving": Lifecycle.fail_to_migrate,
     },
     HostRestarted: {
-        "running rebooting quiescing moving": Lifecycle.note_host,
+        "running rebooting quiescing moving": Lifecycle.record_host,
     },
     OwnerExited: {
-        "running rebooting": Lifecycle.end,
-        "quiescing": Lifecycle.end_quiescing,
-        "moving": Lifecycle.end_moving,
+        "running rebooting": Lifecycle.exit_owner,
+        "quiescing": Lifecycle.exit_quiescing,
+        "moving": Lifecycle.exit_moving,
     },
     OwnerLost: {
         "starting running rebooting": Lifecycle.lose_owner,
@@ -319,17 +319,17 @@ CHANGES: dict[type[Fact], dict[str, Change]] = {
         "moving": Lifecycle.lose_owner_moving,
     },
     TargetLost: {
-        "quiescing moving": Lifecycle.cancel_move,
+        "quiescing moving": Lifecycle.cancel_migration,
     },
     FailedToQuiesce: {
-        "quiescing": Lifecycle.cancel_move,
+        "quiescing": Lifecycle.cancel_migration,
     },
     OwnerQuiesced: {
-        "quiescing": Lifecycle.copy,
+        "quiescing": Lifecycle.start_target,
     },
     MigrateCommand: {
-        "running": Lifecycle.begin_move,
-        "starting rebooting quiescing moving waiting held lost stopped failed": Lifecycle.refuse_move,
+        "running": Lifecycle.begin_migration,
+        "starting rebooting quiescing moving waiting held lost stopped failed": Lifecycle.refuse_migration,
     },
     NodeAvailable: {
         "lost failed": Lifecycle.start,
@@ -359,8 +359,8 @@ CHANGES: dict[type[Fact], dict[str, Change]] = {
 }
 #: The same table by (phase, fact).
 TABLE = {
-    (phase, fact): change
-    for fact, changes in CHANGES.items()
-    for phases, change in changes.items()
+    (phase, fact): transition
+    for fact, by_phase in TRANSITIONS.items()
+    for phases, transition in by_phase.items()
     for phase in phases.split()
 }

@@ -57,10 +57,10 @@ def _check_entry(entry: SandboxEntry) -> Iterator[str]:
         yield "has an owner that is being stopped"
     if (entry.phase == "waiting") != (entry.timer is not None):
         yield f"has timer {entry.timer!r} in the phase {entry.phase!r}"
-    if (entry.phase in ("quiescing", "moving") and entry.move is None) or (
-        entry.phase not in ("quiescing", "moving", "starting") and entry.move is not None
+    if (entry.phase in ("quiescing", "moving") and entry.migration is None) or (
+        entry.phase not in ("quiescing", "moving", "starting") and entry.migration is not None
     ):
-        yield f"has the move {entry.move!r} in the phase {entry.phase!r}"
+        yield f"has the move {entry.migration!r} in the phase {entry.phase!r}"
     if entry.phase == "destroying" and not entry.stopping:
         yield "is being destroyed, with nothing left to wait for"
     if entry.early and entry.phase not in ("starting", "moving"):
@@ -74,16 +74,16 @@ def _check_entry(entry: SandboxEntry) -> Iterator[str]:
 def _check_indexes(registry: Registry, nodes: Nodes, replicas: Replicas) -> Iterator[Violation]:
     entries = registry.entries.values()
     moving: list[tuple[str, Any]] = [
-        (w.move.target, w.id) for w in entries if w.move and w.phase in ("quiescing", "moving")
+        (e.migration.target, e.id) for e in entries if e.migration and e.phase in ("quiescing", "moving")
     ]
     expected: dict[str, tuple[Index, list[tuple[str, Any]]]] = {
-        "by_node": (registry.by_node, [(str(w.record.node), w.id) for w in entries if w.phase in OWNED]),
+        "by_node": (registry.by_node, [(str(e.record.node), e.id) for e in entries if e.phase in OWNED]),
         "by_target": (registry.by_target, moving),
-        "by_peer": (replicas.by_peer, [(peer, w.id) for w in entries for peer in w.peers]),
-        "by_holder": (replicas.by_holder, [(node, w.id) for w in entries for node in w.replicas]),
+        "by_peer": (replicas.by_peer, [(peer, e.id) for e in entries for peer in e.peers]),
+        "by_holder": (replicas.by_holder, [(node, e.id) for e in entries for node in e.replicas]),
         "by_stop": (
             registry.by_stop,
-            [(node, (w.id, epoch)) for w in entries for epoch, node in w.stopping.items()],
+            [(node, (e.id, epoch)) for e in entries for epoch, node in e.stopping.items()],
         ),
     }
     for name, (index, pairs) in expected.items():
@@ -93,20 +93,20 @@ def _check_indexes(registry: Registry, nodes: Nodes, replicas: Replicas) -> Iter
         if gone := {node for node, _key in found} - set(nodes.records):
             yield None, f"The index {name} names nodes that are not there: {sorted(gone)}."
     ranking = Ranking(node.load for node in nodes.records.values())
-    short = {
-        w.id
-        for w in entries
-        if w.phase in OWNED and len(w.peers) < registry.policy.replica_count(w.record.spec)
+    under_replicated = {
+        e.id
+        for e in entries
+        if e.phase in OWNED and len(e.peers) < registry.policy.replica_count(e.record.spec)
     }
     rows: dict[str, tuple[Any, Any]] = {
-        "short": (set(registry.short), short),
-        "count of starts": ({registry.starting}, {sum(w.phase == "starting" for w in entries)}),
-        "count of those held": ({registry.held}, {sum(w.phase == "held" for w in entries)}),
+        "short": (set(registry.under_replicated), under_replicated),
+        "count of starts": ({registry.starting}, {sum(e.phase == "starting" for e in entries)}),
+        "count of those held": ({registry.held}, {sum(e.phase == "held" for e in entries)}),
         "ranks": (list(nodes.ranking), list(ranking)),
         "suspected": (nodes.suspected, {name for name, node in nodes.records.items() if node.suspected}),
-        "lost": (set(registry.lost), {w.id for w in entries if w.phase == "lost"}),
-        "timers": (set(registry.timers.items()), {(w.timer, w.id) for w in entries if w.timer}),
-        "sandboxes": (set(registry.sandboxes), {w.id for w in entries}),
+        "lost": (set(registry.lost), {e.id for e in entries if e.phase == "lost"}),
+        "timers": (set(registry.timers.items()), {(e.timer, e.id) for e in entries if e.timer}),
+        "sandboxes": (set(registry.sandboxes), {e.id for e in entries}),
     }
     for name, (has, wants) in rows.items():
         if has != wants:
@@ -162,11 +162,11 @@ def _check_group(registry: Registry, group: Group) -> Iterator[str]:
     phases = {id: registry.entries[id].phase for id in group.members if id in registry.entries}
     if missing := set(group.members) - set(phases):
         yield f"has members that are not there: {missing}"
-    if (group.todo or group.inbox) and not group.ending and not group.starts:
+    if (group.actions or group.inbox) and not group.awaiting_stop and not group.starts:
         yield "has something to do and does not do it"
     if wrong := [id for id in group.starts if phases.get(id) != "starting"]:
         yield f"waits for starts that are not under way: {wrong}"
-    if group.todo or group.inbox or group.ending or group.starts or group.destroying:
+    if group.actions or group.inbox or group.awaiting_stop or group.starts or group.destroying:
         return
     if group.restart_requests:
         yield "owes answers"

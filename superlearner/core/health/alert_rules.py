@@ -96,7 +96,7 @@ class DiskFacts:
 def conditions(
     nodes: Iterable[NodeFacts],
     sandboxes: Iterable[SandboxFacts],
-    lately: Iterable[Condition] = (),
+    recent: Iterable[Condition] = (),
     thresholds: Thresholds | None = None,
     disk: DiskFacts | None = None,
 ) -> list[Condition]:
@@ -107,9 +107,9 @@ def conditions(
     ['Node beta is unreachable (its process has ended).']
     """
     limits = thresholds or Thresholds()
-    found = [wrong for node in nodes for wrong in _of_node(node, limits)]
-    found += [wrong for box in sandboxes for wrong in _of_sandbox(box, limits)]
-    return [*found, *of_disk(disk), *lately]
+    found = [condition for node in nodes for condition in _of_node(node, limits)]
+    found += [condition for sandbox in sandboxes for condition in _of_sandbox(sandbox, limits)]
+    return [*found, *of_disk(disk), *recent]
 
 
 def of_disk(disk: DiskFacts | None) -> list[Condition]:
@@ -250,28 +250,35 @@ def _of_node(node: NodeFacts, limits: Thresholds) -> Iterator[Condition]:
         )
 
 
-def _of_sandbox(box: SandboxFacts, limits: Thresholds) -> Iterator[Condition]:
-    failure, wait = Subject("sandbox_failure", sandbox=box.id), REPLACED_WITHIN if box.planned else 0.0
-    why = "" if box.reason is None else f" ({box.reason.rstrip('.')})"
-    if box.status == "failed":
-        yield Condition(failure, "critical", f"Sandbox {box.id} has failed permanently{why}.", box.node)
-    elif box.status == "lost":
-        yield Condition(failure, "critical", f"No node can take sandbox {box.id}{why}.", box.node, wait)
-    elif box.responsive is False:
-        yield Condition(failure, "warning", f"Sandbox {box.id} is not responding.", box.node, wait)
-    if box.unsaved is not None:
+def _of_sandbox(sandbox: SandboxFacts, limits: Thresholds) -> Iterator[Condition]:
+    failure, wait = (
+        Subject("sandbox_failure", sandbox=sandbox.id),
+        REPLACED_WITHIN if sandbox.planned else 0.0,
+    )
+    why = "" if sandbox.reason is None else f" ({sandbox.reason.rstrip('.')})"
+    if sandbox.status == "failed":
         yield Condition(
-            Subject("unsaved_state", sandbox=box.id),
-            "warning",
-            f"The state of sandbox {box.id} is at risk: {box.unsaved}.",
-            box.node,
+            failure, "critical", f"Sandbox {sandbox.id} has failed permanently{why}.", sandbox.node
         )
-    if box.memory is not None and box.memory > limits.nearly:
+    elif sandbox.status == "lost":
         yield Condition(
-            Subject("resource_exhaustion", sandbox=box.id, resource="memory"),
+            failure, "critical", f"No node can take sandbox {sandbox.id}{why}.", sandbox.node, wait
+        )
+    elif sandbox.responsive is False:
+        yield Condition(failure, "warning", f"Sandbox {sandbox.id} is not responding.", sandbox.node, wait)
+    if sandbox.unsaved is not None:
+        yield Condition(
+            Subject("unsaved_state", sandbox=sandbox.id),
             "warning",
-            f"Sandbox {box.id} uses {box.memory:.0%} of its memory limit.",
-            box.node,
+            f"The state of sandbox {sandbox.id} is at risk: {sandbox.unsaved}.",
+            sandbox.node,
+        )
+    if sandbox.memory is not None and sandbox.memory > limits.nearly:
+        yield Condition(
+            Subject("resource_exhaustion", sandbox=sandbox.id, resource="memory"),
+            "warning",
+            f"Sandbox {sandbox.id} uses {sandbox.memory:.0%} of its memory limit.",
+            sandbox.node,
         )
 
 
@@ -336,10 +343,10 @@ class PlannedShutdowns:
     Drains, ``remove_node``, ``client.restart()``, ``retire_workers`` and scaling down are planned. A shutdown that is
     announced stays planned however it ends: a worker that is too slow to close is killed.
 
-    >>> ends = PlannedShutdowns()
-    >>> ends.note(Event("node_lost", node="beta", reason="it has left", cause="e1"))
-    >>> ends.note(Event("sandbox_lost", sandbox="shop", reason="no worker is connected", cause="e1"))
-    >>> ends.nodes, ends.sandboxes
+    >>> planned = PlannedShutdowns()
+    >>> planned.note(Event("node_lost", node="beta", reason="it has left", cause="e1"))
+    >>> planned.note(Event("sandbox_lost", sandbox="shop", reason="no worker is connected", cause="e1"))
+    >>> planned.nodes, planned.sandboxes
     ({'beta'}, {'shop'})
     """
 
@@ -385,12 +392,12 @@ class PlannedShutdowns:
 
 
 @dataclass(slots=True)
-class Flaps:
+class FlapDetector:
     """Detects flapping: more than `most` failures of a node or sandbox within `window` seconds.
 
     They are counted as OTP counts restart intensity. Requested restarts are not failures.
 
-    >>> flaps = Flaps(most=1, window=60.0)
+    >>> flaps = FlapDetector(most=1, window=60.0)
     >>> for at in (0.0, 10.0):
     ...     counted = flaps.note(Event("node_lost", at=at, node="beta"))
     >>> flaps.conditions(20.0)[0].summary, flaps.conditions(60.0)

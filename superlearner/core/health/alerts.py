@@ -144,24 +144,24 @@ class AlertManager:
 
     It retains `kept` resolved alerts, and starts its ids with `prefix`.
 
-    >>> book = AlertManager({"resource_exhaustion": 10.0})
+    >>> manager = AlertManager({"resource_exhaustion": 10.0})
     >>> full = Condition(Subject("resource_exhaustion", "beta", resource="memory"), "warning", "beta is full.")
-    >>> book.judge([full], at=0.0)
+    >>> manager.evaluate([full], at=0.0)
     Evaluation(fired=(), resolved=(), due=10.0)
-    >>> [alert.state for alert in book.judge([full], at=10.0).fired]
+    >>> [alert.state for alert in manager.evaluate([full], at=10.0).fired]
     ['firing']
-    >>> [alert.id for alert in book.judge([], at=12.0).resolved]
+    >>> [alert.id for alert in manager.evaluate([], at=12.0).resolved]
     ['resource_exhaustion-1']
     """
 
     def __init__(self, waits: Mapping[Rule, float] | None = None, kept: int = KEPT, prefix: str = "") -> None:
         self._waits = dict(waits or {})
         self._active: dict[Subject, Alert] = {}
-        self._over: deque[Alert] = deque(maxlen=kept)
+        self._resolved: deque[Alert] = deque(maxlen=kept)
         self._prefix = prefix
-        self._made = 0
+        self._last_number = 0
 
-    def recall(self, events: Iterable[Event]) -> None:
+    def restore(self, events: Iterable[Event]) -> None:
         """Restore firing alerts, acknowledgements and the sequence of ids from an earlier control plane's events.
 
         The next evaluation decides which of the alerts still hold.
@@ -172,7 +172,7 @@ class AlertManager:
             detail = event.detail
             node = None if event.sandbox else event.node
             subject = Subject(detail["rule"], node, event.sandbox, detail.get("resource"))
-            self._made = max(self._made, int(detail["id"].rpartition("-")[2]))
+            self._last_number = max(self._last_number, int(detail["id"].rpartition("-")[2]))
             match event.kind:
                 case "alert_firing" if subject in self._active:  # it has become critical
                     self._active[subject] = replace(
@@ -200,14 +200,16 @@ class AlertManager:
                 case "alert_resolved" if subject in self._active:
                     self._resolve(subject, event.at)
 
-    def judge(self, conditions: Iterable[Condition], at: float) -> Evaluation:
+    def evaluate(self, conditions: Iterable[Condition], at: float) -> Evaluation:
         """Evaluate the alerts, given all conditions that hold at a time."""
-        wrong = {condition.subject: condition for condition in conditions}
-        resolved = tuple(self._resolve(subject, at) for subject in list(self._active) if subject not in wrong)
+        holding = {condition.subject: condition for condition in conditions}
+        resolved = tuple(
+            self._resolve(subject, at) for subject in list(self._active) if subject not in holding
+        )
         fired, due = [], []
-        for condition in wrong.values():
+        for condition in holding.values():
             before = self._active.get(condition.subject)
-            alert = self._noted(condition, at)
+            alert = self._updated(condition, at)
             if alert.state == "firing":
                 if before is not None and (before.severity, alert.severity) == ("warning", "critical"):
                     fired.append(alert)
@@ -223,16 +225,16 @@ class AlertManager:
             tuple(fired), tuple(alert for alert in resolved if alert is not None), min(due, default=None)
         )
 
-    def _noted(self, condition: Condition, at: float) -> Alert:
+    def _updated(self, condition: Condition, at: float) -> Alert:
         """Return the updated alert of a condition, or a new one."""
         subject, severity, summary, where, _ = condition
         node = subject.node or where
         known = self._active.get(subject)
         if known is not None:
             return replace(known, severity=severity, summary=summary, node=node)
-        self._made += 1
+        self._last_number += 1
         return Alert(
-            f"{self._prefix}{subject.rule}-{self._made}",
+            f"{self._prefix}{subject.rule}-{self._last_number}",
             subject.rule,
             severity,
             "pending",
@@ -248,9 +250,9 @@ class AlertManager:
         alert = self._active.pop(subject)
         if alert.state == "pending":
             return None
-        over = replace(alert, state="resolved", resolved_at=at)
-        self._over.append(over)
-        return over
+        resolved = replace(alert, state="resolved", resolved_at=at)
+        self._resolved.append(resolved)
+        return resolved
 
     def acknowledge(self, id: str, by: str, at: float, note: str | None = None) -> Alert:
         """Acknowledge an active alert, which keeps firing; raise `NoAlert` if none has that id."""
@@ -267,6 +269,6 @@ class AlertManager:
         return sorted(self._active.values(), key=lambda alert: (alert.since, alert.id))
 
     @property
-    def over(self) -> list[Alert]:
+    def resolved(self) -> list[Alert]:
         """The most recently resolved alerts, in order."""
-        return list(self._over)
+        return list(self._resolved)

@@ -70,14 +70,14 @@ def of_node(node: NodeFacts, samples: Sequence[Sample], full_network: float) -> 
     ]
 
 
-def of_sandbox(box: SandboxFacts, samples: Sequence[Mapping[str, int | float | None]]) -> list[Resource]:
+def of_sandbox(sandbox: SandboxFacts, samples: Sequence[Mapping[str, int | float | None]]) -> list[Resource]:
     """Return the resources of a sandbox that runs: its one core, its memory limit, and its mailboxes."""
-    if box.status != "running":
+    if sandbox.status != "running":
         return []
     waiting = [sample.get("mailbox") for sample in samples][-SAMPLES:]
     known = [int(count) for count in waiting if count is not None]
     return [
-        Resource(box.id, "sandbox", "cpu", steady(samples, "cpu")),
-        Resource(box.id, "sandbox", "memory", box.memory),
-        Resource(box.id, "sandbox", "mailboxes", None, min(known) if len(known) == SAMPLES else None),
+        Resource(sandbox.id, "sandbox", "cpu", steady(samples, "cpu")),
+        Resource(sandbox.id, "sandbox", "memory", sandbox.memory),
+        Resource(sandbox.id, "sandbox", "mailboxes", None, min(known) if len(known) == SAMPLES else None),
     ]

@@ -21,39 +21,39 @@ _DIGITS |= {"p50": 5, "p99": 5, "mailbox": 0}
 _IDLE = [0, 0, None, None, None, 0]
 #: The number of newest samples that are kept: those of three nodes for two hours.
 KEPT = 10_000
-Short = list[Any]
+CompactSample = list[Any]
 
 
-def shorten(node: str, sample: Mapping[str, Any]) -> Short:
+def compact_sample(node: str, sample: Mapping[str, Any]) -> CompactSample:
     """Return the compact form of a sample of ``cluster.metrics()``; None means not measured.
 
     >>> idle = {"memory": 7_400_000, "cpu": 0.0, "calls": 0.0, "latency": None}
     >>> sample = {"at": 9.0, "cpu": 3.14159, "memory": 2**26, "network": None, "sandboxes": {"shop": idle}}
-    >>> shorten("alpha", sample)
+    >>> compact_sample("alpha", sample)
     [9.0, 'alpha', [3.14, 67108864, None, None], {'shop': [7400000]}]
     """
-    sandboxes = {id: _sandbox_row(figures) for id, figures in sample.get("sandboxes", {}).items()}
+    sandboxes = {id: _sandbox_row(metrics) for id, metrics in sample.get("sandboxes", {}).items()}
     return [round(sample["at"], 3), node, _row(NODE, sample), sandboxes]
 
 
-def lengthen(short: Short) -> dict[str, Any]:
+def expand_sample(compact: CompactSample) -> dict[str, Any]:
     """Return a short sample with the names of ``cluster.metrics()``.
 
-    >>> lengthen([9.0, "alpha", [3.14, 67108864, None, None], {"shop": [7400000]}])["sandboxes"]
+    >>> expand_sample([9.0, "alpha", [3.14, 67108864, None, None], {"shop": [7400000]}])["sandboxes"]
     {'shop': {'memory': 7400000, 'cpu': 0, 'calls': 0, 'latency': None, 'p50': None, 'p99': None, 'mailbox': 0}}
     """
-    at, _, figures, sandboxes = short
+    at, _, metrics, sandboxes = compact
     rows = {
         id: dict(zip_longest(SANDBOX, row if len(row) > 1 else row + _IDLE)) for id, row in sandboxes.items()
     }
-    return {"at": at, **dict(zip(NODE, figures, strict=True)), "sandboxes": rows}
+    return {"at": at, **dict(zip(NODE, metrics, strict=True)), "sandboxes": rows}
 
 
-def _sandbox_row(figures: Mapping[str, Any]) -> list[float | None]:
-    row = _row(SANDBOX, figures)
+def _sandbox_row(metrics: Mapping[str, Any]) -> list[float | None]:
+    row = _row(SANDBOX, metrics)
     return row[:1] if [*row[1:-1], row[-1] or 0] == _IDLE else row
 
 
-def _row(names: Sequence[str], figures: Mapping[str, Any]) -> list[float | None]:
-    found = ((name, figures.get(name)) for name in names)
+def _row(names: Sequence[str], metrics: Mapping[str, Any]) -> list[float | None]:
+    found = ((name, metrics.get(name)) for name in names)
     return [None if value is None else round(value, _DIGITS[name] or None) for name, value in found]

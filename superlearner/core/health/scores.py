@@ -77,7 +77,7 @@ def check(what: str, value: float | None, limit: float, full: float) -> Check:
     return Check(what, value, limit, full, None if value is None else points(value, limit, full))
 
 
-def steady(samples: Sequence[Sample], figure: str) -> float | None:
+def steady(samples: Sequence[Sample], metric: str) -> float | None:
     """Return the median of the newest samples of a metric; None if there are too few.
 
     >>> steady([{"cpu": value} for value in (1.0, 90.0, 2.0, 3.0, None, 2.0)], "cpu")
@@ -85,7 +85,7 @@ def steady(samples: Sequence[Sample], figure: str) -> float | None:
     >>> steady([{"cpu": 1.0}], "cpu") is None
     True
     """
-    newest_first = (value for sample in reversed(samples) if (value := sample.get(figure)) is not None)
+    newest_first = (value for sample in reversed(samples) if (value := sample.get(metric)) is not None)
     known = list(islice(newest_first, SAMPLES))
     return None if len(known) < SAMPLES else float(sorted(known)[SAMPLES // 2])
 
@@ -122,7 +122,7 @@ def node_score(node: NodeFacts, samples: Sequence[Sample], limits: Thresholds) -
     return _scored(f"Node {node.name}", node.name, checks)
 
 
-def sandbox_score(box: SandboxFacts, samples: Sequence[Sample], limits: Thresholds) -> Score:
+def sandbox_score(sandbox: SandboxFacts, samples: Sequence[Sample], limits: Thresholds) -> Score:
     """Score a sandbox from its samples, each with the ``cpu`` and ``memory`` of this sandbox alone.
 
     >>> sandbox_score(SandboxFacts("shop", "running", memory=0.95), [], Thresholds()).score
@@ -130,21 +130,25 @@ def sandbox_score(box: SandboxFacts, samples: Sequence[Sample], limits: Threshol
     >>> sandbox_score(SandboxFacts("shop", "suspended"), [], Thresholds()).score
     0
     """
-    if box.status == "suspended":
-        return Score(box.id, 0, advice=(f"Sandbox {box.id} is suspended: check the alerts for the cause.",))
-    if box.status in {"failed", "lost", "stopped"}:
-        advice = f"Sandbox {box.id} is {box.status}: check its event log for the cause, then restart it."
-        return Score(box.id, 0, advice=(advice,))
-    if box.responsive is False:
+    if sandbox.status == "suspended":
+        return Score(
+            sandbox.id, 0, advice=(f"Sandbox {sandbox.id} is suspended: check the alerts for the cause.",)
+        )
+    if sandbox.status in {"failed", "lost", "stopped"}:
+        advice = (
+            f"Sandbox {sandbox.id} is {sandbox.status}: check its event log for the cause, then restart it."
+        )
+        return Score(sandbox.id, 0, advice=(advice,))
+    if sandbox.responsive is False:
         why = "a handler is blocking, as its output shows"
-        advice = f"Sandbox {box.id} is not responding: {why}. Make it async, or restart the sandbox."
-        return Score(box.id, 0, advice=(advice,))
+        advice = f"Sandbox {sandbox.id} is not responding: {why}. Make it async, or restart the sandbox."
+        return Score(sandbox.id, 0, advice=(advice,))
     checks = [
-        check("memory", box.memory, limits.nearly, 1.0),
+        check("memory", sandbox.memory, limits.nearly, 1.0),
         # One event loop serves all of its processes, so one core is all that it can use.
         check("cpu", steady(samples, "cpu"), limits.busy, 1.0),
     ]
-    return _scored(f"Sandbox {box.id}", box.id, checks)
+    return _scored(f"Sandbox {sandbox.id}", sandbox.id, checks)
 
 
 def _share(percent: float | None) -> float | None:

@@ -45,17 +45,17 @@ def plan(records: Iterable[SandboxRecord], loads: Iterable[NodeLoad]) -> list[Su
     ('shop', 'alpha', 'beta')
     """
     nodes = {load.node: load for load in loads}
-    carried: dict[str, dict[str, SandboxSpec]] = {name: {} for name in nodes}
+    hosted: dict[str, dict[str, SandboxSpec]] = {name: {} for name in nodes}
     labels = Labels()
     for record in records:
         if record.node is not None:
             labels.add(record.node, record.spec)
-        if record.status == "running" and record.node in carried:
-            carried[record.node][record.id] = record.spec
+        if record.status == "running" and record.node in hosted:
+            hosted[record.node][record.id] = record.spec
     moves: list[Suggestion] = []
-    while (move := _best(nodes, carried, labels)) is not None:
+    while (move := _best(nodes, hosted, labels)) is not None:
         moves.append(move)
-        spec = carried[move.source].pop(move.sandbox)
+        spec = hosted[move.source].pop(move.sandbox)
         nodes[move.source] = nodes[move.source].release(spec, fresh=False)
         nodes[move.target] = nodes[move.target].reserve(spec)
         labels.remove(move.source, spec)
@@ -64,13 +64,13 @@ def plan(records: Iterable[SandboxRecord], loads: Iterable[NodeLoad]) -> list[Su
 
 
 def _best(
-    nodes: dict[str, NodeLoad], carried: dict[str, dict[str, SandboxSpec]], labels: Labels
+    nodes: dict[str, NodeLoad], hosted: dict[str, dict[str, SandboxSpec]], labels: Labels
 ) -> Suggestion | None:
     """Return the migration that leaves its two nodes least full, if any is worthwhile."""
     best: tuple[float, Suggestion] | None = None
     for source in sorted(nodes.values(), key=pressure, reverse=True)[:1]:
         before = pressure(source)
-        for sandbox, spec in sorted(carried[source.node].items()):
+        for sandbox, spec in sorted(hosted[source.node].items()):
             for target in sorted(nodes.values(), key=lambda load: (pressure(load), load.node)):
                 neighbour = partial(labels.neighbour, spec)
                 only = Ranking([target])

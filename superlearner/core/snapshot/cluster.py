@@ -184,12 +184,12 @@ class ClusterSnapshot:
 
     def nodes(self, now: float | None = None) -> list[NodeInfo]:
         """Return the nodes by name, including those that are down, as of `now` if no further event arrives."""
-        carried: defaultdict[str | None, list[str]] = defaultdict(list)
+        hosted: defaultdict[str | None, list[str]] = defaultdict(list)
         for info in self.sandbox_rows.values():
-            carried[info.node].append(info.id)
+            hosted[info.node].append(info.id)
         now = self.at if now is None else now
         return [
-            self._node(row, now, tuple(sorted(carried[name]))) for name, row in sorted(self.node_rows.items())
+            self._node(row, now, tuple(sorted(hosted[name]))) for name, row in sorted(self.node_rows.items())
         ]
 
     def sandboxes(self, node: str | None = None, status: str | None = None) -> list[SandboxInfo]:

@@ -99,12 +99,12 @@ class SupervisorState:
         #: The children that the newest restart starts.
         self._together: set[Hashable] = set()
         #: The children to remove once a reload has succeeded.
-        self._going: set[Hashable] = set()
+        self._obsolete: set[Hashable] = set()
         self._serial = 1
         for key, child in initial_children(spec):
             self.children[key] = Child(key, child)
         #: How many of the first children have not started yet.
-        self._first = len(self.children)
+        self._unstarted = len(self.children)
 
     def __repr__(self) -> str:
         children = ", ".join(f"{key} {child.status}" for key, child in self.children.items())
@@ -175,8 +175,8 @@ class SupervisorState:
         else:
             self.children[event.key] = replace(child, status="stopped", pid=None)
         if self.phase == "starting":
-            self._first -= 1
-            if self._first == 0:
+            self._unstarted -= 1
+            if self._unstarted == 0:
                 self.phase = "running"
         return []
 
@@ -240,13 +240,15 @@ class SupervisorState:
         self.children[child.key] = child
         if not allowed:
             return self._exhausted(child, reason)
-        behind = self._cancel_pending(self._affected(child.key))
+        siblings = self._cancel_pending(self._affected(child.key))
         stops = [
-            self._stop_instruction(key) for key in reversed(behind) if self.children[key].status == "running"
+            self._stop_instruction(key)
+            for key in reversed(siblings)
+            if self.children[key].status == "running"
         ]
         starts = [
-            self._again(key, first=key == child.key)
-            for key in self._from(child.key, behind)
+            self._restart_instruction(key, first=key == child.key)
+            for key in self._in_start_order(child.key, siblings)
             if self.children[key].spec.restart != "temporary"
         ]
         self._together = {start.key for start in starts}
@@ -294,11 +296,11 @@ class SupervisorState:
                 return keys[keys.index(key) + 1 :]
         assert_never(self.spec.strategy)
 
-    def _from(self, key: Hashable, others: list[Hashable]) -> list[Hashable]:
+    def _in_start_order(self, key: Hashable, others: list[Hashable]) -> list[Hashable]:
         chosen = {key, *others}
         return [other for other in self.children if other in chosen] if others else [key]
 
-    def _again(self, key: Hashable, *, first: bool) -> StartChild:
+    def _restart_instruction(self, key: Hashable, *, first: bool) -> StartChild:
         child = self.children[key]
         if not first and (child.status == "stopping" or child.restarts or child.was is not None):
             child = replace(child, restarts=child.restarts + 1)
@@ -353,7 +355,7 @@ class SupervisorState:
 
     def _stopped(self, event: events.ChildStopped) -> list[Instruction]:
         child = self._expect(event.key, event)
-        if child.spec.restart == "temporary" or self.spec.kind == "dynamic" or event.key in self._going:
+        if child.spec.restart == "temporary" or self.spec.kind == "dynamic" or event.key in self._obsolete:
             del self.children[event.key]
         else:
             self.children[event.key] = replace(child, status="stopped", pid=None, end=None)
@@ -445,7 +447,7 @@ class SupervisorState:
         wanted = dict(initial_children(spec))
         self.intensity = Intensity(spec.max_restarts, spec.max_seconds, self.intensity.restarts)
         self.spec = spec
-        self._going = {key for key, child in old.items() if key not in wanted and not child.added}
+        self._obsolete = {key for key, child in old.items() if key not in wanted and not child.added}
         new = {key: replace(old.get(key, Child(key, child)), spec=child) for key, child in wanted.items()}
         self.children = new | {key: child for key, child in old.items() if key not in wanted}
         missing = [key for key in wanted if key not in old]
@@ -453,11 +455,11 @@ class SupervisorState:
         return [self._start_instruction(key) for key in missing]
 
     def _prune(self) -> list[Instruction]:
-        going = [child for key, child in reversed(self.children.items()) if key in self._going]
-        for child in going:
+        obsolete = [child for key, child in reversed(self.children.items()) if key in self._obsolete]
+        for child in obsolete:
             if child.status != "running":
                 del self.children[child.key]
-        return [self._stop_instruction(child.key) for child in going if child.status == "running"]
+        return [self._stop_instruction(child.key) for child in obsolete if child.status == "running"]
 
     def _expect(self, key: Hashable, event: events.SupervisorEvent) -> Child:
         child = self.children.get(key)

@@ -17,7 +17,7 @@ from superlearner.teaching.ui.feedback import Shown, show_note
 from superlearner.teaching.ui.replay import replace_widget
 from superlearner.testing.network.run import NetworkRun
 from superlearner.testing.network.spec import Network
-from superlearner.views.protocol.controls import Controls
+from superlearner.views.protocol.controls import RunControls
 from superlearner.views.widgets.debugger import DebuggerWidget
 
 #: The button for each fault. A message is delayed by not delivering it.
@@ -30,7 +30,7 @@ def network_of(puzzle: Puzzle, *, fixed: bool = False) -> Network:
     return network
 
 
-class PuzzleControls(Controls):
+class PuzzleControls(RunControls):
     """Offers only the puzzle's faults, gives hints, and records each solution."""
 
     def __init__(self, puzzle: Puzzle, context: LessonContext) -> None:

@@ -84,7 +84,7 @@ class Selection:
     sandbox: SandboxInfo | None = None
     node: NodeInfo | None = None
     #: The sandboxes on that node.
-    carried: Sequence[SandboxInfo] = ()
+    hosted: Sequence[SandboxInfo] = ()
 
 
 def actions(
@@ -195,7 +195,7 @@ def _node_actions(
     alone = "" if others else NO_OTHER_NODE
     draining = f"{target} is already draining." if node and node.status == "draining" else ""
     free = "" if any(other.status == "up" for other in others) else NO_OTHER_NODE
-    lost = _unsaved(chosen.carried)
+    lost = _unsaved(chosen.hosted)
     return (
         Action("pause_node", "Node", "Freeze", target, f"Freezing node {target}",
                "Freeze its worker process (SIGSTOP); it is replaced if its lease expires", paused or why,
@@ -229,10 +229,8 @@ def _loss_note(ids: Sequence[str]) -> str:
 
 
 def _migration_notice(node: NodeInfo | None) -> str:
-    carried = node.sandboxes if node else ()
-    return (
-        f"{', '.join(carried)} will migrate to other nodes" if carried else "It has no sandboxes to migrate"
-    )
+    hosted = node.sandboxes if node else ()
+    return f"{', '.join(hosted)} will migrate to other nodes" if hosted else "It has no sandboxes to migrate"
 
 
 def _cluster_actions(
@@ -280,7 +278,7 @@ def groups(side: str, node: str, nodes: Sequence[str]) -> list[list[str]]:
             return [[node], [SCHEDULER, *others]]
 
 
-class Question(NamedTuple):
+class Confirmation(NamedTuple):
     """A confirmation that an action asks for."""
 
     text: str
@@ -301,12 +299,12 @@ def moves(plan: Sequence[Suggestion]) -> str:
     return ", ".join(f"{names(ids, 'sandbox', 'sandboxes')} {way}" for way, ids in ways.items()) or "nothing"
 
 
-def plan(action: Action, suggested: Sequence[Suggestion]) -> str | Question:
+def plan(action: Action, suggested: Sequence[Suggestion]) -> str | Confirmation:
     """Ask whether to apply the migrations of a dry run, or report that there are none."""
     if not suggested:
         return "The nodes are balanced; nothing needs to migrate."
     now = replace(action, name="rebalance_now", label="Migrate", target="", doing="Rebalancing")
-    return Question(f"Migrate {moves(suggested)}? {suggested[0].reason}.", now)
+    return Confirmation(f"Migrate {moves(suggested)}? {suggested[0].reason}.", now)
 
 
 def progress(action: Action, nodes: Sequence[NodeInfo], sandboxes: Sequence[SandboxInfo]) -> str:

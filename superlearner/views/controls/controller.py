@@ -18,7 +18,7 @@ from superlearner.views.text.error_text import explain
 from superlearner.views.text.numbers import seconds
 
 
-class Controls:
+class ButtonController:
     """The buttons of one view. Its methods are thread-safe and do not block.
 
     Parameters
@@ -37,7 +37,7 @@ class Controls:
 
     def __init__(
         self,
-        do: Callable[[str, act.Action, str], str | act.Question],
+        do: Callable[[str, act.Action, str], str | act.Confirmation],
         start: Callable[[Callable[[], None], bool], object],
         changed: Callable[[], object],
         *,
@@ -75,7 +75,7 @@ class Controls:
         except Exception as error:
             status = button_state.StatusLine(f"{action.doing} failed: {explain(error)}", "bad")
         else:
-            if isinstance(more, act.Question):
+            if isinstance(more, act.Confirmation):
                 status, then = button_state.StatusLine(more.text, "warn"), more.then
             else:
                 took = seconds(time.perf_counter() - began)
@@ -88,10 +88,10 @@ class Controls:
         """Return the buttons as plain data; `note` says why `snapshot` may be stale."""
         with self._lock:
             state, selected, offered = self._state, self.selected, self._offered(snapshot, note)
-        so_far = "".join(
+        progress = "".join(
             act.progress(action, snapshot.nodes(), snapshot.sandboxes()) for action in state.running[:1]
         )
-        return button_state.as_dict(state, offered, real=real, so_far=so_far) | {"for": selected}
+        return button_state.as_dict(state, offered, real=real, progress=progress) | {"for": selected}
 
     def _offered(self, snapshot: ClusterSnapshot, note: str) -> tuple[act.Action, ...]:
         infos, (id, _, path) = snapshot.nodes(), self.selected.partition("/")

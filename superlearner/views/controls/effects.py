@@ -20,7 +20,7 @@ from superlearner.views.text.summary import names
 
 def execute(
     cluster: Any, sandbox: str, action: act.Action, choice: str, *, who: str = ""
-) -> str | act.Question:
+) -> str | act.Confirmation:
     """Execute an action and return a remark on its outcome, or a request for confirmation.
 
     `sandbox` is the selected sandbox, `choice` the selected option, and `who` the user, by default the OS user.

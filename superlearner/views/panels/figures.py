@@ -42,7 +42,7 @@ _TIP = '<div style="max-width: 280px; white-space: pre-line"><b style="display: 
 def empty_figure(x_axis: str, y_axis: str) -> Any:
     """Return a figure without data for plots with these types of axes."""
     ranges = {"category": models.FactorRange, "time": models.Range1d}
-    made = figure(
+    fig = figure(
         title=models.Title(name="title", text_font_size="13px"),
         x_range=ranges.get(x_axis, models.DataRange1d)(name="x_range"),
         y_range=ranges.get(y_axis, models.DataRange1d)(name="y_range"),
@@ -54,9 +54,9 @@ def empty_figure(x_axis: str, y_axis: str) -> Any:
         min_border_left=62,
         name="figure",
     )
-    made.toolbar.update(logo=None, autohide=True)
-    made.xgrid.visible = False
-    for name, axis, kind in (("x", made.xaxis[0], x_axis), ("y", made.yaxis[0], y_axis)):
+    fig.toolbar.update(logo=None, autohide=True)
+    fig.xgrid.visible = False
+    for name, axis, kind in (("x", fig.xaxis[0], x_axis), ("y", fig.yaxis[0], y_axis)):
         axis.update(name=f"{name}_axis", minor_tick_line_color=None, major_tick_in=0, major_tick_out=4)
         axis.update(axis_label_text_font_style="normal", axis_label_text_font_size="12px")
         if kind == "linear":
@@ -66,16 +66,16 @@ def empty_figure(x_axis: str, y_axis: str) -> Any:
         elif kind == "time":
             axis.ticker.desired_num_ticks = 3
             axis.formatter = models.CustomJSTickFormatter(code=f"const time = tick;{_CLOCK}")
-            made.add_layout(models.Span(name="cursor", dimension="height", line_width=1.5, visible=False))
+            fig.add_layout(models.Span(name="cursor", dimension="height", line_width=1.5, visible=False))
     if y_axis == "linear":
-        made.y_range.range_padding = 0.2  # room for the largest marker
+        fig.y_range.range_padding = 0.2  # room for the largest marker
     if x_axis in {"linear", "log"}:
-        made.x_range.range_padding = 0.14
-    _add_glyphs(made, x_axis)
-    return made
+        fig.x_range.range_padding = 0.14
+    _add_glyphs(fig, x_axis)
+    return fig
 
 
-def _add_glyphs(made: Any, x_axis: str) -> None:
+def _add_glyphs(fig: Any, x_axis: str) -> None:
     """Add one renderer for each data source, with tooltips and a legend."""
     source = {
         name: models.ColumnDataSource({column: [] for column in columns}, name=name)
@@ -83,21 +83,19 @@ def _add_glyphs(made: Any, x_axis: str) -> None:
     }
     line = {"color": "color", "line_dash": field("dash")}
     marker = {"color": "color", "marker": "marker", "fill_alpha": "fill", "line_width": 1.5}
-    bands = made.vstrip(
-        "start", "end", color="color", fill_alpha=0.14, line_alpha=0.5, source=source["bands"]
-    )
-    bars = made.vbar("x", "width", "y", color="color", fill_alpha=0.8, source=source["bars"])
-    lines = made.multi_line("x", "y", **line, line_width="width", source=source["lines"])
+    bands = fig.vstrip("start", "end", color="color", fill_alpha=0.14, line_alpha=0.5, source=source["bands"])
+    bars = fig.vbar("x", "width", "y", color="color", fill_alpha=0.8, source=source["bars"])
+    lines = fig.multi_line("x", "y", **line, line_width="width", source=source["lines"])
     # Joins and rings have no tooltip: it would hide or repeat the tooltip of a point.
-    made.multi_line("x", "y", **line, line_width="width", source=source["joins"])
-    made.scatter("x", "y", size=22, color="color", fill_alpha=0, line_width=1.5, source=source["rings"])
-    points = made.scatter("x", "y", size="size", **marker, source=source["points"])
-    made.scatter("x", "y", alpha=0, source=source["extent"])
+    fig.multi_line("x", "y", **line, line_width="width", source=source["joins"])
+    fig.scatter("x", "y", size=22, color="color", fill_alpha=0, line_width=1.5, source=source["rings"])
+    points = fig.scatter("x", "y", size="size", **marker, source=source["points"])
+    fig.scatter("x", "y", alpha=0, source=source["extent"])
 
     # The series are not known yet, so the legend has a data source of its own, whose glyphs have no position.
     nowhere = value(math.nan)
     entries = [
-        made.segment(
+        fig.segment(
             nowhere,
             nowhere,
             nowhere,
@@ -107,18 +105,18 @@ def _add_glyphs(made: Any, x_axis: str) -> None:
             line_alpha="line",
             source=source["entries"],
         ),
-        made.scatter(nowhere, nowhere, **marker, line_alpha="outline", source=source["entries"]),
+        fig.scatter(nowhere, nowhere, **marker, line_alpha="outline", source=source["entries"]),
     ]
     items = [models.LegendItem(label=field("label"), renderers=each) for each in (entries, [bands])]
     items[1].name = "band_legend"
     legend = models.Legend(items=items, orientation="horizontal", location="left", ncols=4)
     legend.update(label_text_font_size="11px", glyph_height=14, label_height=14, padding=0, margin=0)
     legend.update(border_line_color=None, background_fill_alpha=0, spacing=6)
-    made.add_layout(legend, "below")
+    fig.add_layout(legend, "below")
 
     clock = {"$snap_x": models.CustomJSHover(code=f"const time = value;{_CLOCK}")}
     at = {"time": " at $snap_x{custom}", "category": ""}.get(x_axis, " at $snap_x{0,0.[000]}")
-    made.add_tools(
+    fig.add_tools(
         models.HoverTool(renderers=[points, bars], tooltips=_TIP.format("@tip"), visible=False),
         models.HoverTool(
             renderers=[bands],
@@ -136,17 +134,17 @@ def _add_glyphs(made: Any, x_axis: str) -> None:
     )
 
 
-def update(made: Any, properties: Properties, previous: Properties) -> None:
+def update(fig: Any, properties: Properties, previous: Properties) -> None:
     """Set the properties that have changed, which preserves a title or a label that the user has set."""
-    named = {model.name: model for model in made.references()}
+    named = {model.name: model for model in fig.references()}
     for name, values in properties.items():
         if name in named and values != previous.get(name):
             named[name].update(**_with_nan(values))
 
 
-def labels(made: Any) -> Properties:
+def labels(fig: Any) -> Properties:
     """Return the title, axis labels and height as they are on a figure, where the user may have changed them."""
-    named = {model.name: model for model in made.references()}
+    named = {model.name: model for model in fig.references()}
     editable = {"title": "text", "x_axis": "axis_label", "y_axis": "axis_label", "figure": "frame_height"}
     found = {name: getattr(named.get(name), key, None) for name, key in editable.items()}
     return {name: {editable[name]: now} if isinstance(now, str | int) else {} for name, now in found.items()}
@@ -175,16 +173,16 @@ class _WithoutData(Serializer):  # type: ignore[misc]
         return encoded
 
 
-def serialise(made: Any) -> str:
+def serialise(fig: Any) -> str:
     """Return a figure as the JSON of a document, without binding it to one: users may put it into their own."""
-    roots = [_WithoutData(deferred=False).encode(made)]
+    roots = [_WithoutData(deferred=False).encode(fig)]
     return json.dumps({"version": bokeh.__version__, "title": "", "roots": roots})
 
 
 def grid(figures: Sequence[Any], existing: Any = None) -> Any:
     """Arrange figures in two columns, in the `existing` layout if there is one."""
     layout = existing or models.GridBox(sizing_mode="stretch_width", cols=["1fr", "1fr"], spacing=8)
-    layout.children = [(made, *divmod(index, 2)) for index, made in enumerate(figures)]
+    layout.children = [(fig, *divmod(index, 2)) for index, fig in enumerate(figures)]
     return layout
 
 

@@ -6,8 +6,8 @@ from collections.abc import Iterable, Sequence
 
 from superlearner._util.immutable import immutable
 from superlearner.errors import InvalidSpec
+from superlearner.views.panels.metric_history import MetricHistory, Point
 from superlearner.views.panels.plot import PALETTE, Band, Plot, Series, Style
-from superlearner.views.panels.timeline import Point, Timeline
 from superlearner.views.text.numbers import shorten
 from superlearner.views.text.status_marks import origin
 
@@ -18,7 +18,7 @@ class Metric:
 
     title: str
     unit: str
-    #: The quantities of a `Timeline` to draw, each with its style.
+    #: The quantities of a `MetricHistory` to draw, each with its style.
     lines: dict[str, Style]
     #: Converts a sample's value to `unit`.
     factor: float = 1.0
@@ -53,43 +53,43 @@ def choose_metrics(names: Iterable[str] | None, *, physical: bool) -> tuple[str,
 
 
 def metric_plots(
-    timeline: Timeline, names: Sequence[str], *, real: bool, window: float | None = None, placed: str = ""
+    history: MetricHistory, names: Sequence[str], *, real: bool, window: float | None = None, placed: str = ""
 ) -> list[Plot]:
     """Return the plot of each metric.
 
     `window` is the length of the time axis in seconds, by default the whole run. `placed` is the sandbox whose
     placement is shown, by default the one placed last.
     """
-    start = timeline.start if window is None else max(timeline.start, timeline.end - window)
-    x_range = start, max(timeline.end, start + (window or 1))
-    bands = timeline.bands()
+    start = history.start if window is None else max(history.start, history.end - window)
+    x_range = start, max(history.end, start + (window or 1))
+    bands = history.bands()
     measured = {
-        key for key in ("latency", "p99") if any(_peak(line, 0) >= 0 for line in timeline.lines[key].values())
+        key for key in ("latency", "p99") if any(_peak(line, 0) >= 0 for line in history.lines[key].values())
     }
     metrics = METRICS | {"latency": _SLOWEST} if measured == {"latency"} else METRICS
     return [
-        _placement(timeline, placed, real=real)
+        _placement(history, placed, real=real)
         if name == "placement"
-        else _over_time(timeline, metrics[name], bands, x_range, real=real)
+        else _over_time(history, metrics[name], bands, x_range, real=real)
         for name in names
     ]
 
 
 def _over_time(
-    timeline: Timeline, metric: Metric, bands: list[Band], x_range: tuple[float, float], *, real: bool
+    history: MetricHistory, metric: Metric, bands: list[Band], x_range: tuple[float, float], *, real: bool
 ) -> Plot:
     if metric.physical and not real:
         return Plot(f"{metric.title}: only on a real cluster", (), "", metric.unit, (), "time", x_range)
-    data = {quantity: timeline.lines[quantity] for quantity in metric.lines}
+    data = {quantity: history.lines[quantity] for quantity in metric.lines}
     for quantity, style in metric.lines.items():
         if style == "step":  # a total keeps its last value until the present
-            data[quantity] = {name: [*p, (timeline.end, p[-1][1])] for name, p in data[quantity].items()}
+            data[quantity] = {name: [*p, (history.end, p[-1][1])] for name, p in data[quantity].items()}
     lines = data[list(metric.lines)[-1]]
     peaks = {name: (_peak(points, x_range[0]), _peak(points, 0)) for name, points in lines.items()}
     ranked = sorted((name for name in peaks if peaks[name][1] >= 0), key=peaks.__getitem__, reverse=True)
     shown = sorted(ranked[: len(PALETTE) // len(metric.lines)])
     # A name has the same colour in every plot, as long as there are enough colours.
-    known = list(timeline.lines["cpu"] if metric.physical else timeline.lines["calls"] | lines)
+    known = list(history.lines["cpu"] if metric.physical else history.lines["calls"] | lines)
     order = known if len(known) <= len(PALETTE) else shown
     series = []
     for name in shown:
@@ -107,10 +107,10 @@ def _peak(points: list[Point], since: float) -> float:
     return max((value for at, value in points if value is not None and at >= since), default=-1)
 
 
-def _placement(timeline: Timeline, sandbox: str, *, real: bool) -> Plot:
-    if sandbox not in timeline.placements:
-        sandbox = next(reversed(timeline.placements), "")
-    scores = timeline.placements.get(sandbox, [])[: len(PALETTE)]  # the best first
+def _placement(history: MetricHistory, sandbox: str, *, real: bool) -> Plot:
+    if sandbox not in history.placements:
+        sandbox = next(reversed(history.placements), "")
+    scores = history.placements.get(sandbox, [])[: len(PALETTE)]  # the best first
     kinds = [
         "excluded" if score is None else "candidate" if rank else "chosen"
         for rank, (_, score, _) in enumerate(scores)

@@ -14,15 +14,15 @@ import ipywidgets
 
 from superlearner.cluster.client.history import History
 from superlearner.cluster.client.manager import Sandbox
-from superlearner.core.health.samples import KEPT, Short, lengthen
+from superlearner.core.health.samples import KEPT, CompactSample, expand_sample
 from superlearner.core.history import Event
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.errors import InvalidSpec
 from superlearner.views.panels.chart import Chart
+from superlearner.views.panels.metric_history import MetricHistory
 from superlearner.views.panels.metrics import choose_metrics, metric_plots
-from superlearner.views.panels.timeline import Timeline
 from superlearner.views.text.series import series
-from superlearner.views.widgets.board import Board, origin_of, refuse_async
+from superlearner.views.widgets.board import Board, is_real, refuse_async
 
 #: Seconds of the past that a live panel keeps.
 _RETENTION = 3600.0
@@ -51,10 +51,10 @@ class SeriesPanel(Board):
         if not isinstance(window, int | float) or not 0 < window < math.inf:
             raise InvalidSpec(f"window={window!r} must be a positive number of seconds.")
         ids = None if sandboxes is None else [sandboxes] if isinstance(sandboxes, str) else sorted(sandboxes)
-        self.real = origin_of(cluster)
+        self.real = is_real(cluster)
         self._names = choose_metrics(metrics, physical=self.real and ids is None)
         self._window = None if self._recorded else window
-        self._timeline = _read(cluster, ids) if self._recorded else Timeline(ids)
+        self._history = _read(cluster, ids) if self._recorded else MetricHistory(ids)
         self._pending: deque[Event] = deque()
         self._newest: Event | None = None
         self._collecting = threading.Lock()
@@ -112,12 +112,12 @@ class SeriesPanel(Board):
             self._show()
         self._live.draw()
 
-    def backfill(self, samples: Iterable[Short]) -> None:
+    def backfill(self, samples: Iterable[CompactSample]) -> None:
         """Add samples from before the panel was opened."""
         with self._lock:
-            self._timeline.clear_samples()
+            self._history.clear_samples()
             for sample in sorted(samples, key=lambda short: short[0]):
-                self._timeline.add_samples({sample[1]: [lengthen(sample)]})
+                self._history.add_samples({sample[1]: [expand_sample(sample)]})
         self._live.draw()
 
     def arrange(self) -> ipywidgets.Widget:
@@ -143,17 +143,17 @@ class SeriesPanel(Board):
     def draw(self, snapshot: ClusterSnapshot) -> None:
         """Add new data to the charts."""
         with self._lock:
-            timeline = self._timeline
+            history = self._history
             snapshot = (
                 self._cluster.live_snapshot.snapshot
             )  # the argument may have aged while waiting for the lock
             self._collect()
-            timeline.add_samples(self.metrics())
+            history.add_samples(self.metrics())
             while self._pending:
-                timeline.add_event(self._pending.popleft())
+                history.add_event(self._pending.popleft())
             if snapshot is self._cluster.live_snapshot.snapshot:
-                timeline.reconcile(snapshot)
-            timeline.forget(timeline.end - _RETENTION)
+                history.reconcile(snapshot)
+            history.forget(history.end - _RETENTION)
             self._show()
 
     def retire(self, note: str) -> None:
@@ -170,9 +170,7 @@ class SeriesPanel(Board):
 
     def _show(self) -> None:
         self.chart.show(
-            metric_plots(
-                self._timeline, self._names, real=self.real, window=self._window, placed=self._placed
-            )
+            metric_plots(self._history, self._names, real=self.real, window=self._window, placed=self._placed)
         )
         self.chart.note = self.note
 
@@ -183,12 +181,12 @@ class SeriesPanel(Board):
         return self.chart
 
 
-def _read(history: History, sandboxes: list[str] | None) -> Timeline:
-    timeline = Timeline(sandboxes, limit=KEPT)
-    timeline.add_samples(history.metrics())
+def _read(history: History, sandboxes: list[str] | None) -> MetricHistory:
+    metrics = MetricHistory(sandboxes, limit=KEPT)
+    metrics.add_samples(history.metrics())
     for event in history.events():
-        timeline.add_event(event)
-    return timeline
+        metrics.add_event(event)
+    return metrics
 
 
 def series_panel(

@@ -19,8 +19,8 @@ from superlearner.errors import InvalidSpec, Unsupported
 from superlearner.sandbox.pickling.payload import cut
 from superlearner.views.panels.chart import Chart
 from superlearner.views.panels.panel import Panel, close_widget, in_browser, row
-from superlearner.views.panels.sweep_controls import Controls
-from superlearner.views.panels.sweep_failures import Failure, count, explain, report
+from superlearner.views.panels.sweep_controls import SweepControls
+from superlearner.views.panels.sweep_failures import FailedPoint, count, explain, report
 from superlearner.views.panels.sweep_plots import heading, plots, provenance, summary
 from superlearner.views.panels.sweep_point import Measurement, Point, takes_cluster
 
@@ -77,7 +77,7 @@ class Sweep(Panel):
         if real and callable(run):
             _require_cluster_parameter(run)
         self._run, self._real = run, real and not simulated_mode()
-        self._controls = Controls(run, controls, labels)
+        self._controls = SweepControls(run, controls, labels)
         self._time_label = labels.get("time", "time (s)")
         #: The widget of each parameter; setting its ``value`` measures a point.
         self.controls = self._controls.widgets
@@ -90,8 +90,8 @@ class Sweep(Panel):
         self._lock = threading.Condition()
         self._points: dict[str, Point] = {}
         #: By key, the points whose last measurement failed; and those that failed since the panel was last idle.
-        self._failures: dict[str, Failure] = {}
-        self._reported: list[Failure] = []
+        self._failures: dict[str, FailedPoint] = {}
+        self._reported: list[FailedPoint] = []
         self._chosen: str | None = None
         self._queue: deque[Measurement] = deque()
         self._current: Measurement | None = None
@@ -355,7 +355,7 @@ class Sweep(Panel):
 
     def _add_failure(self, measurement: Measurement, error: BaseException) -> None:
         name = self._controls.describe(measurement.parameters)
-        failure = Failure(measurement.parameters, measurement.real, name, explain(error))
+        failure = FailedPoint(measurement.parameters, measurement.real, name, explain(error))
         self._failures[self._key(measurement)] = failure
         self._reported.append(failure)
         if self._chosen is not None and not self.closed:

@@ -20,7 +20,7 @@ _MAX_POSITIONS, _SAMPLES = 12, 8
 _EMPTY = inspect.Parameter.empty
 
 
-class Controls:
+class SweepControls:
     """The controls for a function's parameters; the arguments are those of `superlearner.views.sweep`."""
 
     def __init__(self, run: Callable[..., Any], given: Mapping[str, Any], labels: Mapping[str, str]) -> None:

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 _LIBRARIES = (str(Path(__file__).parents[2]), str(Path(threading.__file__).parent))
 
 
-class Failure(NamedTuple):
+class FailedPoint(NamedTuple):
     """A point that could not be measured."""
 
     parameters: Mapping[str, Any]
@@ -29,12 +29,12 @@ def explain(error: BaseException) -> str:
     return "\n".join([*lines, *(f"  in {f.name}, line {f.lineno}: {f.line}" for f in reversed(frames))])
 
 
-def count(failures: Sequence[Failure], measured: int) -> str:
+def count(failures: Sequence[FailedPoint], measured: int) -> str:
     """Return the status line for a batch of `measured` points with at least one failure."""
     return f"{len(failures)} of {measured} points failed." if measured > 1 else f"{failures[0].name} failed."
 
 
-def report(failures: Sequence[Failure]) -> str:
+def report(failures: Sequence[FailedPoint]) -> str:
     """List the failed points, with each distinct reason once."""
     names: dict[str, list[str]] = {}
     for failure in failures:

@@ -9,8 +9,8 @@ from itertools import cycle
 from typing import Any, NamedTuple
 
 from superlearner.views.panels.plot import Plot, Series, Style
-from superlearner.views.panels.sweep_controls import Controls, is_number
-from superlearner.views.panels.sweep_failures import Failure
+from superlearner.views.panels.sweep_controls import SweepControls, is_number
+from superlearner.views.panels.sweep_failures import FailedPoint
 from superlearner.views.panels.sweep_point import Point, Value, plottable
 
 #: The grey of the palette.
@@ -23,7 +23,7 @@ _MAX_LINES = 3
 _MAX_AXIS_LABEL = 24
 
 
-class _Mark(NamedTuple):
+class _Datum(NamedTuple):
     x: Any
     y: Any
     #: The key of its point.
@@ -33,9 +33,9 @@ class _Mark(NamedTuple):
 def plots(
     points: Mapping[str, Point],
     chosen: str | None,
-    controls: Controls,
+    controls: SweepControls,
     time_label: str,
-    failures: Sequence[Failure] = (),
+    failures: Sequence[FailedPoint] = (),
 ) -> list[Plot]:
     """Return a plot of each metric; `points` are by key, and `chosen` is the key of the one to highlight."""
     metrics = dict.fromkeys(name for point in points.values() for name in point.metrics)
@@ -51,30 +51,30 @@ def plots(
 
     other_controls = [name for name in controls.widgets if name != controls.x]
 
-    def x_of(point: Point | Failure) -> Any:
+    def x_of(point: Point | FailedPoint) -> Any:
         value = point.parameters[controls.x]
         return plottable(value) if numeric else controls.label(controls.x, value)
 
-    def name_of(point: Point | Failure, names: list[str]) -> str:
+    def name_of(point: Point | FailedPoint, names: list[str]) -> str:
         values = {name: point.parameters[name] for name in names}
         if len(names) == 1 and isinstance(option := values[names[0]], str):  # a word needs no name
             return controls.label(names[0], option)
         return controls.describe(values)
 
-    def gaps(marks: list[_Mark]) -> Iterator[_Mark]:
+    def gaps(marks: list[_Datum]) -> Iterator[_Datum]:
         """Yield a mark without a value for each point of this curve that failed."""
         curves = {(name_of(points[m.key], other_controls), bool(points[m.key].real)): m.key for m in marks}
         for failure in failures:
             key = curves.get((name_of(failure, other_controls), failure.real))
             if key is not None and is_number(x := x_of(failure)) and all(mark.x != x for mark in marks):
-                yield _Mark(x, None, key)
+                yield _Datum(x, None, key)
 
     def against_parameter(metric: str, values: Mapping[str, Value]) -> Plot:
-        curves: dict[str, list[_Mark]] = defaultdict(list)
+        curves: dict[str, list[_Datum]] = defaultdict(list)
         for key, value in values.items():
             others = name_of(points[key], [name for name in varied if name != controls.x])
             for part, y in value.items() if isinstance(value, dict) else [("", value)]:
-                curves[_joined(part, others)].append(_Mark(x_of(points[key]), y, key))
+                curves[_joined(part, others)].append(_Datum(x_of(points[key]), y, key))
         if any(isinstance(value, str) for value in values.values()):
             curves = {name: [m._replace(y=_text(m.y)) for m in marks] for name, marks in curves.items()}
         continuous = numeric and not any(isinstance(value, str) for value in values.values())
@@ -106,14 +106,14 @@ def plots(
             if not all(_is_series(plottable(value)) for value in point.metrics.values()):
                 same, names = ([controls.x], names) if numeric else (other_controls, [controls.x])
                 values = {k: v for k, v in values.items() if name_of(points[k], same) == name_of(point, same)}
-        curves: dict[str, list[_Mark]] = defaultdict(list)
+        curves: dict[str, list[_Datum]] = defaultdict(list)
         for key, value in values.items():
             if isinstance(value, dict) and _is_series(value):
-                curves[name_of(points[key], names)] += [_Mark(*xy, key) for xy in value.items()]
+                curves[name_of(points[key], names)] += [_Datum(*xy, key) for xy in value.items()]
         lines = list(drawn(curves, "line", "dashed"))
         series = list(lines)
         for line in lines:  # each ends in a marker to click on
-            if known := [mark for mark in map(_Mark, line.x, line.y, line.keys) if mark.y is not None]:
+            if known := [mark for mark in map(_Datum, line.x, line.y, line.keys) if mark.y is not None]:
                 end, point = known[-1], points[known[-1].key]
                 marker = series_of("", [end], "diamonds" if point.real else "points", line.color)
                 series.append(replace(marker, notes=[heading(point, controls)]))
@@ -123,7 +123,7 @@ def plots(
         return Plot(title, series, x_label=time_label, y_label=y_label)
 
     def drawn(
-        curves: Mapping[str, list[_Mark]], style: Style, real_style: Style = "diamonds"
+        curves: Mapping[str, list[_Datum]], style: Style, real_style: Style = "diamonds"
     ) -> Iterator[Series]:
         """Yield the curves; where there are both kinds, the real points lie on top, in colours of their own."""
         both = len(origins) > 1
@@ -136,7 +136,7 @@ def plots(
                         label, own, real_style if on_top else style, next(spare) if on_top else color
                     )
 
-    def series_of(label: str, marks: list[_Mark], style: Style, color: int | None) -> Series:
+    def series_of(label: str, marks: list[_Datum], style: Style, color: int | None) -> Series:
         x, y, keys = ([mark[i] for mark in marks] for i in range(3))
         return Series(label, x, y, style=style, color=color, keys=keys)
 
@@ -166,12 +166,12 @@ def provenance(points: Iterable[Point]) -> str:
     return f"Each point is a single run on a {origins} cluster." if origins else "Each point is a single run."
 
 
-def heading(point: Point, controls: Controls) -> str:
+def heading(point: Point, controls: SweepControls) -> str:
     """Return a point's parameters and origin, such as ``lease=2 (simulated)``."""
     return controls.describe(point.parameters) + (f" ({point.origin})" if point.origin else "")
 
 
-def summary(point: Point, controls: Controls) -> str:
+def summary(point: Point, controls: SweepControls) -> str:
     """Return a point as one line of text."""
     metrics = "; ".join(f"{name} = {_text(plottable(value))}" for name, value in point.metrics.items())
     return f"{heading(point, controls)}: {metrics}"

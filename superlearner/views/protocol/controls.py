@@ -26,7 +26,7 @@ ACTIONS = {
 UNDO_LIMIT = 50
 
 
-class Controls:
+class RunControls:
     """Changes the caller's own run, so that later cells see what was done with the buttons."""
 
     def __init__(self, run: Any) -> None:

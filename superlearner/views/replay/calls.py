@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 from superlearner.core.message_reports import MessageReport
-from superlearner.views.replay.steps import CLIENT, OUTSIDE, Mark, Order, ReplayStep
+from superlearner.views.replay.steps import CLIENT, OUTSIDE, DiagramMark, Position, ReplayStep
 from superlearner.views.text import numbers as fmt
 
 #: A sentence mentions a wait of at least this many seconds.
@@ -17,10 +17,10 @@ LONG_WAIT = 0.5
 _CANDIDATES = 64
 
 
-class Seen(NamedTuple):
+class Observation(NamedTuple):
     """A report and its position."""
 
-    order: Order
+    order: Position
     report: MessageReport
 
 
@@ -28,9 +28,9 @@ class Seen(NamedTuple):
 class Attempt:
     """One transmission of a request."""
 
-    sent: Order
-    delivery: Seen | None = None
-    reply: Seen | None = None
+    sent: Position
+    delivery: Observation | None = None
+    reply: Observation | None = None
 
 
 @dataclass
@@ -42,7 +42,7 @@ class Call:
     target: str
     attempts: list[Attempt] = field(default_factory=list)
     #: What the caller got; None while it waits, or if it is not traced.
-    outcome: Seen | None = None
+    outcome: Observation | None = None
 
 
 def sandbox_of(address: str) -> str:
@@ -62,12 +62,14 @@ def join(reports: Sequence[MessageReport], names: Mapping[str, str]) -> list[Cal
         pid = address.rpartition("/")[2]
         return names.get(pid, f"{sandbox_of(pid)}/{pid}") if pid.startswith("<") else address
 
-    seen = [Seen(Order(report.at, report.after, n), report) for n, report in enumerate(reports)]
-    seen.sort(key=lambda one: (one.order.at, one.report.phase not in {"sent", "resent"}))
-    endings = {one.report.id: one for one in seen if one.report.phase in {"returned", "failed", "replied"}}
+    observed = [Observation(Position(report.at, report.after, n), report) for n, report in enumerate(reports)]
+    observed.sort(key=lambda one: (one.order.at, one.report.phase not in {"sent", "resent"}))
+    endings = {
+        one.report.id: one for one in observed if one.report.phase in {"returned", "failed", "replied"}
+    }
     calls: dict[str, Call] = {}
     recent: defaultdict[tuple[str, ...], deque[Call]] = defaultdict(lambda: deque(maxlen=_CANDIDATES))
-    for one in seen:
+    for one in observed:
         order, report = one
         # A callee only knows the sender of a call, not of other messages from outside.
         route = (report.verb, report.source if report.verb == "call" else "", sandbox_of(report.target))
@@ -90,7 +92,7 @@ def join(reports: Sequence[MessageReport], names: Mapping[str, str]) -> list[Cal
     return list(calls.values())
 
 
-def _origin(candidates: Iterable[Call], delivery: Seen, reply: Seen | None) -> Call | None:
+def _origin(candidates: Iterable[Call], delivery: Observation, reply: Observation | None) -> Call | None:
     """Return the call that a delivery belongs to. Messages carry no trace id, but they arrive in order."""
 
     def is_open(call: Call) -> bool:
@@ -135,9 +137,9 @@ def call_steps(
             over = unanswered if call.request.verb == "call" else not live
             lost = over and attempt.delivery is None and sandbox_of(call.target) in traced
             yield _request(call, attempt, name, again=again, lost=lost)
-            answer = attempt.delivery if _is_duplicate(attempt) else attempt.reply
-            if unanswered and answer is not None:
-                yield _lost_reply(call, answer, name)
+            reply = attempt.delivery if _is_duplicate(attempt) else attempt.reply
+            if unanswered and reply is not None:
+                yield _lost_reply(call, reply, name)
         # Where the caller is not traced, the reply is the last that is known.
         outcome = call.outcome if call.request.phase == "sent" else call.attempts[-1].reply
         if outcome is not None:
@@ -173,7 +175,7 @@ def _request(
         summary = f"{source} calls {target} with {label}"
         text = f"{source} calls {target} {'again ' if again else ''}with {label}{id}"
     text += ", but no delivery is recorded." if lost else "."
-    mark = Mark(
+    mark = DiagramMark(
         "call" if request.verb == "call" else "cast",
         call.source,
         label,
@@ -186,18 +188,20 @@ def _request(
     return ReplayStep(attempt.sent, attempt.sent, text, (mark,))
 
 
-def _lost_reply(call: Call, reply: Seen, name: Callable[[str], str]) -> ReplayStep:
+def _lost_reply(call: Call, reply: Observation, name: Callable[[str], str]) -> ReplayStep:
     source, target = name(call.source), name(call.target)
     stored = reply.report.phase == "duplicate"
     label = "stored reply" if stored else fmt.shorten(reply.report.text, 60)
     late = call.outcome is not None and call.outcome.order < reply.order
     did = "repeats its stored reply" if stored else f"handles the call and replies {label}"
     fate = f"{source} is no longer waiting" if late else f"the reply never reaches {source}"
-    mark = Mark("reply", call.target, label, call.source, bad=True, summary=f"a reply from {target} is lost")
+    mark = DiagramMark(
+        "reply", call.target, label, call.source, bad=True, summary=f"a reply from {target} is lost"
+    )
     return ReplayStep(reply.order, reply.order, f"{target} {did}, but {fate}.", (mark,))
 
 
-def _outcome(call: Call, outcome: Seen, name: Callable[[str], str]) -> ReplayStep:
+def _outcome(call: Call, outcome: Observation, name: Callable[[str], str]) -> ReplayStep:
     source, target, label = name(call.source), name(call.target), fmt.shorten(outcome.report.text, 60)
     waited = outcome.order.at - call.attempts[0].sent.at
     after = f" after {fmt.seconds(waited)}" if waited >= LONG_WAIT else ""
@@ -207,13 +211,15 @@ def _outcome(call: Call, outcome: Seen, name: Callable[[str], str]) -> ReplaySte
         if label == "CancelledError":
             label, summary = "stops waiting", f"{source} stops waiting for {target}"
             text = f"{summary}{after}."
-        mark = Mark("event", call.source, label, symbol="!", bad=True, call=call.request.id, summary=summary)
+        mark = DiagramMark(
+            "event", call.source, label, symbol="!", bad=True, call=call.request.id, summary=summary
+        )
     else:
         stored = _is_duplicate(call.attempts[-1])
         text = f"{target} replies {label} to {source}{after}."
         if stored:
             text = f"The request id is known, so {source} gets the stored reply {label}{after}."
-        mark = Mark("reply", call.target, label, call.source, repeated=stored, call=call.request.id)
+        mark = DiagramMark("reply", call.target, label, call.source, repeated=stored, call=call.request.id)
     return ReplayStep(outcome.order, outcome.order, text, (mark,))
 
 

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 
 from superlearner.core.history import Event
-from superlearner.views.replay.steps import CLUSTER, Mark, Order, ReplayStep
+from superlearner.views.replay.steps import CLUSTER, DiagramMark, Position, ReplayStep
 from superlearner.views.text import sentences
 
 #: Events that a neighbouring step already covers, or that do not concern the experiment.
@@ -96,7 +96,9 @@ def notable(events: Sequence[Event]) -> Iterator[tuple[Event, Event | None]]:
             yield event, restart
 
 
-def event_step(event: Event, restart: Event | None, order: Order, name: Callable[[str], str]) -> ReplayStep:
+def event_step(
+    event: Event, restart: Event | None, order: Position, name: Callable[[str], str]
+) -> ReplayStep:
     """Return the step of one event."""
     lane = lane_of(event)
     of_process = lane != CLUSTER and not lane.endswith("/")
@@ -109,7 +111,7 @@ def event_step(event: Event, restart: Event | None, order: Order, name: Callable
     elif event.kind in {"sandbox_started", "sandbox_restarted"}:
         label = f"{label} on {event.node}"
     summary = f"{name(lane)} {label}"
-    mark = Mark(
+    mark = DiagramMark(
         "event",
         lane,
         label,

@@ -17,8 +17,8 @@ from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.rows import MEASURED
 from superlearner.errors import MissedEvents
 from superlearner.views.replay.events import suspension
-from superlearner.views.replay.steps import Order, ReplayStep
-from superlearner.views.stage.layout import TABLES, Recent, RowCache, State, place_of, stage
+from superlearner.views.replay.steps import Position, ReplayStep
+from superlearner.views.stage.layout import TABLES, RecentEvents, RowCache, State, place_of, stage
 from superlearner.views.stage.playback import difference
 
 #: An event that arrives more than this many seconds late changes the stage at its arrival.
@@ -26,7 +26,7 @@ _LATE = 1.0
 
 
 class _Update(NamedTuple):
-    order: Order
+    order: Position
     rows: dict[str, Any]
     #: A process tree that follows the step which changed it.
     trailing: bool = False
@@ -38,7 +38,7 @@ class States:
     """Folds the events of a recording as they arrive; `wanted` selects sandboxes by id."""
 
     def __init__(self, first: ClusterSnapshot, wanted: Callable[[str], bool]) -> None:
-        self._snapshot, self._wanted, self._recent = first, wanted, Recent()
+        self._snapshot, self._wanted, self._recent = first, wanted, RecentEvents()
         self._row_cache: RowCache = {}
         self._updates: list[_Update] = []
         self._count = 0
@@ -56,7 +56,7 @@ class States:
         for number, event in enumerate(events[self._count :], self._count):
             if isinstance(event, ClusterSnapshot):
                 self._snapshot = event
-                self._update(Order(event.at, number))
+                self._update(Position(event.at, number))
             else:
                 self._add(event, number)
         self._count = len(events)
@@ -72,14 +72,14 @@ class States:
         reports = event.detail.get("messages", ()) if event.kind == MEASURED else ()
         at = max((report["at"] for report in reports), default=event.at)
         if earlier := suspension(event):
-            self._updates.append(_Update(Order(earlier.at, number), {}, stop=earlier))
+            self._updates.append(_Update(Position(earlier.at, number), {}, stop=earlier))
         if event.kind in {"node_fenced", "host_exited"}:
-            self._updates.append(_Update(Order(at, number), {}, stop=event))
+            self._updates.append(_Update(Position(at, number), {}, stop=event))
         if event.kind == "node_fenced" or self._snapshot.at - at > _LATE:
             at = self._snapshot.at
-        self._update(Order(at, number), trailing=event.kind == MEASURED)
+        self._update(Position(at, number), trailing=event.kind == MEASURED)
 
-    def _update(self, order: Order, *, trailing: bool = False) -> None:
+    def _update(self, order: Position, *, trailing: bool = False) -> None:
         before, self._state = self._state, self._stage()
         if rows := difference(before, self._state):
             self._updates.append(_Update(order, rows, trailing))

@@ -19,7 +19,7 @@ MAX_KINDS = 4
 _NUMBER = re.compile(r"(\d+)")
 
 
-class Order(NamedTuple):
+class Position(NamedTuple):
     """A position in a recording; in simulated time, many things happen at the same instant."""
 
     at: float
@@ -30,7 +30,7 @@ class Order(NamedTuple):
 
 
 @dataclass(frozen=True)
-class Mark:
+class DiagramMark:
     """An arrow between two lanes of the sequence diagram, or a symbol on one."""
 
     kind: Literal["call", "cast", "reply", "event"]
@@ -60,10 +60,10 @@ class Mark:
 class ReplayStep:
     """One sentence, and what is drawn for it."""
 
-    start: Order
-    end: Order
+    start: Position
+    end: Position
     text: str
-    marks: tuple[Mark, ...]
+    marks: tuple[DiagramMark, ...]
     #: The sequence number of its event; 0 for a message.
     seq: int = 0
 

@@ -21,8 +21,8 @@ from superlearner.views.replay.steps import (
     CLIENT,
     CLUSTER,
     OUTSIDE,
-    Mark,
-    Order,
+    DiagramMark,
+    Position,
     ReplayStep,
     fold,
     generalise,
@@ -116,7 +116,7 @@ class Storyboard:
     def _steps(self, *, live: bool) -> tuple[list[ReplayStep], list[str]]:
         """Return all steps in the order of time, and notes about what is missing."""
         recorded = list(self._recording.events)
-        orders = {id(event): Order(event.at, number) for number, event in enumerate(recorded)}
+        orders = {id(event): Position(event.at, number) for number, event in enumerate(recorded)}
         events = [event for event in recorded if isinstance(event, Event) and event.kind != MEASURED]
         reports = [
             report._replace(text=self._shorten(report.text)) for report in list(self._recording.messages)
@@ -215,7 +215,7 @@ class Storyboard:
 
         return name
 
-    def _lanes(self, marks: Sequence[Mark]) -> tuple[list[str], dict[str, int]]:
+    def _lanes(self, marks: Sequence[DiagramMark]) -> tuple[list[str], dict[str, int]]:
         """Return the names of the diagram's rows, and the row of each lane; lanes share a row if there are many."""
         used = list(dict.fromkeys(lane for mark in marks for lane in (mark.lane, mark.to) if lane))
         inside = [lane for lane in used if lane not in self._special]
@@ -261,7 +261,7 @@ def _lease_matters(node: Mapping[str, Any]) -> bool:
     return bool(node.keys() & {"lease", "cut", "frozen"}) or node["status"] == "fenced"
 
 
-def _plain(mark: Mark, rows: Mapping[str, int]) -> dict[str, Any]:
+def _plain(mark: DiagramMark, rows: Mapping[str, int]) -> dict[str, Any]:
     fields = {name: value for name, value in vars(mark).items() if name != "summary"}
     return fields | {"lane": rows[mark.lane], "to": rows[mark.to or mark.lane]}
 

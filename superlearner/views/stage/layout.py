@@ -26,7 +26,7 @@ from superlearner.views.text.alerts import PAST_RULE, active
 from superlearner.views.text.faults import describe_fault, endpoints
 from superlearner.views.text.nodes import is_withheld
 from superlearner.views.text.sentences import reason, was_intended
-from superlearner.views.text.summary import glance
+from superlearner.views.text.summary import summarise
 
 #: The stage at one instant: tables of rows by key. A process's key is ``sandbox/path/from/the/root``.
 State = dict[str, Any]
@@ -46,7 +46,7 @@ MAX_NAMED = 5
 
 
 @immutable
-class Recent:
+class RecentEvents:
     """What events have reported but a snapshot shows late or never, such as exits and former placements."""
 
     #: Processes that have exited and not yet restarted: sandbox -> path -> "stopped" or "died".
@@ -76,7 +76,7 @@ class Recent:
     #: The latest restart: its sandbox, its time, and a sentence.
     restart: tuple[str, float, str] = ("", -inf, "")
 
-    def lately(self, now: float, shown: Mapping[str, Any]) -> dict[str, Any]:
+    def summary(self, now: float, shown: Mapping[str, Any]) -> dict[str, Any]:
         """Return the recent failures and losses of the `shown` sandboxes."""
         since = now - RECENT_SECONDS
         sandbox, restarted, news = self.restart
@@ -105,7 +105,7 @@ class Recent:
             and now - times[-1] <= times[-1] - times[0]
         }
 
-    def after(self, event: Event, before: ClusterSnapshot) -> Recent:
+    def after(self, event: Event, before: ClusterSnapshot) -> RecentEvents:
         """Apply an event; `before` is the snapshot that precedes it."""
         if _is_superseded(event, before):
             return self
@@ -122,14 +122,14 @@ class Recent:
             deaths = (*deaths, (event.at, event.sandbox or ""))[-STORM:]
         return replace(later, trouble={**known, event.sandbox or "": event.at}, deaths=deaths)
 
-    def _after(self, event: Event, before: ClusterSnapshot) -> Recent:
+    def _after(self, event: Event, before: ClusterSnapshot) -> RecentEvents:
         id, node, kind = event.sandbox or "", event.node or "", event.kind
         if kind == "run_ended":
-            return Recent(fresh=self.fresh, gave_up=self.gave_up, again=event.at)
+            return RecentEvents(fresh=self.fresh, gave_up=self.gave_up, again=event.at)
         if kind == "supervisor_gave_up":
             return replace(self, gave_up={**self.gave_up, id: (str(event.name), event.at)})
         if kind == "cluster_stopped":
-            return Recent()
+            return RecentEvents()
         fresh = {**self.fresh, id: event.at} if lost_its_state(event) else self.fresh
         if kind in {"process_exited", "process_started", "process_restarted"} and "path" in event.detail:
             paths = {path: how for path, how in self.exits.get(id, {}).items() if path != _path(event)}
@@ -229,13 +229,13 @@ def _path(event: Event) -> str:
 
 def stage(
     snapshot: ClusterSnapshot,
-    recent: Recent | None = None,
+    recent: RecentEvents | None = None,
     *,
     only: str | None = None,
     known: RowCache | None = None,
 ) -> State:
     """Return a snapshot as plain data; `only` restricts it to one sandbox, and `known` is a cache to reuse."""
-    recent = recent or Recent()
+    recent = recent or RecentEvents()
     shown = [row for id, row in sorted(snapshot.sandbox_rows.items()) if only in {None, id}]
     state: State = {
         "at": snapshot.at,
@@ -259,9 +259,9 @@ def stage(
         ],
     }
     state["processes"] = _processes(snapshot, state["sandboxes"], recent, {} if known is None else known)
-    lately = recent.lately(snapshot.at, state["sandboxes"])
+    summary = recent.summary(snapshot.at, state["sandboxes"])
     return state | {
-        "glance": glance(state | {"lately": lately}, snapshot.cluster.reachable, snapshot.cluster.known)
+        "glance": summarise(state | {"recent": summary}, snapshot.cluster.reachable, snapshot.cluster.known)
     }
 
 
@@ -275,7 +275,7 @@ def _alert(group: Sequence[Alert]) -> dict[str, Any]:
     return {"key": first.id, "text": f"{first.summary}{also}", "known": known, **past}
 
 
-def _node(row: NodeInfo, snapshot: ClusterSnapshot, recent: Recent) -> dict[str, Any]:
+def _node(row: NodeInfo, snapshot: ClusterSnapshot, recent: RecentEvents) -> dict[str, Any]:
     is_frozen, apart = frozen(row.name, snapshot.faults), cut_off(row.name, snapshot.faults)
     status = "fenced" if recent.gone.get(row.name) == "fenced" else row.status
     if row.name in recent.gone and status != "fenced":
@@ -294,7 +294,7 @@ def _node(row: NodeInfo, snapshot: ClusterSnapshot, recent: Recent) -> dict[str,
     return fields
 
 
-def _sandbox(row: SandboxInfo, snapshot: ClusterSnapshot, recent: Recent) -> dict[str, Any]:
+def _sandbox(row: SandboxInfo, snapshot: ClusterSnapshot, recent: RecentEvents) -> dict[str, Any]:
     status: str = row.status
     if status == "running":
         # If it hung before the first known event, only the latest sample shows that. A sample without processes
@@ -327,7 +327,7 @@ _INHERITED_STATUS = {
 
 
 def _processes(
-    snapshot: ClusterSnapshot, sandboxes: Mapping[str, Any], recent: Recent, known: RowCache
+    snapshot: ClusterSnapshot, sandboxes: Mapping[str, Any], recent: RecentEvents, known: RowCache
 ) -> dict[str, Any]:
     rows: dict[str, Any] = {}
     for id, sandbox in sandboxes.items():

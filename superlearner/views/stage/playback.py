@@ -13,12 +13,20 @@ from superlearner.cluster.client.history import History, open_history
 from superlearner.cluster.client.live_snapshot import LiveSnapshot
 from superlearner.cluster.storage.journal import read_samples
 from superlearner.core.health.samples import KEPT as KEPT_SAMPLES
-from superlearner.core.health.samples import Short, shorten
+from superlearner.core.health.samples import CompactSample, compact_sample
 from superlearner.core.history import Event
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.legacy_journal import rows_for
 from superlearner.errors import MissedEvents, SuperlearnerError
-from superlearner.views.stage.layout import TABLES, Recent, RowCache, State, lost_its_state, place_of, stage
+from superlearner.views.stage.layout import (
+    TABLES,
+    RecentEvents,
+    RowCache,
+    State,
+    lost_its_state,
+    place_of,
+    stage,
+)
 from superlearner.views.text import sentences
 from superlearner.views.text.placement import Scores, scores
 
@@ -49,11 +57,11 @@ Change = dict[str, Any]
 Placed = tuple[float, str | None, Scores]
 
 
-class Record:
+class Playback:
     """Collects a cluster's changes from `snapshot` on; `only` restricts them to one sandbox."""
 
     def __init__(self, snapshot: ClusterSnapshot, *, only: str | None = None) -> None:
-        self._snapshot, self._only, self._recent = snapshot, only, Recent()
+        self._snapshot, self._only, self._recent = snapshot, only, RecentEvents()
         self._row_cache: RowCache = {}
         self.state = self.start = self._stage(snapshot)
         #: The changes that lead from `start` to `state`, oldest first.
@@ -68,7 +76,7 @@ class Record:
         self._placed: deque[Placed] = deque(maxlen=KEPT)
         self._last_placement = (0.0, 0)
 
-    def measure(self, samples: Mapping[str, Iterable[Mapping[str, Any]]]) -> list[Short]:
+    def measure(self, samples: Mapping[str, Iterable[Mapping[str, Any]]]) -> list[CompactSample]:
         """Store the new samples of ``cluster.metrics()``, and return them in compact form."""
         fresh = []
         for node, kept in sorted(samples.items()):
@@ -78,7 +86,7 @@ class Record:
             self._measured[node] = found[-1]["at"]
             for sample in found:
                 if sample["at"] > known:
-                    *metrics, sandboxes = shorten(node, sample)
+                    *metrics, sandboxes = compact_sample(node, sample)
                     shown = {id: row for id, row in sandboxes.items() if self._only in {None, id}}
                     fresh.append([*metrics, shown])
         self._samples.extend(json.dumps(sample, separators=(",", ":")) for sample in fresh)
@@ -119,7 +127,7 @@ class Record:
         fresh = self.count - first
         return list(self.changes)[-fresh:] if fresh else []
 
-    def news(self, live: LiveSnapshot, *, real: bool, note: str) -> dict[str, Any]:
+    def update(self, live: LiveSnapshot, *, real: bool, note: str) -> dict[str, Any]:
         """Return the current stage and the changes since the last call; `note` says why it may be stale."""
         snapshot = live.snapshot  # read first, so that all events that led to it are present
         events = list(live.events)
@@ -203,7 +211,7 @@ class Record:
 
 
 def has_changed(view: Mapping[str, Any], before: Mapping[str, Any]) -> bool:
-    """Return whether a result of `Record.news` differs from the previous one.
+    """Return whether a result of `Playback.update` differs from the previous one.
 
     >>> has_changed({"n": 1, "now": 7.0, "changes": []}, {"n": 1, "now": 5.0, "changes": [{"n": 1}]})
     False
@@ -213,7 +221,7 @@ def has_changed(view: Mapping[str, Any], before: Mapping[str, Any]) -> bool:
     return bool(fresh) or {**view, **passing} != {**before, **passing}
 
 
-def live_record(snapshot: ClusterSnapshot, *, only: str | None = None) -> Record:
+def live_playback(snapshot: ClusterSnapshot, *, only: str | None = None) -> Playback:
     """Return a record that leads to `snapshot`; for the local cluster, it begins with the journal's last events."""
     snapshots: list[tuple[Event, ClusterSnapshot]] = []
     with suppress(SuperlearnerError):  # there is no journal
@@ -221,27 +229,27 @@ def live_record(snapshot: ClusterSnapshot, *, only: str | None = None) -> Record
         events = history.events(max(0, snapshot.seq - BACKFILL))
         snapshots = list(history.snapshots(events[0].at)) if events else []
     if not snapshots or snapshots[-1][1].run != snapshot.run:  # it is another cluster's
-        return Record(snapshot, only=only)
+        return Playback(snapshot, only=only)
     known = (one for one in snapshots if one[1].run != snapshot.run or one[1].seq <= snapshot.seq)
-    record = _recorded(known, only) or Record(snapshot, only=only)
-    record.measure(history.metrics(snapshots[0][0].at))
-    return record
+    playback = _recorded(known, only) or Playback(snapshot, only=only)
+    playback.measure(history.metrics(snapshots[0][0].at))
+    return playback
 
 
-def record_of(history: History) -> dict[str, Any]:
+def playback_of(history: History) -> dict[str, Any]:
     """Return the last `RECORDED` events of a history as plain data."""
     events = history.events()
     since = events[-RECORDED].at if len(events) > RECORDED else 0.0
-    record = record_from(history.snapshots(since))
-    return record | {"samples": read_samples(history.path, record["start"]["at"])}
+    playback = playback_from(history.snapshots(since))
+    return playback | {"samples": read_samples(history.path, playback["start"]["at"])}
 
 
-def record_from(snapshots: Iterable[tuple[Event, ClusterSnapshot]]) -> dict[str, Any]:
+def playback_from(snapshots: Iterable[tuple[Event, ClusterSnapshot]]) -> dict[str, Any]:
     """Return a run as plain data, given each event with the snapshot after it."""
-    return (_recorded(snapshots) or Record(ClusterSnapshot())).as_dict()
+    return (_recorded(snapshots) or Playback(ClusterSnapshot())).as_dict()
 
 
-def _recorded(snapshots: Iterable[tuple[Event, ClusterSnapshot]], only: str | None = None) -> Record | None:
+def _recorded(snapshots: Iterable[tuple[Event, ClusterSnapshot]], only: str | None = None) -> Playback | None:
     """Return the record of events, each with the cluster after it; None without any."""
     after: dict[int, ClusterSnapshot] = {}
 
@@ -250,16 +258,16 @@ def _recorded(snapshots: Iterable[tuple[Event, ClusterSnapshot]], only: str | No
             after[id(event)] = snapshot
             yield event
 
-    record: Record | None = None
+    playback: Playback | None = None
     for event, companion in sentences.joined(events()):
         pair = [one for one in (event, companion) if one is not None]
         snapshot = [after.pop(id(one)) for one in pair][-1]
-        if record is None:
-            record = Record(snapshot, only=only)
+        if playback is None:
+            playback = Playback(snapshot, only=only)
         else:
-            record.add(event, snapshot, companion)
-        record.place(pair)
-    return record
+            playback.add(event, snapshot, companion)
+        playback.place(pair)
+    return playback
 
 
 def inferred_snapshots(events: Iterable[Event]) -> Iterator[tuple[Event, ClusterSnapshot]]:

@@ -27,7 +27,7 @@ _EXIT = re.compile(r"ExitSignal\(pid=(<[^>]*>)")
 
 
 @immutable
-class Message:
+class Delivery:
     """The send and receive events of one message; either may be missing."""
 
     sent: TraceEvent | None
@@ -47,12 +47,12 @@ class Message:
         return (event.pid, event.peer) if event.kind == "send" else (event.peer, event.pid)
 
 
-def messages(events: Sequence[TraceEvent]) -> list[Message]:
+def messages(events: Sequence[TraceEvent]) -> list[Delivery]:
     """Pair each send with its receive, in Lamport order."""
     sides: dict[int, dict[str, TraceEvent]] = {}
     for event in sorted(events, key=_order):
         sides.setdefault(event.id, {})[event.kind] = event
-    return [Message(side.get("send"), side.get("receive")) for side in sides.values()]
+    return [Delivery(side.get("send"), side.get("receive")) for side in sides.values()]
 
 
 def _order(event: TraceEvent) -> tuple[int, float]:
@@ -116,7 +116,7 @@ def _cross(x: int, y: int) -> str:
 
 
 def _arrow(
-    message: Message, places: Mapping[str, int], rows: Mapping[tuple[Any, int], int], start: float
+    message: Delivery, places: Mapping[str, int], rows: Mapping[tuple[Any, int], int], start: float
 ) -> Iterator[str]:
     event, (sender, receiver) = message.first, message.ends
     x1, x2 = places[sender], places[receiver]

@@ -7,7 +7,7 @@ from typing import Literal, NamedTuple
 Tone = Literal["good", "busy", "warn", "bad", "quiet"]
 
 
-class Mark(NamedTuple):
+class StatusMark(NamedTuple):
     """How one status looks."""
 
     symbol: str
@@ -15,43 +15,43 @@ class Mark(NamedTuple):
     tone: Tone
 
 
-_MARKS: dict[str, Mark] = {
+_MARKS: dict[str, StatusMark] = {
     # processes; a "waiting" process is healthy and has an empty mailbox
-    "waiting": Mark("●", "waiting", "good"),
-    "running": Mark("▶", "running", "good"),
-    "starting": Mark("◔", "starting", "busy"),
-    "suspended": Mark("‖", "suspended", "warn"),
-    "restarting": Mark("↻", "restarting", "warn"),
-    "stopping": Mark("◌", "stopping", "quiet"),
-    "exited": Mark("✕", "exited", "bad"),
+    "waiting": StatusMark("●", "waiting", "good"),
+    "running": StatusMark("▶", "running", "good"),
+    "starting": StatusMark("◔", "starting", "busy"),
+    "suspended": StatusMark("‖", "suspended", "warn"),
+    "restarting": StatusMark("↻", "restarting", "warn"),
+    "stopping": StatusMark("◌", "stopping", "quiet"),
+    "exited": StatusMark("✕", "exited", "bad"),
     # sandboxes
-    "migrating": Mark("⇄", "migrating", "busy"),
-    "stopped": Mark("■", "stopped", "quiet"),
-    "failed": Mark("✕", "failed", "bad"),
-    "lost": Mark("?", "lost", "bad"),
+    "migrating": StatusMark("⇄", "migrating", "busy"),
+    "stopped": StatusMark("■", "stopped", "quiet"),
+    "failed": StatusMark("✕", "failed", "bad"),
+    "lost": StatusMark("?", "lost", "bad"),
     # nodes
-    "joining": Mark("◔", "joining", "busy"),
-    "up": Mark("●", "up", "good"),
-    "suspected": Mark("?", "suspected", "warn"),
-    "draining": Mark("⇄", "draining", "busy"),
-    "down": Mark("✕", "down", "bad"),
+    "joining": StatusMark("◔", "joining", "busy"),
+    "up": StatusMark("●", "up", "good"),
+    "suspected": StatusMark("?", "suspected", "warn"),
+    "draining": StatusMark("⇄", "draining", "busy"),
+    "down": StatusMark("✕", "down", "bad"),
     # health
-    "healthy": Mark("●", "healthy", "good"),
-    "degraded": Mark("▲", "degraded", "warn"),
-    "warning": Mark("▲", "warning", "warn"),
-    "critical": Mark("✕", "critical", "bad"),
+    "healthy": StatusMark("●", "healthy", "good"),
+    "degraded": StatusMark("▲", "degraded", "warn"),
+    "warning": StatusMark("▲", "warning", "warn"),
+    "critical": StatusMark("✕", "critical", "bad"),
 }
 
 
-def mark(status: str) -> Mark:
+def mark(status: str) -> StatusMark:
     """Return the mark of `status`; an unknown status keeps its own word, in a quiet tone.
 
     >>> mark("restarting")
-    Mark(symbol='↻', word='restarting', tone='warn')
+    StatusMark(symbol='↻', word='restarting', tone='warn')
     >>> mark("dreaming")
-    Mark(symbol='·', word='dreaming', tone='quiet')
+    StatusMark(symbol='·', word='dreaming', tone='quiet')
     """
-    return _MARKS.get(status, Mark("·", str(status), "quiet"))
+    return _MARKS.get(status, StatusMark("·", str(status), "quiet"))
 
 
 def origin(real: bool) -> str:

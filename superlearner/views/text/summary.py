@@ -13,7 +13,7 @@ Headline = dict[str, Any]
 QUEUE = 20
 
 
-def glance(state: State, reachable: int, known: int) -> Headline:
+def summarise(state: State, reachable: int, known: int) -> Headline:
     """Return the most important fact about a stage, given how many of the known nodes are reachable.
 
     ``{left}`` in ``text`` stands for the seconds until ``until``, a Unix time. ``tone`` is ``well``, ``busy`` if the
@@ -21,7 +21,7 @@ def glance(state: State, reachable: int, known: int) -> Headline:
 
     >>> hall = {"node": "beta", "status": "running"}
     >>> frozen = {"nodes": {"beta": {"status": "up", "frozen": True, "lease": [1.0, 4.0]}}, "sandboxes": {"hall": hall}}
-    >>> glance({**frozen, "processes": {}, "left": {}, "alerts": [], "ended": False}, reachable=1, known=1)
+    >>> summarise({**frozen, "processes": {}, "left": {}, "alerts": [], "ended": False}, reachable=1, known=1)
     {'tone': 'busy', 'text': 'beta is frozen; hall will fail over in {left}.', 'until': 4.0}
     """
     if state["ended"]:
@@ -34,7 +34,7 @@ def glance(state: State, reachable: int, known: int) -> Headline:
             "Heal the faults, or wait until more than half of the nodes are back.",
         )
     found = (line for rule in _RULES for line in rule(state))
-    again = " again" if state.get("lately", {}).get("trouble") else ""
+    again = " again" if state.get("recent", {}).get("trouble") else ""
     return next(found, {"tone": "well", "text": f"All is well{again}."})
 
 
@@ -122,14 +122,14 @@ def _sandboxes(state: State) -> Iterator[Headline]:
 
 
 def _failing(state: State) -> Iterator[Headline]:
-    for key, why in state.get("lately", {}).get("failing", {}).items():
+    for key, why in state.get("recent", {}).get("failing", {}).items():
         if process := state["processes"].get(key):
             text = f"{process['name']} in {key.partition('/')[0]} keeps crashing."
             yield _wrong(text, f"{why.rstrip('.')}. The event log shows what it was doing.")
 
 
 def _storm(state: State) -> Iterator[Headline]:
-    if state.get("lately", {}).get("storm"):
+    if state.get("recent", {}).get("storm"):
         text = "Many processes died within a minute."
         yield _wrong(text, "The event log shows why, and which ones restarted.")
 
@@ -180,7 +180,7 @@ def _losses(state: State) -> Iterator[Headline]:
     for alert in state["alerts"]:
         if not alert["known"] and alert.get("past"):
             what, _, why = str(alert["text"]).partition(": ")
-            if news := state.get("lately", {}).get("news"):
+            if news := state.get("recent", {}).get("news"):
                 yield {"tone": "busy", "text": news, "advice": f"Earlier alert: {what}."}
             else:
                 yield _wrong(f"{what}.", f"{why[:1].upper()}{why[1:]}")
@@ -199,16 +199,16 @@ def _acknowledged(state: State) -> Iterator[Headline]:
 
 def _recoveries(state: State) -> Iterator[Headline]:
     """Report what was lost, once everything is running again."""
-    if not (lately := state.get("lately")):
+    if not (recent := state.get("recent")):
         return
-    fresh, lost = lately["fresh"], "State that was not checkpointed is lost."
-    for id, name in lately["gave_up"].items():
+    fresh, lost = recent["fresh"], "State that was not checkpointed is lost."
+    for id, name in recent["gave_up"].items():
         how = " from scratch" if id in fresh else ""
         advice = f"The event log shows why the children of {name} exited."
         text = f"{name} in {id} gave up after too many restarts; {id} restarted{how}."
         yield _wrong(text, f"{advice} {lost}" if how else advice)
     them = names(fresh, "sandbox", "sandboxes")
-    if lately["again"]:
+    if recent["again"]:
         but = f", but {them} restarted from scratch" if fresh else ""
         text = f"The scheduler restarted; everything is running again{but}."
         yield {"tone": "busy", "text": text, "advice": lost}

@@ -18,11 +18,11 @@ from superlearner.arsenal.errors import Forbidden
 from superlearner.arsenal.operation import AwaitedCluster
 from superlearner.arsenal.pipeline import note_call
 from superlearner.arsenal.registry import shared
-from superlearner.views.controls.actions import Action, ActionName, Question
+from superlearner.views.controls.actions import Action, ActionName, Confirmation
 from superlearner.views.controls.button_state import Press
-from superlearner.views.controls.controller import Controls
+from superlearner.views.controls.controller import ButtonController
 from superlearner.views.controls.effects import execute
-from superlearner.views.stage.playback import Record, has_changed, live_record
+from superlearner.views.stage.playback import Playback, has_changed, live_playback
 from superlearner.views.text.error_text import stale_reason
 from superlearner.views.threads import DEBOUNCE, REDRAW_INTERVAL
 from superlearner.views.web.page import NO_BUTTONS, recorded
@@ -61,13 +61,13 @@ class Broadcast:
         #: A blocking handle of the same cluster, for threads.
         self.cluster: Any = None
         #: The traits `view` and `past` as JSON; empty until the first snapshot.
-        self.news = ""
+        self.update = ""
         #: The same as data.
         self._traits: dict[str, Any] = {}
         #: Whether there will be no more updates.
         self.ended = False
         self._pages: set[Page] = set()
-        self._record: Record
+        self._playback: Playback
         self._recording = Lock()
         self._changed = asyncio.Event()
         self._following: asyncio.Task[None] | None = None
@@ -94,11 +94,11 @@ class Broadcast:
             self.cluster = self.cluster or await asyncio.to_thread(self.awaited.blocking)
             live = self.cluster.live_snapshot
             stop = await asyncio.to_thread(live.watch, self._changed.set)
-            self._record = await asyncio.to_thread(live_record, live.snapshot)
+            self._playback = await asyncio.to_thread(live_playback, live.snapshot)
             try:
                 while self._pages and not self.ended:
                     self._changed.clear()
-                    self.news = await asyncio.to_thread(self._draw)
+                    self.update = await asyncio.to_thread(self._draw)
                     self._wake()
                     if live.snapshot.ended:
                         self._end()
@@ -111,7 +111,7 @@ class Broadcast:
         except Exception:
             logger.exception("superlearner: the dashboard stopped updating its pages")
             self._end()
-        self._following, self.news = None, ""
+        self._following, self.update = None, ""
 
     def _end(self) -> None:
         self.ended = True
@@ -127,20 +127,20 @@ class Broadcast:
         note = stale_reason(live)
         past = "" if live.snapshot.cluster.control_plane == "running" else note
         with self._recording:
-            view = self._record.news(live, real=self.cluster.real, note=note)
+            view = self._playback.update(live, real=self.cluster.real, note=note)
         before, self._traits = self._traits, {"view": view, "past": past}
-        same = self.news and past == before["past"] and not has_changed(view, before["view"])
-        return self.news if same else _json(self._traits)
+        same = self.update and past == before["past"] and not has_changed(view, before["view"])
+        return self.update if same else _json(self._traits)
 
     def record(self) -> str:
         """Return the whole run so far as the JSON of a message."""
         with self._recording:
-            return _json({"record": self._record.as_dict(), "now": time.time()})
+            return _json({"record": self._playback.as_dict(), "now": time.time()})
 
     def page(self) -> str:
         """Return the run so far as a web page that plays it, as the JSON of a message."""
         with self._recording:
-            record = self._record.as_dict()
+            record = self._playback.as_dict()
         return _json({"page": page_of(recorded(record, real=self.cluster.real), "A recorded run")})
 
     def last(self) -> str:
@@ -149,12 +149,12 @@ class Broadcast:
             return ""
         with self._recording:
             return _json(
-                {**self._traits, "desk": NO_BUTTONS, "selected": "", "record": self._record.as_dict()}
+                {**self._traits, "toolbar": NO_BUTTONS, "selected": "", "record": self._playback.as_dict()}
             )
 
 
 class Page:
-    """One browser's connection; `caller` determines the buttons' access, and `selected` is as in `Controls`."""
+    """One browser's connection; `caller` determines the buttons' access, and `selected` is as in `ButtonController`."""
 
     def __init__(self, broadcast: Broadcast, caller: Caller, selected: str) -> None:
         self._broadcast, self.caller = broadcast, caller
@@ -162,7 +162,7 @@ class Page:
         self.changed = asyncio.Event()
         self._wants_record, self._wants_page = True, False
         self._loop = asyncio.get_running_loop()
-        self._controls = Controls(
+        self._controls = ButtonController(
             self._do,
             # One thread per action: a fault may block it, and that must not delay the others.
             lambda work, _urgent: Thread(target=work, name="superlearner-action", daemon=True).start(),
@@ -174,14 +174,14 @@ class Page:
     async def messages(self) -> AsyncIterator[str]:
         """Yield JSON objects with traits or with the record, until the cluster stops."""
         self._broadcast.join(self)
-        news, buttons = "", ""
+        update, buttons = "", ""
         try:
             while not self._broadcast.ended:
-                if self._broadcast.news != news:
-                    yield (news := self._broadcast.news)
-                if news and buttons != (now := _json(self._buttons())):
+                if self._broadcast.update != update:
+                    yield (update := self._broadcast.update)
+                if update and buttons != (now := _json(self._buttons())):
                     yield (buttons := now)
-                if news and self._wants_record:
+                if update and self._wants_record:
                     self._wants_record = False
                     yield await asyncio.to_thread(self._broadcast.record)
                 if self._wants_page:
@@ -189,8 +189,8 @@ class Page:
                     yield await asyncio.to_thread(self._broadcast.page)
                 await self.changed.wait()
                 self.changed.clear()
-            if self._broadcast.news not in {"", news}:
-                yield self._broadcast.news  # the final view
+            if self._broadcast.update not in {"", update}:
+                yield self._broadcast.update  # the final view
         finally:
             self._broadcast.leave(self)
 
@@ -214,8 +214,8 @@ class Page:
         live = self._broadcast.cluster.live_snapshot
         if not self._controls.selected:
             self._controls.choose(next(iter(live.snapshot.sandbox_rows), ""))
-        desk = self._controls.as_dict(live.snapshot, stale_reason(live), real=self._broadcast.cluster.real)
-        return {"desk": desk, "selected": desk["for"]}
+        toolbar = self._controls.as_dict(live.snapshot, stale_reason(live), real=self._broadcast.cluster.real)
+        return {"toolbar": toolbar, "selected": toolbar["for"]}
 
     def _forbids(self, action: Action) -> str:
         wanted = shared().get(OPERATIONS[action.name]).access if action.name in OPERATIONS else "read"
@@ -228,7 +228,7 @@ class Page:
         if reason := self._forbids(action):
             raise Forbidden(reason)
 
-    def _do(self, sandbox: str, action: Action, choice: str) -> str | Question:
+    def _do(self, sandbox: str, action: Action, choice: str) -> str | Confirmation:
         """Execute an action, and log it as a call of its operation."""
         began, outcome = time.perf_counter(), "ok"
         operation = shared().get(OPERATIONS[action.name])

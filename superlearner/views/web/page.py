@@ -27,7 +27,7 @@ SCRIPTS = (
     "stage.js",
 )
 STYLES = ("stage.css",)
-#: The trait `desk` of a recorded run.
+#: The trait `toolbar` of a recorded run.
 NO_BUTTONS = {"turn": 0, "buttons": [], "armed": None, "status": {"text": "", "tone": "quiet"}}
 
 _PAGE = """<!doctype html>
@@ -96,12 +96,12 @@ def _script(start: str) -> str:
 def recorded(
     record: Mapping[str, Any], *, real: bool, note: str = "", at: float | None = None
 ) -> dict[str, Any]:
-    """Return the traits that show a `Record.as_dict`, opened at the Unix time `at`, by default at the end."""
+    """Return the traits that show a `Playback.as_dict`, opened at the Unix time `at`, by default at the end."""
     shown = [change for change in record["changes"] if at is None or change["at"] <= at]
     state = reduce(merged, shown, record["start"])
     return {
         "view": {"real": real, "live": False, "note": note, "state": state, "record": record, "at": at},
-        "desk": NO_BUTTONS,
+        "toolbar": NO_BUTTONS,
         "selected": next(iter(record["start"]["sandboxes"]), ""),
         "past": "",
     }

@@ -11,7 +11,7 @@ from superlearner.views.widgets.audience import WatchedWidget
 
 
 class ViewWidget(WatchedWidget):
-    """Shows one immutable view. Only the writer thread of `Live` sets `view`, and always as a whole."""
+    """Shows one immutable view. Only the writer thread of `Updater` sets `view`, and always as a whole."""
 
     view = traitlets.Dict().tag(sync=True)
     #: Why the view is no longer live, such as "ended at 12:03:04", which greys it out. Empty while it is live.

@@ -156,7 +156,7 @@ def close_widget(widget: ipywidgets.Widget) -> None:
     widget.close()
 
 
-def origin_of(source: Any) -> bool:
+def is_real(source: Any) -> bool:
     """Return whether `source` is real: its ``real`` attribute, or else whether it is one of the library's classes."""
     real = getattr(source, "real", None)
     if isinstance(real, bool):

@@ -16,7 +16,7 @@ from superlearner.errors import SuperlearnerError
 from superlearner.views.display import exportable
 from superlearner.views.panels.chart import Chart
 from superlearner.views.panels.panel import close_widget
-from superlearner.views.protocol.controls import Controls
+from superlearner.views.protocol.controls import RunControls
 from superlearner.views.protocol.display import SCRIPT, STYLE, saved
 from superlearner.views.protocol.model import view
 from superlearner.views.protocol.plots import plots
@@ -39,8 +39,8 @@ class _Screen(anywidget.AnyWidget):  # type: ignore[misc]
 class DebuggerWidget(ipywidgets.VBox):  # type: ignore[misc]
     """Steps through a ``Run``, and takes new steps in it; a ``ProtocolTrace`` is read-only. Opens at the last step."""
 
-    def __init__(self, subject: Any, controls: Controls | None = None) -> None:
-        self._controls = None if isinstance(subject, ProtocolTrace) else controls or Controls(subject)
+    def __init__(self, subject: Any, controls: RunControls | None = None) -> None:
+        self._controls = None if isinstance(subject, ProtocolTrace) else controls or RunControls(subject)
         self._trace: ProtocolTrace = getattr(subject, "trace", subject)
         self._shown: list[Any] = []
         self._steps: Steps | None = None

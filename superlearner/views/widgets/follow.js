@@ -32,7 +32,7 @@ function hear({ record, now, error, page, ...news }) {
 function lost(why) {
   if (!shown) { main.replaceChildren(make("section", { class: "sl-stage" }, make("h2", {}, why))); return; }
   const note = traits.view.state.ended && why !== LOST ? "" : why; // of a cluster that has ended the picture says so itself
-  take({ past: why, view: { ...traits.view, changes: [], note }, desk: { ...traits.desk, buttons: [], armed: null } });
+  take({ past: why, view: { ...traits.view, changes: [], note }, toolbar: { ...traits.toolbar, buttons: [], armed: null } });
 }
 function connect() {
   const address = new URL(`${location.pathname.replace(/\/$/, "")}/live?selected=${encodeURIComponent(traits.selected ?? "")}&shown=${shown || ""}`, location);

@@ -179,7 +179,7 @@ function render({ model, el }) {
     say($.clock, moment());
     $.speed.hidden = view.mode === "live";
     wrong();
-    desk();
+    drawToolbar();
   }
   function drawBelow() {
     if (!widths.get(root) || pressed()) return;
@@ -240,7 +240,7 @@ function render({ model, el }) {
     if (!shown.length) $.log.append(make("li", { class: "soft" }, "No events since this view was opened."));
   }
   function wrong() {
-    const { alerts, faults, ended: over } = view.state, able = view.mode === "live" && !over && model.get("desk").buttons.length > 0;
+    const { alerts, faults, ended: over } = view.state, able = view.mode === "live" && !over && model.get("toolbar").buttons.length > 0;
     const key = JSON.stringify([alerts, faults, able]);
     if ($.wrong.dataset.key === key) return;
     $.wrong.dataset.key = key;
@@ -254,7 +254,7 @@ function render({ model, el }) {
   // ---- What can be done, at the thing that is chosen. ------------------------------------------------------------
   const groupOf = key => key.startsWith("@") ? "Node" : key.includes("/") ? "Process" : "Sandbox";
   function press(name, target, more = {}) {
-    send({ press: name, target, turn: model.get("desk").turn, choice: "", answer: "", ...more });
+    send({ press: name, target, turn: model.get("toolbar").turn, choice: "", answer: "", ...more });
   }
   function buttonOf(one, turn) {
     const picked = one.choices.length ? make("select", { "aria-label": `${one.label} ${one.target}`, "data-choice": one.name },
@@ -263,29 +263,29 @@ function render({ model, el }) {
       onclick: () => press(one.name, one.target, { choice: picked ? picked.value : "" }) }, one.label);
     return picked ? make("span", { class: "pair" }, made, picked) : made;
   }
-  function desk() {
-    const desk = model.get("desk"), target = stage.querySelector(`[data-thing="${CSS.escape(view.chosen)}"]`);
-    if (view.said !== desk.status.text) Object.assign(view, { said: desk.status.text, since: performance.now() });
-    const old = !desk.turn || ["good", "quiet"].includes(desk.status.tone) && performance.now() - view.since > SAID + READ * desk.status.text.length;
-    const asks = desk.armed, atThing = asks && ["Node", "Process", "Sandbox"].includes(asks.group); // there the question stands
-    const advice = old || atThing && view.open ? view.state.glance.advice ?? "" : desk.status.text;
+  function drawToolbar() {
+    const toolbar = model.get("toolbar"), target = stage.querySelector(`[data-thing="${CSS.escape(view.chosen)}"]`);
+    if (view.said !== toolbar.status.text) Object.assign(view, { said: toolbar.status.text, since: performance.now() });
+    const old = !toolbar.turn || ["good", "quiet"].includes(toolbar.status.tone) && performance.now() - view.since > SAID + READ * toolbar.status.text.length;
+    const asks = toolbar.armed, atThing = asks && ["Node", "Process", "Sandbox"].includes(asks.group); // there the question stands
+    const advice = old || atThing && view.open ? view.state.glance.advice ?? "" : toolbar.status.text;
     say($.advice, view.mode === "live" ? model.get("view").note || advice : ended() ? "Recorded." : "You are viewing the past. Press Live to return to the present.");
-    $.advice.classList.toggle("wrong", desk.status.tone === "bad" && view.mode === "live");
-    const waits = view.open && desk.for !== view.chosen && performance.now() - view.opened > BUSY;
+    $.advice.classList.toggle("wrong", toolbar.status.tone === "bad" && view.mode === "live");
+    const waits = view.open && toolbar.for !== view.chosen && performance.now() - view.opened > BUSY;
     const why = whyOf(view.state.sandboxes[view.chosen] ?? {}); // the whole of it; in the picture there is little room
-    const key = JSON.stringify([desk, view.open && view.chosen, view.mode === "live", waits, why]);
-    if (root.dataset.desk !== key) {
-      root.dataset.desk = key;
+    const key = JSON.stringify([toolbar, view.open && view.chosen, view.mode === "live", waits, why]);
+    if (root.dataset.toolbar !== key) {
+      root.dataset.toolbar = key;
       const had = document.activeElement?.closest?.("[data-action], .sure")?.dataset.action, inside = $.bar.contains(document.activeElement);
-      const shown = view.mode === "live" && desk.buttons ? desk.buttons : [];
+      const shown = view.mode === "live" && toolbar.buttons ? toolbar.buttons : [];
       const yes = asks && [make("button", { class: "sure", onclick: () => press(asks.name, asks.target, { answer: "yes" }) },
         `Yes, ${asks.label.toLowerCase()} ${asks.target}`.trim()), make("button", { onclick: () => press(asks.name, asks.target, { answer: "no" }) }, "No")];
       $.ask.replaceChildren(...(asks && !atThing ? yes : shown.filter(one => one.group === "Cluster" || one.name === "create")
         .filter(one => !one.reason || one.name === "create").map(one => buttonOf(one))));
       const group = groupOf(view.chosen), mine = shown.filter(one => one.group === group && one.name !== "create");
       const name = view.chosen.replace("@", "").split("/").at(-1) || "root";
-      const question = atThing ? [make("p", {}, desk.status.text), ...yes] : [];
-      $.bar.replaceChildren(make("b", {}, name), ...(why && !question.length ? [make("p", {}, why)] : []), ...(question.length ? question : desk.for === view.chosen ? mine.map(one => buttonOf(one))
+      const question = atThing ? [make("p", {}, toolbar.status.text), ...yes] : [];
+      $.bar.replaceChildren(make("b", {}, name), ...(why && !question.length ? [make("p", {}, why)] : []), ...(question.length ? question : toolbar.for === view.chosen ? mine.map(one => buttonOf(one))
         : waits ? [make("p", {}, "Actions become available when the running cell finishes.")] : []));
       $.bar.setAttribute("aria-label", `Actions for ${name}`);
       const again = had && root.querySelector(`.sure, [data-action="${had}"]`);
@@ -414,13 +414,13 @@ function render({ model, el }) {
     view.mode === "live" ? advance() : go(view.at);
   };
   const selected = () => { if (model.get("selected") !== view.chosen) { view.chosen = model.get("selected"); draw(); } };
-  const listeners = { "change:view": told, "change:desk": draw, "change:marks": draw, "change:past": draw, "change:selected": selected, "msg:custom": past };
+  const listeners = { "change:view": told, "change:toolbar": draw, "change:marks": draw, "change:past": draw, "change:selected": selected, "msg:custom": past };
   for (const [name, listener] of Object.entries(listeners)) model.on(name, listener);
   const kernel = model.widget_manager?.kernel, kernelIs = (_, status) => {
     if (ended() || view.kernelEnded || !KERNEL_ENDED.includes(status)) return;
     view.kernelEnded = Date.now() / 1000;
     const note = "This is the last known state. Run the cell again for a live view.";
-    model.set("desk", { ...model.get("desk"), buttons: [], armed: null });
+    model.set("toolbar", { ...model.get("toolbar"), buttons: [], armed: null });
     model.set("past", note);
     model.set("view", { ...model.get("view"), changes: [], note });
     draw();

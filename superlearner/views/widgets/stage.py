@@ -10,18 +10,18 @@ import traitlets
 
 from superlearner.cluster.client.history import History
 from superlearner.cluster.client.manager import Sandbox
-from superlearner.core.health.samples import Short
+from superlearner.core.health.samples import CompactSample
 from superlearner.core.history import Event
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.errors import NoSandbox
-from superlearner.views.controls.actions import Action, Question
+from superlearner.views.controls.actions import Action, Confirmation
 from superlearner.views.controls.button_state import Press
-from superlearner.views.controls.controller import Controls
+from superlearner.views.controls.controller import ButtonController
 from superlearner.views.controls.effects import execute
 from superlearner.views.display import WIDGET_VIEW
 from superlearner.views.stage import predictions
 from superlearner.views.stage.layout import text
-from superlearner.views.stage.playback import Record, has_changed, live_record, record_of
+from superlearner.views.stage.playback import Playback, has_changed, live_playback, playback_of
 from superlearner.views.stage.still import still
 from superlearner.views.stage.tree import TreeView, tree
 from superlearner.views.text import placement
@@ -34,7 +34,7 @@ from superlearner.views.text.status_marks import origin
 from superlearner.views.web.page import SCRIPTS, STYLES, code, recorded
 from superlearner.views.widgets.audience import with_heartbeat
 from superlearner.views.widgets.base import ViewWidget
-from superlearner.views.widgets.board import Board, close_widget, origin_of, refuse_async
+from superlearner.views.widgets.board import Board, close_widget, is_real, refuse_async
 from superlearner.views.widgets.parts import Part
 
 if TYPE_CHECKING:
@@ -54,8 +54,8 @@ class StageWidget(ViewWidget):
 
     _esm = with_heartbeat(code(SCRIPTS))
     _css = code(STYLES)
-    #: The buttons and the status line, from `Controls.as_dict`.
-    desk = traitlets.Dict().tag(sync=True)
+    #: The buttons and the status line, from `ButtonController.as_dict`.
+    toolbar = traitlets.Dict().tag(sync=True)
     #: The learner's predictions, as in `superlearner.views.stage.predictions.MARKS`.
     marks = traitlets.Dict().tag(sync=True)
     #: ``events`` hides measurements and tables; empty shows all.
@@ -125,7 +125,7 @@ class RecordedDashboard(StageWidget):
     _box = None
 
     def __init__(self, history: History) -> None:
-        super().__init__(recorded(record_of(history), real=True))
+        super().__init__(recorded(playback_of(history), real=True))
         self.charts = _charts_of(self, history)
         self._box = _linked(self, self.charts.widget)
 
@@ -152,22 +152,22 @@ class StageBoard(Board):
     """A live stage. `only` is the id of the only sandbox to show; None shows the whole cluster."""
 
     def __init__(self, subject: tuple[str, str], cluster: Any, only: str | None) -> None:
-        self.real, self._only = origin_of(cluster), only
-        self._record = Record(ClusterSnapshot(), only=only)
+        self.real, self._only = is_real(cluster), only
+        self._playback = Playback(ClusterSnapshot(), only=only)
         self._asked = self._begun = False
         #: A record that includes the journal's history, once that has been loaded.
-        self._with_history: Record | None = None
+        self._with_history: Playback | None = None
         #: The connection that the Reconnect button has opened.
         self._own: Any = None
         self._charts: SeriesPanel | None = None
         #: Samples from before the board was opened, until the charts take them.
-        self._earlier: list[Short] = []
+        self._earlier: list[CompactSample] = []
         self._parts: dict[str, Part] = {}
-        traits = recorded(self._record.as_dict(), real=self.real)
+        traits = recorded(self._playback.as_dict(), real=self.real)
         traits["view"] |= {"live": True}
         self.stage = StageWidget(traits | {"selected": only or ""}, self._pressed, self._ask)
         super().__init__(subject, cluster, (self.stage,))
-        self._controls = Controls(
+        self._controls = ButtonController(
             self._do, lambda work, urgent: self._live.do(work, urgent=urgent), self._live.draw, only=only
         )
         self.stage.observe(lambda change: self._controls.choose(change["new"]), "selected")
@@ -258,7 +258,7 @@ class StageBoard(Board):
 
     def text(self) -> str:
         """Return everything that is shown, as text."""
-        scores = self._record.scores(self._only)
+        scores = self._playback.scores(self._only)
         placed = f"Placement scores:\n{placement.text(scores)}" if scores else ""
         happened = feed(self._own_events(), real=self.real, limit=20).text()
         return "\n\n".join(filter(None, (self.stage.text(), placed, happened)))
@@ -278,25 +278,25 @@ class StageBoard(Board):
     def draw(self, snapshot: ClusterSnapshot) -> None:
         """Send the changes to the browser."""
         if first := not self._begun:
-            self._record, self._begun = Record(snapshot, only=self._only), True
+            self._playback, self._begun = Playback(snapshot, only=self._only), True
         with self._lock:
             asked, self._asked = self._asked or self._with_history is not None, False
-            self._record, self._with_history = self._with_history or self._record, None
-        view = self._record.news(self._cluster.live_snapshot, real=self.real, note=self._note(snapshot))
+            self._playback, self._with_history = self._with_history or self._playback, None
+        view = self._playback.update(self._cluster.live_snapshot, real=self.real, note=self._note(snapshot))
         if asked:
-            self.stage.send({"record": self._record.as_dict()})
+            self.stage.send({"record": self._playback.as_dict()})
         if first:
-            view["record"] = self._record.as_dict()
+            view["record"] = self._playback.as_dict()
         if has_changed(view, self.stage.view):
             self.stage.view = view
         self.stage.marks = {
             id: dict(marks)
             for id, marks in list(predictions.MARKS.items())
-            if id in self._record.state["sandboxes"]
+            if id in self._playback.state["sandboxes"]
         }
         if not self._controls.selected:
-            self.stage.selected = next(iter(self._record.state["sandboxes"]), "")
-        self.stage.desk = self._controls.as_dict(snapshot, self.note, real=self.real)
+            self.stage.selected = next(iter(self._playback.state["sandboxes"]), "")
+        self.stage.toolbar = self._controls.as_dict(snapshot, self.note, real=self.real)
         for part in list(self._parts.values()):
             part.update()
 
@@ -306,7 +306,7 @@ class StageBoard(Board):
         return self.note
 
     def _load_history(self) -> None:
-        record = live_record(self._cluster.live_snapshot.snapshot, only=self._only)
+        record = live_playback(self._cluster.live_snapshot.snapshot, only=self._only)
         earlier = [] if self.stage.part else record.as_dict()["samples"]
         with self._lock:
             self._with_history, self._earlier = record, earlier
@@ -333,7 +333,7 @@ class StageBoard(Board):
 
     # -- Actions, on the worker thread
 
-    def _do(self, sandbox: str, action: Action, choice: str) -> str | Question:
+    def _do(self, sandbox: str, action: Action, choice: str) -> str | Confirmation:
         if action.name == "connect":
             return self._connect()
         return execute(self._cluster, sandbox, action, choice)
@@ -400,7 +400,7 @@ class Dashboard(StageBoard):
     @property
     def actions(self) -> Part:
         """The available actions and the status line."""
-        return self._part("actions", lambda _: self.stage.desk)
+        return self._part("actions", lambda _: self.stage.toolbar)
 
 
 class SandboxPanel(StageBoard):

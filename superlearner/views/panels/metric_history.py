@@ -26,7 +26,7 @@ _COLORS = {"fault": GREY, "migration": "#4f9de8", "alert": "#e5534b"}
 _GAP = 2.5
 
 
-class Timeline:
+class MetricHistory:
     """The metrics and events of a live or recorded cluster.
 
     Parameters
