@@ -29,14 +29,8 @@ KINDS = frozenset(
         *("sandbox_reloaded", "sandbox_destroyed", "sandbox_kept_local"),
         *("sandbox_not_kept", "sandbox_not_restored", "stale_instance", "events_dropped"),
         *("checkpoint_stored", "checkpoint_written", "checkpoint_complete", "checkpoint_incomplete"),
-        *(
-            "checkpoint_failed",
-            "checkpoint_delayed",
-            "checkpoint_refused",
-            "stale_checkpoint",
-            "state_on_self",
-        ),
-        *("state_at_risk", "state_safe", "state_lost", "sandbox_reset", "checkpoint_downloading"),
+        *("checkpoint_failed", "checkpoint_delayed", "checkpoint_refused", "checkpoint_downloading"),
+        *("stale_checkpoint", "state_on_self", "state_at_risk", "state_safe", "state_lost", "sandbox_reset"),
         # Processes
         *("process_started", "process_exited", "process_restarted", "process_orphaned"),
         *("name_registered", "name_freed", "application_reloaded", "decision_postponed"),

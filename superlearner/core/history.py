@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import field, replace
+from dataclasses import field, fields, replace
 from itertools import islice
 from typing import Any
 
@@ -40,15 +40,15 @@ class Event:
 
     def as_dict(self) -> dict[str, Any]:
         """Return the event as a plain dict, ready for JSON or msgpack."""
-        return {name: getattr(self, name) for name in _FIELDS} | {"detail": dict(self.detail)}
+        return {name: getattr(self, name) for name in FIELDS} | {"detail": dict(self.detail)}
 
     @classmethod
     def from_dict(cls, plain: Mapping[str, Any]) -> Event:
         """Rebuild an event from `as_dict`."""
-        return cls(**{name: plain[name] for name in _FIELDS if name in plain})
+        return cls(**{name: plain[name] for name in FIELDS if name in plain})
 
 
-_FIELDS = ("kind", "seq", "at", "sandbox", "node", "epoch", "pid", "name", "reason", "cause", "detail")
+FIELDS = tuple(field.name for field in fields(Event))
 
 
 class EventLog:

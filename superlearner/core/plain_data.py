@@ -69,14 +69,10 @@ def _reader(hint: Any) -> Read:
     if isinstance(origin, type) and issubclass(origin, Mapping) and args[1] is not Any:
         row = _reader(args[1])
         return lambda plain: {key: row(item) for key, item in plain.items()}
-    return _same
+    return lambda plain: plain
 
 
 @cache
 def _field_readers(dataclass: type) -> dict[str, Read]:
     hints = get_type_hints(dataclass)
     return {field.name: _reader(hints[field.name]) for field in fields(dataclass)}
-
-
-def _same(plain: Any) -> Any:
-    return plain

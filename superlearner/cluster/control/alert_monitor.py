@@ -12,7 +12,6 @@ from __future__ import annotations
 import asyncio
 import logging
 import shutil
-from collections import deque
 from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Any, Protocol
@@ -38,7 +37,7 @@ from superlearner.core.health.bottlenecks import Bottlenecks, Resource, bottlene
 from superlearner.core.health.scores import SAMPLES, ClusterScore, cluster_score, node_score, sandbox_score
 from superlearner.core.health.state_loss import DelayedCheckpoints
 from superlearner.core.health.thresholds import ROOM, Thresholds
-from superlearner.core.history import Event, EventLog
+from superlearner.core.history import Event
 from superlearner.core.link_faults import silencing
 from superlearner.core.scheduling.quorum import can_decide
 from superlearner.errors import in_words
@@ -55,14 +54,8 @@ _URGENT = frozenset(
 #: Events that may resolve an alert of the same node or sandbox.
 _RECOVERIES = frozenset(
     {
-        "node_joined",
-        "node_recovered",
-        "node_forgotten",
-        "sandbox_started",
-        "sandbox_restarted",
-        "sandbox_moved",
-        "sandbox_responsive",
-        "sandbox_destroyed",
+        *("node_joined", "node_recovered", "node_forgotten"),
+        *("sandbox_started", "sandbox_restarted", "sandbox_moved", "sandbox_responsive", "sandbox_destroyed"),
     }
 )
 #: Seconds between an event and the check, so that simultaneous events are checked together.
@@ -80,13 +73,8 @@ class MonitoredCluster(ClusterView, EventSink, Protocol):
 
     snapshots: SnapshotPublisher
     thresholds: Thresholds
-    samples: dict[str, deque[dict[str, Any]]]
     #: Why each node failed to start.
     failed: dict[str, str]
-
-    @property
-    def log(self) -> EventLog:
-        """The events in memory."""
 
     @property
     def state_dir(self) -> Path | None:
@@ -181,8 +169,7 @@ class AlertMonitor:
         self._alerted_nodes = {alert.node for alert in active}
 
     def _show_health(self) -> None:
-        score = self.score(quorum=can_decide(*self._plane.state.reach))
-        self._plane.snapshots.health = replace(score, nodes=(), sandboxes=())
+        self._plane.snapshots.health = replace(self.score(), nodes=(), sandboxes=())
 
     def acknowledge(self, id: str, by: str, note: str | None) -> Alert:
         """Acknowledge an alert."""
@@ -191,21 +178,12 @@ class AlertMonitor:
         self._announce(alert, "alert_acknowledged")
         return alert
 
-    def score(self, *, quorum: bool) -> ClusterScore:
+    def score(self) -> ClusterScore:
         """Compute health scores from the newest samples."""
-        samples = self._plane.samples
-        return cluster_score(
-            [
-                node_score(node, list(samples.get(node.name, ())), self._plane.thresholds)
-                for node in self.nodes()
-            ],
-            [
-                sandbox_score(sandbox, self._samples_of(sandbox), self._plane.thresholds)
-                for sandbox in self.sandboxes()
-            ],
-            quorum=quorum,
-            disk=self.disk(),
-        )
+        samples, limits = self._plane.samples, self._plane.thresholds
+        nodes = [node_score(node, list(samples.get(node.name, ())), limits) for node in self.nodes()]
+        sandboxes = [sandbox_score(one, self._samples_of(one), limits) for one in self.sandboxes()]
+        return cluster_score(nodes, sandboxes, quorum=can_decide(*self._plane.state.reach), disk=self.disk())
 
     def bottlenecks(self) -> Bottlenecks:
         """Return the resources that are nearly exhausted or have a queue, by the newest samples."""

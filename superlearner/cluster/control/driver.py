@@ -8,16 +8,17 @@ from __future__ import annotations
 
 import asyncio
 from collections import defaultdict, deque
-from collections.abc import Iterable, Mapping
+from collections.abc import Coroutine, Iterable, Mapping
 from collections.abc import Set as AbstractSet
 from contextlib import suppress
 from functools import partial
+from operator import itemgetter
 from pathlib import Path
 from typing import Any
 
 from superlearner import setting
 from superlearner.cluster.control.actor_collector import ActorCollector
-from superlearner.cluster.control.alert_monitor import FULL_NETWORK, AlertMonitor
+from superlearner.cluster.control.alert_monitor import AlertMonitor
 from superlearner.cluster.control.application_versions import ApplicationVersions
 from superlearner.cluster.control.effects import Effects
 from superlearner.cluster.control.faults import FaultControl
@@ -29,12 +30,7 @@ from superlearner.cluster.control.reports import control_event
 from superlearner.cluster.control.requests import Requests
 from superlearner.cluster.control.snapshot_publisher import SnapshotPublisher
 from superlearner.cluster.control.unnamed_actors import UnnamedActors
-from superlearner.cluster.node.agent import (
-    LEASE_OP,
-    NODE_LOST_OP,
-    NODE_REJOINED_OP,
-    SETTLED_OP,
-)
+from superlearner.cluster.node.agent import LEASE_OP, NODE_LOST_OP, NODE_REJOINED_OP, SETTLED_OP
 from superlearner.cluster.storage.interfaces import Registry
 from superlearner.cluster.wire.link_faults import LOCAL_ENDPOINT, Endpoint
 from superlearner.core.control.events import (
@@ -44,7 +40,6 @@ from superlearner.core.control.events import (
     NodeForgotten,
     NodeJoined,
     NodeLost,
-    NodeSampled,
 )
 from superlearner.core.control.instructions import (
     AbandonNode,
@@ -117,7 +112,7 @@ class ControlDriver(Effects):
         self.grants = LeaseGrants(policy.lease, self.send_to_node, self.on_report)
         self.requests = Requests(self)
         self.actor_collector = ActorCollector(self, self._spawn)
-        self._unnamed_actors = UnnamedActors(self.actor_collector.expire)
+        self.unnamed_actors = UnnamedActors(self.actor_collector.expire, self._spawn)
         self.thresholds = Thresholds(
             **{name.replace("-", "_"): value for name, value in setting.get("health").items()}
         )
@@ -245,9 +240,7 @@ class ControlDriver(Effects):
             case "node_sampled":
                 self._on_sample(fields, cause)
             case "instance_start_failed":
-                self._start_failed(
-                    fields["sandbox"], fields["node"], fields["epoch"], fields["reason"], fields["cause"]
-                )
+                self._start_failed(*itemgetter("sandbox", "node", "epoch", "reason", "cause")(fields))
             case "settle":
                 self.send_to_node(worker, SETTLED_OP, number=fields["number"])
             case "events":
@@ -277,11 +270,10 @@ class ControlDriver(Effects):
             self.send_to_node(worker, SETTLED_OP, number=number)
 
     async def _copy_large(self, worker: str, head: dict[str, Any], address: str, number: int) -> None:
-        async def read(offset: int) -> bytes:
-            block: bytes = await self.nodes.ask(
+        def read(offset: int) -> Coroutine[Any, Any, Any]:
+            return self.nodes.ask(
                 address, "read", head["sandbox"], (head["epoch"], head["seq"]), offset, None
             )
-            return block
 
         segment = partial(self.nodes.ask, address, "segment", head["sandbox"])
         with suppress(OSError):  # the next checkpoint may succeed
@@ -348,18 +340,7 @@ class ControlDriver(Effects):
         if node not in self.samples:
             return  # its node_ready report has not arrived: this control plane is newer than the node
         self.samples[node].append(sample)
-        cpu, network = sample["cpu"], sample["network"]
-        self.handle(
-            NodeSampled(
-                node,
-                sample["memory_used"],
-                sample["memory_total"],
-                None if cpu is None else min(1.0, cpu / 100),
-                None if network is None else min(1.0, network / FULL_NETWORK),
-                cause=cause,
-                at=sample["at"],
-            )
-        )
+        self.handle(control_event("node_sampled", sample, cause, sample["at"]))
         self._recorder.measure(node, sample)
         self.publish("cluster_metrics", sample)
         self.alert_monitor.on_sample()
@@ -397,15 +378,6 @@ class ControlDriver(Effects):
                 f"Sandbox {sandbox!r} was not created: fsync=True needs a state directory, and there is none. Pass "
                 "state_dir to the cluster or manager, or omit fsync."
             )
-
-    def keep_unnamed(self, sandboxes: Iterable[str], client: object = None) -> None:
-        """Extend the lifetime of unnamed actors by one heartbeat timeout."""
-        if self._unnamed_actors.keep(sandboxes, client):
-            self._spawn(self._unnamed_actors.check())
-
-    def disconnected(self, client: object) -> None:
-        """Destroy a client's unnamed actors unless it reconnects in time."""
-        self._unnamed_actors.disconnected(client, 2 * setting.get("connect-timeout"))
 
     async def wait_change(self) -> None:
         """Wait until the next event has been handled."""
@@ -532,8 +504,8 @@ class ControlDriver(Effects):
                     self._save_sandbox(saved)
                 case SaveGroup(saved):
                     self._save_group(saved)
-                case ForgetGroup(group):
-                    self._forget_group(group)
+                case ForgetGroup(group) if self._files is not None:
+                    self._files.forget_group(group)
                 case SetTimer(token, delay):
                     self._set_timer(token, delay)
                 case Reply(cause, value):

@@ -49,7 +49,6 @@ from superlearner.core.health.alert_rules import of_outdated, of_registry, of_st
 from superlearner.core.health.alerts import Condition
 from superlearner.core.history import Event
 from superlearner.core.info import CheckpointInfo, CheckpointListing
-from superlearner.core.spec import SandboxSpec
 from superlearner.errors import NotDurable, StaleEpoch, SuperlearnerError
 
 logger = logging.getLogger(__name__)
@@ -139,20 +138,9 @@ class Effects:
             logger.error("superlearner: an effect of the control plane failed", exc_info=error)
 
     async def _start(self, i: StartInstance) -> None:
-        refused = self._set_aside_files(i.spec.id)
-        if refused is None and i.seed is not None:
-            refused = await self._store_seed(i, i.seed)
-        if refused is not None:
-            self._start_failed(i.spec.id, i.node, i.epoch, refused, i.cause)
+        if (refusal := await self._prepare(i)) is not None:
+            self._start_failed(i.spec.id, i.node, i.epoch, refusal, i.cause)
             return
-        if self._files is not None and (
-            why := self._files.save(SavedSandbox(self._requested_spec(i.spec), i.epoch))
-        ):
-            if self.must_save and self.state.sandboxes[i.spec.id].status == "starting":
-                self._start_failed(i.spec.id, i.node, i.epoch, why, i.cause)
-                return
-            # Start it anyway: a full disk must not prevent restarts.
-            self._report_not_saved(i.spec.id, why)
         if self._store is not None:
             try:
                 i = await self._fenced(i, self._store)
@@ -169,6 +157,21 @@ class Effects:
         if output and i.exact == final:
             i = replace(i, output=output)
         await self.send_start(i if i.seed is None else replace(i, seed=None))  # the node has stored its seed
+
+    async def _prepare(self, i: StartInstance) -> str | None:
+        """Store an instance's seed and save its sandbox; return the reason if it must not start."""
+        id = i.spec.id
+        refusal = self._set_aside_files(id)
+        if refusal is None and i.seed is not None:
+            refusal = await self._store_seed(i, i.seed)
+        if refusal is not None or self._files is None:
+            return refusal
+        record = self.state.sandboxes.get(id)  # its spec is the user's; that of an instance may differ
+        if why := self._files.save(SavedSandbox(i.spec if record is None else record.spec, i.epoch)):
+            if self.must_save and self.state.sandboxes[id].status == "starting":
+                return why
+            self._report_not_saved(id, why)  # and start it anyway: a full disk must not prevent restarts
+        return None
 
     async def _fenced(self, i: StartInstance, store: BucketRegistry) -> StartInstance:
         """Commit an instance's epoch, fence off earlier instances, and return the order for the node.
@@ -292,11 +295,6 @@ class Effects:
             return
         self._save_sandbox(SavedSandbox(record.spec, record.epoch))
 
-    def _requested_spec(self, spec: SandboxSpec) -> SandboxSpec:
-        """Return a sandbox's spec as the user requested it; the spec of an instance may differ."""
-        record = self.state.sandboxes.get(spec.id)
-        return spec if record is None else record.spec
-
     def _save_sandbox(self, saved: SavedSandbox) -> None:
         if self._files is not None and (why := self._files.save(saved)):
             self._report_not_saved(saved.spec.id, why)
@@ -305,10 +303,6 @@ class Effects:
         if self._files is not None and (why := self._files.save(saved)):
             detail = {"group": saved.spec.id}
             self.record(Event("group_not_kept", at=self.now(), reason=why, detail=detail))
-
-    def _forget_group(self, group: str) -> None:
-        if self._files is not None:
-            self._files.forget_group(group)
 
     def save_unwritten(self) -> list[Condition]:
         """Retry failed writes; return a condition for each sandbox or group that is still unsaved or unrestored."""
@@ -381,11 +375,8 @@ class Effects:
                 # No retry: the migration may be over by then, and nothing would resume the sandbox.
                 info = await self.on_instance(i.address, i.sandbox, i.epoch, "quiesce", target)
         except Exception as error:
-            self.handle(
-                QuiesceFailed(
-                    i.sandbox, i.epoch, str(error) or type(error).__name__, cause=i.cause, at=self.now()
-                )
-            )
+            reason = str(error) or type(error).__name__
+            self.handle(QuiesceFailed(i.sandbox, i.epoch, reason, cause=i.cause, at=self.now()))
             return
         if output := info.get("output"):
             self._outputs[i.sandbox] = (i.epoch, info["seq"]), output
@@ -440,7 +431,7 @@ class Effects:
         value: Any = None,
         error: Exception | None = None,
     ) -> None:
-        """Answer or refuse a request once the effects in `before` are done."""
+        """Reply to or refuse a request once the effects in `before` are done."""
         await asyncio.gather(*before, return_exceptions=True)
         future = self._waiting.get(cause)
         if future is None or future.done():

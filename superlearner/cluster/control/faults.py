@@ -80,13 +80,10 @@ class FaultControl:
 
     async def revert(self, id: str) -> bool:
         """End one fault; return once it has no effect. False if it was not active."""
-        active = self._active.get(id)
+        active = self._active.pop(id, None)
         if active is None:
             return False
-        record = active.record
-        del self._active[id]
-        self._show()
-        self._note("fault_reverted", record.id, record.kind, record.detail)
+        self._record("fault_reverted", active.record)
         await self._undo([active])
         return True
 
@@ -146,8 +143,7 @@ class FaultControl:
     # -- Links ---------------------------------------------------------------------------------------
 
     async def _break(self, kind: str, detail: dict[str, Any]) -> ActiveFault:
-        known = self._plane.node_facts
-        links, rule = link_fault(kind, detail, sorted(known))
+        links, rule = link_fault(kind, detail, sorted(self._plane.node_facts))
         self.rules.check_breakable()
         active = self._begin(kind, {**detail, "links": [list(link) for link in links]})
         active.links, active.rule = links, rule
@@ -197,7 +193,7 @@ class FaultControl:
                     f"The node {node!r} is already paused by {active.record.id}; nothing was done."
                 )
         detail = {"node": node, "seconds": seconds, "pid": facts["pid"]}
-        active = self._begin("pause_node", detail | {"sandboxes": True} if sandboxes else detail, node=node)
+        active = self._begin("pause_node", detail | {"sandboxes": True} if sandboxes else detail)
         launcher = self._plane.launcher
         if sandboxes:
             pids = [one.pid for one in self._plane.state.sandboxes.values() if one.node == node and one.pid]
@@ -219,7 +215,7 @@ class FaultControl:
             raise NoSandbox(sandbox)
         address, epoch = found.address, found.epoch
         detail = {"sandbox": sandbox, "seconds": seconds, "pid": found.pid}
-        active = self._begin("pause_sandbox", detail, node=found.node, sandbox=sandbox)
+        active = self._begin("pause_sandbox", detail, node=found.node)
 
         async def resume() -> None:
             with suppress(NoConnection):  # the sandbox has exited
@@ -246,38 +242,23 @@ class FaultControl:
 
     # -- Helpers -------------------------------------------------------------------------------------
 
-    def _begin(
-        self, kind: str, detail: dict[str, Any], *, node: str | None = None, sandbox: str | None = None
-    ) -> ActiveFault:
+    def _begin(self, kind: str, detail: dict[str, Any], *, node: str | None = None) -> ActiveFault:
         """Record a fault before it takes effect."""
         record = FaultRecord(f"{self._prefix}{kind}-{next(self._ids)}", kind, detail, self._plane.now())
         active = self._active[record.id] = ActiveFault(record)
-        self._show()
-        self._note("fault_injected", record.id, kind, detail, node=node, sandbox=sandbox)
+        self._record("fault_injected", record, node)
         return active
 
     def _show(self) -> None:
         """Show the active faults in the snapshot; the next event carries the change."""
         self._plane.snapshots.faults = tuple(self.active())
 
-    def _note(
-        self,
-        event: str,
-        id: str,
-        kind: str,
-        detail: dict[str, Any],
-        node: str | None = None,
-        sandbox: str | None = None,
-    ) -> None:
+    def _record(self, kind: str, fault: FaultRecord, node: str | None = None) -> None:
+        self._show()
+        node, sandbox = node or fault.detail.get("node"), fault.detail.get("sandbox")
+        detail = {"fault": fault.kind, "id": fault.id, **fault.detail}
         self._plane.record(
-            Event(
-                event,
-                at=self._plane.now(),
-                node=node or detail.get("node"),
-                sandbox=sandbox or detail.get("sandbox"),
-                cause=id,
-                detail={"fault": kind, "id": id, **detail},
-            )
+            Event(kind, at=self._plane.now(), sandbox=sandbox, node=node, cause=fault.id, detail=detail)
         )
 
     async def _undo(self, ended: list[ActiveFault]) -> None:

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from importlib.util import find_spec
 from typing import Any, get_args
 
 from superlearner.core.health.alerts import Rule, Severity
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 
+Labels = tuple[str, ...]
+#: The label values and the value of each time series.
+Rows = list[tuple[Labels, float]]
 #: Name, sample key, factor to the base unit, and help text. Counter names end in ``_total``.
 Metric = tuple[str, str, float, str]
 _NODES: tuple[Metric, ...] = (
@@ -54,70 +57,45 @@ class Collector:
 
     def collect(self) -> Iterator[Any]:
         """Yield the metric families."""
-        snapshot = self._now()
-        up = {node.name for node in snapshot.nodes() if node.status != "down"}
-        samples = {name: sample for name, sample in sorted(snapshot.measured.items()) if name in up}
-        yield _counts("nodes", "Nodes", ("state",), ((node.status,) for node in snapshot.nodes()))
-        yield _quorum(snapshot)
-        yield _counts("sandboxes", "Sandboxes", ("state",), ((info.status,) for info in snapshot.sandboxes()))
-        alerts = ((alert.state, alert.rule, alert.severity) for alert in snapshot.alerts)
-        yield _counts("alerts", "Alerts", ("state", "rule", "severity"), alerts, always=_FIRING)
-        yield _restarts(snapshot)
-        for metric in _NODES:
-            yield _family(metric, ("node",), (((name,), sample) for name, sample in samples.items()))
-        for metric in _SANDBOXES:
-            found = (
-                ((id, name), metrics)
-                for name, sample in samples.items()
-                for id, metrics in sample.get("sandboxes", {}).items()
-            )
-            yield _family(metric, ("sandbox", "node"), found)
+        from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
+
+        for name, help, labels, rows in _metrics(self._now()):
+            kind = CounterMetricFamily if name.endswith("_total") else GaugeMetricFamily
+            family = kind(f"superlearner_{name}", help, labels=labels)
+            for values, value in rows:
+                family.add_metric(values, value)
+            yield family
 
 
-def _counts(
-    name: str,
-    what: str,
-    labels: tuple[str, ...],
-    found: Iterable[tuple[str, ...]],
-    always: Iterable[tuple[str, ...]] = (),
-) -> Any:
-    from prometheus_client.core import GaugeMetricFamily
+def _metrics(snapshot: ClusterSnapshot) -> Iterator[tuple[str, str, Labels, Rows]]:
+    """Yield the name, help text, label names and rows of each metric."""
+    nodes, sandboxes = snapshot.nodes(), snapshot.sandboxes()
+    yield "nodes", "Nodes by state", ("state",), _counts((node.status,) for node in nodes)
+    quorum = int(snapshot.status().quorum)
+    yield "quorum", "1 while more than half of the nodes are reachable, else 0", (), [((), quorum)]
+    yield "sandboxes", "Sandboxes by state", ("state",), _counts((info.status,) for info in sandboxes)
+    alerts = ((alert.state, alert.rule, alert.severity) for alert in snapshot.alerts)
+    yield "alerts", "Alerts by state", ("state", "rule", "severity"), _counts(alerts, always=_FIRING)
+    restarts: Rows = [((info.id,), info.restarts) for info in sandboxes]
+    yield "sandbox_restarts_total", "Restarts of a sandbox's OS process", ("sandbox",), restarts
 
-    family, counts = (
-        GaugeMetricFamily(f"superlearner_{name}", f"{what} by state", labels=labels),
-        Counter(found),
-    )
-    for values in sorted({*counts, *always}):
-        family.add_metric(values, counts[values])
-    return family
-
-
-def _quorum(snapshot: ClusterSnapshot) -> Any:
-    from prometheus_client.core import GaugeMetricFamily
-
-    what = "1 while more than half of the nodes are reachable, else 0"
-    return GaugeMetricFamily("superlearner_quorum", what, value=int(snapshot.status().quorum))
+    up = {node.name for node in nodes if node.status != "down"}
+    of_nodes = [((node,), sample) for node, sample in sorted(snapshot.measured.items()) if node in up]
+    of_sandboxes = [
+        ((id, *node), own) for node, sample in of_nodes for id, own in sample.get("sandboxes", {}).items()
+    ]
+    yield from _measured(_NODES, ("node",), of_nodes)
+    yield from _measured(_SANDBOXES, ("sandbox", "node"), of_sandboxes)
 
 
-def _restarts(snapshot: ClusterSnapshot) -> Any:
-    from prometheus_client.core import CounterMetricFamily
-
-    what = "Restarts of a sandbox's OS process"
-    family = CounterMetricFamily("superlearner_sandbox_restarts", what, labels=["sandbox"])
-    for info in snapshot.sandboxes():
-        family.add_metric([info.id], info.restarts)
-    return family
+def _counts(found: Iterable[Labels], always: Iterable[Labels] = ()) -> Rows:
+    counts = Counter(found)
+    return [(values, counts[values]) for values in sorted({*counts, *always})]
 
 
-def _family(
-    metric: Metric, labels: tuple[str, ...], found: Iterator[tuple[tuple[str, ...], Mapping[str, Any]]]
-) -> Any:
-    from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
-
-    name, key, factor, what = metric
-    kind = CounterMetricFamily if name.endswith("_total") else GaugeMetricFamily
-    family = kind(f"superlearner_{name}", what, labels=labels)
-    for values, sample in found:
-        if sample.get(key) is not None:
-            family.add_metric(values, sample[key] * factor)
-    return family
+def _measured(
+    metrics: Iterable[Metric], labels: Labels, samples: Sequence[tuple[Labels, Mapping[str, Any]]]
+) -> Iterator[tuple[str, str, Labels, Rows]]:
+    for name, key, factor, help in metrics:
+        rows = [(values, sample[key] * factor) for values, sample in samples if sample.get(key) is not None]
+        yield name, help, labels, rows

@@ -5,11 +5,12 @@ Each part declares what it needs of the driver as a protocol in its own module, 
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable, Collection, Mapping
 from typing import Any, Protocol
 
 from superlearner.core.control.machine import ControlState
-from superlearner.core.history import Event
+from superlearner.core.history import Event, EventLog
 
 
 class ClusterView(Protocol):
@@ -20,6 +21,12 @@ class ClusterView(Protocol):
     node_facts: dict[str, dict[str, Any]]
     #: The address at which clients reach the control plane.
     address: str
+    #: The newest samples of each node, oldest first.
+    samples: dict[str, deque[dict[str, Any]]]
+
+    @property
+    def log(self) -> EventLog:
+        """The events in memory."""
 
     def now(self) -> float:
         """Return the current Unix time."""

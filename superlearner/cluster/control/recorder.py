@@ -21,8 +21,6 @@ from superlearner.core.snapshot.rows import Rows, with_rows
 
 #: Seconds between retries.
 RETRY = 1.0
-
-
 #: How many trailing events to search for ``cluster_stopped``: nodes may report shortly after it.
 LAST_EVENTS = 50
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from superlearner.cluster.control.alert_monitor import FULL_NETWORK
 from superlearner.core.control.events import (
     ApplicationReplaced,
     CheckpointStored,
@@ -14,6 +15,7 @@ from superlearner.core.control.events import (
     InstanceRestarted,
     InstanceStarted,
     NodeJoined,
+    NodeSampled,
 )
 from superlearner.core.scheduling.placement import Domain
 from superlearner.errors import InvalidTransition
@@ -30,8 +32,7 @@ def control_event(kind: str, fields: Mapping[str, Any], cause: str, at: float) -
     def of(*names: str) -> list[Any]:
         return [fields[name] for name in names]
 
-    started: list[Any]
-    stored: list[Any]
+    values: list[Any]
     match kind:
         case "node_ready":
             who = of("node", "address", "memory", "cpus", "labels", "incarnation", "began")
@@ -40,20 +41,28 @@ def control_event(kind: str, fields: Mapping[str, Any], cause: str, at: float) -
         case "node_heard" | "renewer_heard":
             who = [*of("node", "address", "incarnation", "number"), kind == "renewer_heard"]
             return HeartbeatReceived(*who, cause=cause, at=at)
+        case "node_sampled":
+            cpu, network = _fraction(fields["cpu"], 100), _fraction(fields["network"], FULL_NETWORK)
+            values = [*of("node", "memory_used", "memory_total"), cpu, network]
+            return NodeSampled(*values, cause=cause, at=at)
         case "instance_started":
-            started = [*of("sandbox", "node", "epoch", "pid"), *restored(fields)]
-            return InstanceStarted(*started, cause=fields["cause"], at=at)
+            values = [*of("sandbox", "node", "epoch", "pid"), *restored(fields)]
+            return InstanceStarted(*values, cause=fields["cause"], at=at)
         case "instance_restarted":
-            started = [*of("sandbox", "epoch", "pid", "reason"), *restored(fields)]
-            return InstanceRestarted(*started, cause=cause, at=at)
+            values = [*of("sandbox", "epoch", "pid", "reason"), *restored(fields)]
+            return InstanceRestarted(*values, cause=cause, at=at)
         case "instance_exited":
             return InstanceExited(*of("sandbox", "epoch", "reason", "gave_up"), cause=cause, at=at)
         case "checkpoint_stored":
-            stored = [*of("sandbox", "epoch", "seq", "size"), tuple(fields["nodes"]), "trouble" not in fields]
-            return CheckpointStored(*stored, cause=cause, at=fields["at"])
+            values = [*of("sandbox", "epoch", "seq", "size"), tuple(fields["nodes"]), "trouble" not in fields]
+            return CheckpointStored(*values, cause=cause, at=fields["at"])
         case "application_replaced":
             return ApplicationReplaced(*of("sandbox", "epoch", "application"), cause=cause, at=at)
     raise InvalidTransition(f"No event stands for the report {kind!r}.")
+
+
+def _fraction(value: float | None, whole: float) -> float | None:
+    return None if value is None else min(1.0, value / whole)
 
 
 def restored(started: Mapping[str, Any]) -> tuple[tuple[int, int] | None, float | None]:

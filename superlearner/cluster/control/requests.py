@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections import deque
 from collections.abc import Callable, Coroutine, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import replace
@@ -23,6 +22,7 @@ from superlearner.cluster.control.application_versions import ApplicationVersion
 from superlearner.cluster.control.faults import FaultControl, FaultTarget
 from superlearner.cluster.control.offer_registry import OfferRegistry
 from superlearner.cluster.control.protocols import NodeLauncher
+from superlearner.cluster.control.unnamed_actors import UnnamedActors
 from superlearner.cluster.node.commands import InstanceGone
 from superlearner.cluster.wire.channel import ServedChannel
 from superlearner.cluster.wire.names import node_id
@@ -43,7 +43,7 @@ from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.health.alerts import Alert
 from superlearner.core.health.bottlenecks import Bottlenecks
 from superlearner.core.health.scores import ClusterScore
-from superlearner.core.history import Event, EventLog
+from superlearner.core.history import Event
 from superlearner.core.info import (
     ApplicationVersion,
     CheckpointInfo,
@@ -58,7 +58,6 @@ from superlearner.core.info import (
 )
 from superlearner.core.link_faults import SCHEDULER, FaultRecord
 from superlearner.core.offers import Offer
-from superlearner.core.scheduling.quorum import can_decide
 from superlearner.core.scheduling.rebalance import Suggestion, plan
 from superlearner.core.snapshot.cluster import ClusterSnapshot
 from superlearner.core.snapshot.rows import MEASURED
@@ -103,11 +102,7 @@ class ServedPlane(CollectorHost, FaultTarget, Protocol):
     alert_monitor: AlertMonitor
     faults: FaultControl
     versions: ApplicationVersions
-    samples: dict[str, deque[dict[str, Any]]]
-
-    @property
-    def log(self) -> EventLog:
-        """The events in memory."""
+    unnamed_actors: UnnamedActors
 
     @property
     def keeps_state(self) -> bool:
@@ -121,12 +116,6 @@ class ServedPlane(CollectorHost, FaultTarget, Protocol):
 
     def inventory(self) -> dict[str, Any]:
         """Return everything held for sandboxes."""
-
-    def keep_unnamed(self, sandboxes: Iterable[str], client: object = None) -> None:
-        """Extend the lifetime of a client's unnamed actors."""
-
-    def disconnected(self, client: object) -> None:
-        """Let a client's unnamed actors expire."""
 
     def forget(self, node: str) -> None:
         """Remove a node permanently."""
@@ -193,15 +182,8 @@ class Requests:
                 method = self._list if verb == "sandboxes" else getattr(self, verb)
                 channel.spawn(self._respond(channel, id, partial(method, **kwargs)))
             else:
-                channel.answer(
-                    id,
-                    REFUSED,
-                    [
-                        "unsupported",
-                        True,
-                        f"This cluster's version of superlearner does not support {verb!r}.",
-                    ],
-                )
+                why = f"This cluster's version of superlearner does not support {verb!r}."
+                channel.answer(id, REFUSED, ["unsupported", True, why])
 
         try:
             await channel.serve(handle)
@@ -209,7 +191,7 @@ class Requests:
             self._subscribers.pop(channel, None)
             self._followers.discard(channel)
             if not channel.timed_out:  # on a timeout the client's machine may be asleep
-                self._plane.disconnected(channel)
+                self._plane.unnamed_actors.disconnected(channel, 2 * setting.get("connect-timeout"))
             for offer in self._offers.gone(channel):
                 self._record_offer(offer, "operation_removed", reason="its process has ended")
 
@@ -269,7 +251,8 @@ class Requests:
         return await self._lookup(sandbox, stale)
 
     async def _lookup(self, sandbox: str, stale: tuple[str, int] | None) -> Found:
-        until = None if stale is None else asyncio.get_running_loop().time() + 0.25
+        loop = asyncio.get_running_loop()
+        until = loop.time() + 0.25
         while True:
             record = self._plane.state.sandboxes.get(sandbox)
             if record is None:
@@ -278,26 +261,16 @@ class Requests:
                 raise sandbox_failure(sandbox, record.reason)
             if record.status == "stopped":
                 raise SandboxFailed(sandbox, f"stopped ({record.reason})")
-            fresh = stale is None or (record.address, record.epoch) != stale
-            remaining = None if until is None else until - asyncio.get_running_loop().time()
-            if record.status in {"running", "suspended"} and (
-                fresh or (remaining is not None and remaining <= 0)
-            ):
-                standby_nodes = tuple(address for _, address in self._plane.state.standby_nodes(sandbox))
-                return (
-                    str(record.node),
-                    str(record.address),
-                    record.epoch,
-                    record.pid,
-                    record.status,
-                    standby_nodes,
-                )
-            waits = record.status in {"running", "suspended"}
-            try:
-                async with asyncio.timeout(max(0.0, remaining) if waits and remaining is not None else None):
+            remaining = None
+            if record.status in {"running", "suspended"}:
+                remaining = until - loop.time() if (record.address, record.epoch) == stale else 0.0
+                if remaining <= 0:
+                    standby = tuple(address for _, address in self._plane.state.standby_nodes(sandbox))
+                    node, address = str(record.node), str(record.address)
+                    return node, address, record.epoch, record.pid, record.status, standby
+            with suppress(TimeoutError):
+                async with asyncio.timeout(remaining):
                     await self._plane.wait_record_change(record)
-            except TimeoutError:
-                continue
 
     async def _owner(self, sandbox: str) -> Found:
         """Locate a sandbox, waiting at most ``call-timeout`` for a quorum."""
@@ -418,7 +391,7 @@ class Requests:
 
     async def keep(self, sandboxes: list[str], client: object = None) -> None:
         """Renew a client's unnamed actors for five minutes."""
-        self._plane.keep_unnamed(sandboxes, client)
+        self._plane.unnamed_actors.keep(sandboxes, client)
 
     async def release(self, sandbox: str, reason: str) -> None:
         """Destroy an unnamed actor after the calls it has received, even if the client disconnects meanwhile."""
@@ -520,7 +493,7 @@ class Requests:
 
     async def health(self) -> ClusterScore:
         """Return health scores."""
-        return self._plane.alert_monitor.score(quorum=can_decide(*self._plane.state.reach))
+        return self._plane.alert_monitor.score()
 
     async def bottlenecks(self) -> Bottlenecks:
         """Return the resources that are nearly exhausted or have a queue."""
@@ -714,11 +687,9 @@ class Requests:
     ) -> None:
         """Record a fault before it takes effect."""
         detail = {"signal": signal_name(number), "pid": pid}
-        cause = self._plane.new_cause("chaos")
+        cause, now = self._plane.new_cause("chaos"), self._plane.now()
         self._plane.record(
-            Event(
-                "fault_injected", at=self._plane.now(), sandbox=sandbox, node=node, cause=cause, detail=detail
-            )
+            Event("fault_injected", at=now, sandbox=sandbox, node=node, cause=cause, detail=detail)
         )
 
     def _launcher(self) -> NodeLauncher:

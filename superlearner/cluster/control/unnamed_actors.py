@@ -11,23 +11,25 @@ class UnnamedActors:
     """Tracks the sandboxes that live only while their client sends heartbeats.
 
     An actor stays for `grace` seconds after its client's last heartbeat. `destroy` must ignore one that is gone.
+    `spawn` runs a coroutine in the background.
     """
 
-    def __init__(self, destroy: Callable[[str], Awaitable[None]], grace: float = 300.0) -> None:
-        self._destroy = destroy
-        self._patience = grace
+    def __init__(
+        self, destroy: Callable[[str], Awaitable[None]], spawn: Callable[..., object], grace: float = 300.0
+    ) -> None:
+        self._destroy, self._spawn, self._grace = destroy, spawn, grace
         #: Each actor's expiry time and client.
         self._until: dict[str, tuple[float, object]] = {}
         self._changed = asyncio.Event()
         self._checking = False
 
-    def keep(self, sandboxes: Iterable[str], client: object = None) -> bool:
-        """Renew these actors; return whether `check` has to be started."""
-        until = asyncio.get_running_loop().time() + self._patience
+    def keep(self, sandboxes: Iterable[str], client: object = None) -> None:
+        """Renew these actors."""
+        until = asyncio.get_running_loop().time() + self._grace
         self._until |= dict.fromkeys(sandboxes, (until, client))
-        begins = bool(self._until) and not self._checking
-        self._checking = self._checking or begins
-        return begins
+        if self._until and not self._checking:
+            self._checking = True
+            self._spawn(self._check())
 
     def disconnected(self, client: object, grace: float) -> None:
         """Expire a disconnected client's actors unless it renews them within `grace` seconds."""
@@ -35,7 +37,7 @@ class UnnamedActors:
         self._until |= {id: (until, None) for id, (_, owner) in self._until.items() if owner is client}
         self._changed.set()
 
-    async def check(self) -> None:
+    async def _check(self) -> None:
         """Destroy actors as they expire, until none is left."""
         loop = asyncio.get_running_loop()
         while self._until:

@@ -13,7 +13,6 @@ And of two identical ones, the earlier can go wherever the later can, so it is p
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, field
 from math import inf
 from typing import Any, Protocol
 
@@ -86,19 +85,9 @@ class Counter:
 def linearizable(history: Iterable[Operation], model: Model, steps: int = 1_000_000) -> Verdict:
     """Judge whether a history of one object is linearizable.
 
-    Parameters
-    ----------
-    history
-        Its operations in any order. One that starts exactly when another finishes is concurrent with it.
-    model
-        The object's sequential specification.
-    steps
-        How many placements may be tried before the verdict is unknown.
-
-    Returns
-    -------
-    Verdict
-        A false one names the first operation to finish that no valid order includes.
+    The operations may be in any order; one that starts exactly when another finishes is concurrent with it. After
+    `steps` placements the verdict is unknown. A false one names the first operation to finish that no valid order
+    includes.
 
     >>> ann = Operation("ann", "write", 1, invoked=0.0, completed=1.0)
     >>> late = Operation("bob", "read", value=None, invoked=2.0, completed=3.0)
@@ -124,34 +113,26 @@ class _Configuration:
     state: Any
 
 
-@dataclass(slots=True)
 class _Search:
-    history: Iterable[Operation]
-    model: Model
-    #: The completed operations, by start time.
-    _completed: list[Operation] = field(init=False)
-    #: The operations of unknown outcome, by start time, except reads, which have no effect.
-    _unknown: list[Operation] = field(init=False)
-    #: The index of one of these -> the index of the previous identical one.
-    _twin: dict[int, int] = field(init=False)
-    #: Visited configurations -> the minimal sets of `_unknown` that they needed.
-    _seen: dict[tuple[int, int, Any], list[int]] = field(init=False)
-    #: The end of the operation that no configuration has got past yet, that operation, and the states before it.
-    _furthest: tuple[float, Operation | None, set[Any]] = field(init=False)
-
-    def __post_init__(self) -> None:
-        ordered = sorted(self.history, key=lambda operation: operation.invoked)
+    def __init__(self, history: Iterable[Operation], model: Model) -> None:
+        self.model = model
+        ordered = sorted(history, key=lambda operation: operation.invoked)
+        #: The completed operations, by start time.
         self._completed = [o for o in ordered if o.outcome == "ok"]
+        #: The operations of unknown outcome, by start time, except reads, which have no effect.
         self._unknown = [o for o in ordered if o.outcome == "unknown" and o.kind != "read"]
+        #: The index of one of these -> the index of the previous identical one.
+        self._twin: dict[int, int] = {}
         latest: dict[tuple[str, str], int] = {}
-        self._twin = {}
         for number, operation in enumerate(self._unknown):
             what = (operation.kind, repr(operation.argument))
             if what in latest:
                 self._twin[number] = latest[what]
             latest[what] = number
-        self._seen = {}
-        self._furthest = (-inf, None, set())
+        #: Visited configurations -> the minimal sets of `_unknown` that they needed.
+        self._seen: dict[tuple[int, int, Any], list[int]] = {}
+        #: The end of the operation that no configuration has got past yet, that operation, and the states before it.
+        self._furthest: tuple[float, Operation | None, set[Any]] = (-inf, None, set())
 
     def run(self, steps: int) -> Verdict:
         start = _Configuration(0, 0, 0, self.model.initial)

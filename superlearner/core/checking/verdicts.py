@@ -135,20 +135,9 @@ def effects(
 ) -> list[Verdict]:
     """Judge by a final state that remembers the number of every operation that changed it.
 
-    Parameters
-    ----------
-    operations
-        The requests, each with its ``subject`` and ``number``; a ``cas`` that returned False changed nothing.
-    applied
-        Subject -> the numbers of the operations that changed it, as its final state has them.
-    changes
-        The kinds of operations that change the state.
-
-    Returns
-    -------
-    list of Verdict
-        That no acknowledged write is lost, that none took effect twice, and that none of those which were
-        refused took effect.
+    `applied` has those numbers by subject, and `changes` the kinds of operations that change the state; a ``cas`` that
+    returned False changed nothing. The verdicts are that no acknowledged write is lost, that none took effect twice,
+    and that none that was refused took effect.
 
     >>> write = Operation("ann", "write", 3, invoked=0.0, completed=1.0, subject="shop", number=1)
     >>> [verdict.holds for verdict in effects([write], {"shop": [1]}, ["write"])]

@@ -6,7 +6,7 @@ fails: the node accepts sandboxes again, and nothing is lost.
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from itertools import islice
 
 from superlearner.core.control.events import ControlEvent, DrainRequested
@@ -24,15 +24,15 @@ MAX_CONCURRENT = 4
 MAX_ATTEMPTS = 3
 
 
+@dataclass(eq=False, repr=False)
 class Drains:
     """The nodes that are being drained."""
 
-    def __init__(self, registry: Registry, nodes: Nodes, lifecycle: Lifecycle, outbox: Outbox) -> None:
-        self._registry = registry
-        self._nodes = nodes
-        self._lifecycle = lifecycle
-        self._outbox = outbox
-        self._active: dict[str, Drain] = {}
+    _registry: Registry
+    _nodes: Nodes
+    _lifecycle: Lifecycle
+    _outbox: Outbox
+    _active: dict[str, Drain] = field(default_factory=dict)
 
     def begin(self, event: DrainRequested) -> None:
         """Begin to drain a node, or reject the request without changing anything."""

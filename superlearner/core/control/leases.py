@@ -100,9 +100,8 @@ class Leases:
         node, lease = self._nodes.records[name], self._policy.lease
         assert lease is not None
         if late > MARGIN:
-            blocked_since = (
-                check.since if late > STALL else check.due
-            )  # a long block may have begun at any time
+            # A long block may have begun at any time since the last check.
+            blocked_since = check.since if late > STALL else check.due
             self._excused[name] = self._excused.get(name, 0.0) + event.at - max(blocked_since, node.heard_at)
             # Heartbeats may be waiting unread. A loop that always lags a little must still detect failures.
             if late > STALL or not check.postponed:

@@ -2,7 +2,7 @@
 
 ::
 
-    event ──► its handler (the table below) ──► facts about sandboxes ──► a change of the table in ``transitions``
+    event ──► its handler (the table below) ──► facts about sandboxes ──► a row of the table in ``transitions``
                                                                                      │
     instructions ◄── ``outbox`` ◄── the steps in ``sandboxes`` and ``migrations`` ◄──┘
 

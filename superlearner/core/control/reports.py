@@ -103,9 +103,7 @@ class Reports:
                 else:
                     self.restarted(report)
         elif entry is not None and role is Role.STOPPING:
-            entry.stop_again.add(
-                event.epoch
-            )  # the order to stop may have come before there was anything to stop
+            entry.stop_again.add(event.epoch)  # the order to stop may have preceded the start
         elif role is Role.STALE and event.node in self._nodes.records:
             self._stop_stale(entry, event)
 

@@ -90,17 +90,12 @@ class Requests:
 
     def restart(self, event: RestartRequested) -> None:
         """Restart a sandbox, whether it runs or is down."""
-        entry = self._registry.entries.get(event.sandbox)
-        if entry is None or entry.phase == "destroying":
-            self._outbox.add(Refuse(event.cause, NoSandbox(event.sandbox)))
-        else:
+        if entry := self._existing(event):
             self._lifecycle.apply(entry, RestartCommand(), event)
 
     def reset(self, event: ResetRequested) -> None:
         """Start a sandbox that is down from scratch, or from a chosen checkpoint; restart its group if that failed."""
-        entry = self._registry.entries.get(event.sandbox)
-        if entry is None or entry.phase == "destroying":
-            self._outbox.add(Refuse(event.cause, NoSandbox(event.sandbox)))
+        if (entry := self._existing(event)) is None:
             return
         if entry.phase not in ("failed", "stopped"):
             error = InvalidSpec(
@@ -123,13 +118,20 @@ class Requests:
 
     def migrate(self, event: MigrationRequested) -> None:
         """Migrate a running sandbox."""
-        entry = self._registry.entries.get(event.sandbox)
-        if entry is None or entry.phase == "destroying":
-            self._outbox.add(Refuse(event.cause, NoSandbox(event.sandbox)))
-        elif (refusal := self._nodes.no_quorum) is not None:
+        if (entry := self._existing(event)) is None:
+            return
+        if (refusal := self._nodes.no_quorum) is not None:
             self._outbox.add(Refuse(event.cause, refusal))
         else:
             self._lifecycle.apply(entry, MigrateCommand(event.node), event)
+
+    def _existing(self, event: RestartRequested | ResetRequested | MigrationRequested) -> SandboxEntry | None:
+        """Return the sandbox of a request; refuse the request if there is none, or it is being destroyed."""
+        entry = self._registry.entries.get(event.sandbox)
+        if entry is not None and entry.phase != "destroying":
+            return entry
+        self._outbox.add(Refuse(event.cause, NoSandbox(event.sandbox)))
+        return None
 
     def restore(self, event: RegistryRestored) -> None:
         """Restore the groups of an earlier run with their members, then the other sandboxes; skip known ones."""

@@ -224,30 +224,23 @@ def _of_node(node: NodeFacts, limits: Thresholds) -> Iterator[Condition]:
     if node.suspected:
         silent = f"Node {node.name} has sent no heartbeat for half of its lease."
         yield Condition(failure, "warning", silent, wait=wait)
+
+    def exhausted(resource: str, summary: str, severity: Severity = "warning") -> Condition:
+        return Condition(Subject("resource_exhaustion", node.name, resource=resource), severity, summary)
+
+    who = f"Node {node.name}"
     if node.processes is not None and node.processes > limits.processes:
-        yield Condition(
-            Subject("resource_exhaustion", node.name, resource="processes"),
-            "warning",
-            f"Node {node.name} runs {node.processes:,} processes, more than {limits.processes:,}.",
+        yield exhausted(
+            "processes", f"{who} runs {node.processes:,} processes, more than {limits.processes:,}."
         )
     if node.memory is not None and node.memory > limits.memory:
-        yield Condition(
-            Subject("resource_exhaustion", node.name, resource="memory"),
-            "warning",
-            f"Node {node.name} uses {node.memory:,} bytes, more than {limits.memory:,}.",
-        )
+        yield exhausted("memory", f"{who} uses {node.memory:,} bytes, more than {limits.memory:,}.")
     if node.limit is not None and node.limit > 1:
-        yield Condition(
-            Subject("resource_exhaustion", node.name, resource="memory limit"),
-            "warning",
-            f"Node {node.name} and its sandboxes use more memory than its own limit ({node.limit:.0%}).",
-        )
+        summary = f"{who} and its sandboxes use more memory than its own limit ({node.limit:.0%})."
+        yield exhausted("memory limit", summary)
     if node.machine is not None and node.machine > limits.machine_full:
-        yield Condition(
-            Subject("resource_exhaustion", node.name, resource="machine memory"),
-            "critical",
-            f"The machine of node {node.name} is using {node.machine:.0%} of its memory.",
-        )
+        summary = f"The machine of node {node.name} is using {node.machine:.0%} of its memory."
+        yield exhausted("machine memory", summary, "critical")
 
 
 def _of_sandbox(sandbox: SandboxFacts, limits: Thresholds) -> Iterator[Condition]:
@@ -267,19 +260,12 @@ def _of_sandbox(sandbox: SandboxFacts, limits: Thresholds) -> Iterator[Condition
     elif sandbox.responsive is False:
         yield Condition(failure, "warning", f"Sandbox {sandbox.id} is not responding.", sandbox.node, wait)
     if sandbox.unsaved is not None:
-        yield Condition(
-            Subject("unsaved_state", sandbox=sandbox.id),
-            "warning",
-            f"The state of sandbox {sandbox.id} is at risk: {sandbox.unsaved}.",
-            sandbox.node,
-        )
+        summary = f"The state of sandbox {sandbox.id} is at risk: {sandbox.unsaved}."
+        yield Condition(Subject("unsaved_state", sandbox=sandbox.id), "warning", summary, sandbox.node)
     if sandbox.memory is not None and sandbox.memory > limits.nearly:
-        yield Condition(
-            Subject("resource_exhaustion", sandbox=sandbox.id, resource="memory"),
-            "warning",
-            f"Sandbox {sandbox.id} uses {sandbox.memory:.0%} of its memory limit.",
-            sandbox.node,
-        )
+        subject = Subject("resource_exhaustion", sandbox=sandbox.id, resource="memory")
+        summary = f"Sandbox {sandbox.id} uses {sandbox.memory:.0%} of its memory limit."
+        yield Condition(subject, "warning", summary, sandbox.node)
 
 
 @dataclass(slots=True)
@@ -447,11 +433,6 @@ class FlapDetector:
                 del self._times[subject]
             elif len(times) > self.most:
                 who = f"Sandbox {subject.sandbox}" if subject.sandbox else f"Node {subject.node}"
-                found.append(
-                    Condition(
-                        subject,
-                        "warning",
-                        f"{who} has failed more than {self.most} times within {self.window:g} s.",
-                    )
-                )
+                summary = f"{who} has failed more than {self.most} times within {self.window:g} s."
+                found.append(Condition(subject, "warning", summary))
         return found

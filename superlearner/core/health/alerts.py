@@ -125,9 +125,7 @@ def by_cause(alerts: Iterable[Alert]) -> list[list[Alert]]:
     alerts = list(alerts)
     causes = {alert.node: _cause(alert) for alert in alerts if alert.rule == "node_failure"}
     groups: dict[tuple[str, str, bool], list[Alert]] = {}
-    for alert in sorted(
-        alerts, key=lambda alert: alert.rule == "sandbox_failure"
-    ):  # after those of their nodes
+    for alert in sorted(alerts, key=lambda alert: alert.rule == "sandbox_failure"):  # nodes first
         on_failed_node = alert.rule == "sandbox_failure" and alert.node in causes
         groups.setdefault(causes[alert.node] if on_failed_node else _cause(alert), []).append(alert)
     return sorted(groups.values(), key=lambda group: alerts.index(group[0]))

@@ -30,36 +30,20 @@ class Placement(NamedTuple):
         return tuple((row.node, row.reason) for row in self.rows if not row.chosen)
 
 
-def _no_neighbour(_node: str) -> None:
-    """Report no conflict."""
-
-
 def place(
     spec: SandboxSpec,
     ranking: Ranking,
     *,
     node: str | None = None,
     avoid: Mapping[str, str] | None = None,
-    neighbour: Callable[[str], str | None] = _no_neighbour,
+    neighbour: Callable[[str], str | None] = lambda _: None,
     among: int | None = None,
 ) -> Placement:
     """Choose a node for a sandbox.
 
-    Parameters
-    ----------
-    spec
-        ``spec.placement`` names the strategy, ``spec.resources`` what it needs. ``spec.node`` is left to
-        the caller, who may have to fall back on another node.
-    ranking
-        The live nodes.
-    node
-        The only acceptable node.
-    avoid
-        Excluded nodes, with the reason.
-    neighbour
-        Returns the id of a conflicting sandbox on a node, or None.
-    among
-        Stop after this many acceptable nodes, or after `node`; the choice is the same. None: return all rows.
+    `node` is the only acceptable node; ``spec.node`` is left to the caller, who may have to fall back on another.
+    `avoid` has the excluded nodes, with the reason. `neighbour` returns the id of a conflicting sandbox on a node, or
+    None. With `among`, the rows end after that many acceptable nodes, or after `node`; the choice is the same.
 
     >>> ranking = Ranking(NodeLoad(n, 1000, used, cpu=0.5) for n, used in (("alpha", 500), ("beta", 900)))
     >>> choice = place(SandboxSpec("shop"), ranking)

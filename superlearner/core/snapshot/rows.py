@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import field, fields
+from dataclasses import field
 from typing import Any, Literal
 
 from superlearner._util.immutable import immutable
 from superlearner.core.health.alerts import Alert
 from superlearner.core.health.scores import ClusterScore
 from superlearner.core.health.thresholds import Thresholds
-from superlearner.core.history import Event
+from superlearner.core.history import FIELDS, Event
 from superlearner.core.info import GroupInfo, NodeInfo, Partition, SandboxInfo
 from superlearner.core.link_faults import FaultRecord
 from superlearner.core.snapshot.trees import TreeRows
@@ -75,16 +75,13 @@ class EventWithRows(Event):
 
 def with_rows(event: Event, rows: Rows) -> EventWithRows:
     """Return the event with the rows that it changed."""
-    return EventWithRows(**{name: getattr(event, name) for name in _FIELDS}, rows=rows)
+    return EventWithRows(**_fields(event), rows=rows)
 
 
 def without_rows(event: Event) -> Event:
     """Return the event as it is stored in the event log."""
-    return (
-        Event(**{name: getattr(event, name) for name in _FIELDS})
-        if isinstance(event, EventWithRows)
-        else event
-    )
+    return Event(**_fields(event)) if isinstance(event, EventWithRows) else event
 
 
-_FIELDS = tuple(field.name for field in fields(Event))
+def _fields(event: Event) -> dict[str, Any]:
+    return {name: getattr(event, name) for name in FIELDS}

@@ -39,9 +39,7 @@ def rows_of(root: ProcessInfo) -> Tree:
 def nested(tree: Tree) -> ProcessInfo | None:
     """Return the root with its descendants; None for an empty tree."""
     below: defaultdict[Path, list[ProcessInfo]] = defaultdict(list)
-    for path, row in sorted(
-        tree.items(), key=lambda item: -len(item[0])
-    ):  # the deepest first; the sort is stable
+    for path, row in sorted(tree.items(), key=lambda item: -len(item[0])):  # deepest first, siblings in order
         children = tuple(below.pop(path, ()))
         below[path[:-1] if path else ("",)].append(replace(row, children=children))
     roots = below.get(("",))

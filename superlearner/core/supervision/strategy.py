@@ -170,10 +170,8 @@ class SupervisorState:
         self._requested.discard(event.key)
         if event.pid is not None:
             self.children[event.key] = replace(child, status="running", pid=event.pid)
-        elif child.spec.restart == "temporary" or self.spec.kind == "dynamic":
-            del self.children[event.key]
         else:
-            self.children[event.key] = replace(child, status="stopped", pid=None)
+            self._leave_stopped(child)
         if self.phase == "starting":
             self._unstarted -= 1
             if self._unstarted == 0:
@@ -201,7 +199,7 @@ class SupervisorState:
         self.children[event.key] = replace(child, status="restarting")
         return [record, Retry(event.key)]
 
-    # -- Ends -------------------------------------------------------------------------------------
+    # -- Exits ------------------------------------------------------------------------------------
 
     def _exited(self, event: events.ChildExited) -> list[Instruction]:
         child = self.children.get(event.key)
@@ -211,11 +209,14 @@ class SupervisorState:
             return self._postpone(replace(child, pid=None, was=child.pid, end=event), event.reason)
         if should_restart(child.spec.restart, event.reason):
             return self._restart(child, event.reason, event.at, counts=event.counts)
-        if child.spec.restart == "temporary" or self.spec.kind == "dynamic":
-            del self.children[event.key]
-        else:
-            self.children[event.key] = replace(child, status="stopped", pid=None)
+        self._leave_stopped(child)
         return self._auto_shutdown(child)
+
+    def _leave_stopped(self, child: Child) -> None:
+        if child.spec.restart == "temporary" or self.spec.kind == "dynamic":
+            del self.children[child.key]
+        else:
+            self.children[child.key] = replace(child, status="stopped", pid=None)
 
     def _auto_shutdown(self, ended: Child) -> list[Instruction]:
         if not ended.spec.significant:
@@ -369,7 +370,7 @@ class SupervisorState:
             return [StopTogether(tuple(stops)), last] if stops else [last]
         return [*stops, last]
 
-    # -- Verbs ------------------------------------------------------------------------------------
+    # -- Requests---------------------------------------------------------------------------------
 
     def _start(self, event: events.StartRequested) -> list[Instruction]:
         spec, key = event.spec, event.spec.id

@@ -221,11 +221,7 @@ def _loss_note(ids: Sequence[str]) -> str:
     >>> _loss_note(["shop", "hall"])
     '. shop and hall would lose all state: there is no checkpoint'
     """
-    return (
-        f". {names(list(ids), 'sandbox', 'sandboxes')} would lose all state: there is no checkpoint"
-        if ids
-        else ""
-    )
+    return f". {names(ids)} would lose all state: there is no checkpoint" if ids else ""
 
 
 def _migration_notice(node: NodeInfo | None) -> str:
@@ -296,7 +292,7 @@ def moves(plan: Sequence[Suggestion]) -> str:
     ways: dict[str, list[str]] = {}
     for move in plan:
         ways.setdefault(f"from {move.source} to {move.target}", []).append(move.sandbox)
-    return ", ".join(f"{names(ids, 'sandbox', 'sandboxes')} {way}" for way, ids in ways.items()) or "nothing"
+    return ", ".join(f"{names(ids)} {way}" for way, ids in ways.items()) or "nothing"
 
 
 def plan(action: Action, suggested: Sequence[Suggestion]) -> str | Confirmation:

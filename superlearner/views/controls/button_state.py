@@ -57,7 +57,6 @@ class ButtonState:
     """The immutable state of the buttons.
 
     >>> kill = Action("kill_node", "Node", "Kill", "beta", "Killing node beta", "")
-    >>> kill = Action("kill_node", "Node", "Kill", "beta", "Killing node beta", "")
     >>> state, todo = ButtonState().press(Press("kill_node", "beta", turn=0), [kill]); todo is None, state.armed.target
     (True, 'beta')
     >>> state, todo = state.press(Press("kill_node", "beta", turn=1, answer="yes"), [kill]); todo.doing

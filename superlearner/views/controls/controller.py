@@ -21,18 +21,9 @@ from superlearner.views.text.numbers import seconds
 class ButtonController:
     """The buttons of one view. Its methods are thread-safe and do not block.
 
-    Parameters
-    ----------
-    do
-        Executes an action and waits for it; receives the selected sandbox, the action and the selected option.
-    start
-        Runs work on a thread that may block; its second argument says whether the work is urgent.
-    changed
-        Called after each change of the buttons.
-    only
-        The id of the only sandbox that is shown; None for all.
-    forbids
-        Returns why the user is not allowed an action; empty if it is allowed.
+    `do` executes an action, given the selected sandbox and option, and waits for it. `start` runs work on a thread that
+    may block, given whether it is urgent. `changed` is called after each change of the buttons. `only` is the id of the
+    only sandbox shown, if any. `forbids` returns why the user is not allowed an action; empty if it is allowed.
     """
 
     def __init__(

@@ -119,7 +119,7 @@ def _drain(cluster: Any, node: str) -> str:
     for info in cluster.sandboxes():
         if info.id in moved:
             homes.setdefault(info.node, []).append(info.id)
-    went = [f"{names(ids, 'sandbox', 'sandboxes')} to {home}" for home, ids in homes.items()]
+    went = [f"{names(ids)} to {home}" for home, ids in homes.items()]
     return f"{'Migrated ' + ', '.join(went) if went else 'It hosted no sandboxes'}; its worker was retired."
 
 

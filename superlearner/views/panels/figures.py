@@ -93,19 +93,10 @@ def _add_glyphs(fig: Any, x_axis: str) -> None:
     fig.scatter("x", "y", alpha=0, source=source["extent"])
 
     # The series are not known yet, so the legend has a data source of its own, whose glyphs have no position.
-    nowhere = value(math.nan)
+    nowhere, legend_rows = [value(math.nan)] * 2, source["entries"]
     entries = [
-        fig.segment(
-            nowhere,
-            nowhere,
-            nowhere,
-            nowhere,
-            **line,
-            line_width=2,
-            line_alpha="line",
-            source=source["entries"],
-        ),
-        fig.scatter(nowhere, nowhere, **marker, line_alpha="outline", source=source["entries"]),
+        fig.segment(*nowhere, *nowhere, **line, line_width=2, line_alpha="line", source=legend_rows),
+        fig.scatter(*nowhere, **marker, line_alpha="outline", source=legend_rows),
     ]
     items = [models.LegendItem(label=field("label"), renderers=each) for each in (entries, [bands])]
     items[1].name = "band_legend"

@@ -29,12 +29,8 @@ _GAP = 2.5
 class MetricHistory:
     """The metrics and events of a live or recorded cluster.
 
-    Parameters
-    ----------
-    sandboxes
-        The ids to include; None for all.
-    limit
-        The maximum number of points in a line, and of bands. Beyond it the older points are downsampled.
+    `sandboxes` are the ids to include; None for all. `limit` is the maximum number of points in a line, and of bands;
+    beyond it the older points are downsampled.
     """
 
     def __init__(self, sandboxes: Collection[str] | None = None, limit: int = 400) -> None:

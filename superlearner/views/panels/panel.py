@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import atexit
 import sys
-from collections.abc import Collection, Iterator
 from html import escape
 from pathlib import Path
 from typing import Any, Self
@@ -15,6 +14,7 @@ from IPython.display import display
 
 from superlearner.views.display import current_cell, exportable
 from superlearner.views.panels.chart import Chart
+from superlearner.views.widgets.base import close_widget, parts_of
 
 _STYLE = Path(__file__).parents[1] / "static" / "panel.css"
 #: The panels that have not been closed.
@@ -64,7 +64,7 @@ class Panel:
         try:
             self._stop()
         finally:
-            close_widget(self.widget, keep=[part for other in list(_open) for part in _parts(other.widget)])
+            close_widget(self.widget, keep=[part for other in list(_open) for part in parts_of(other.widget)])
 
     def _stop(self) -> None:
         raise NotImplementedError
@@ -106,20 +106,3 @@ def in_browser() -> bool:
 def row(*widgets: Any) -> Any:
     """Return widgets side by side, wrapping in a narrow window."""
     return ipywidgets.HBox(widgets).add_class("sl-row")
-
-
-def close_widget(widget: Any, keep: Collection[Any] = ()) -> None:
-    """Close a widget with its children, layouts and styles, each of which has a comm."""
-    for part in list(_parts(widget)):
-        if part not in keep:
-            part.close()
-
-
-def _parts(widget: Any) -> Iterator[Any]:
-    if isinstance(widget, ipywidgets.Widget):
-        yield widget
-        for part in (
-            *getattr(widget, "children", ()),
-            *(getattr(widget, n, None) for n in ("layout", "style")),
-        ):
-            yield from _parts(part)

@@ -62,7 +62,9 @@ class SeriesPanel(Board):
         #: The widget with the figures; `stage` is its name in an earlier release.
         self.chart = self.stage = Chart(height=210)
         place = cluster.path if self._recorded else cluster.address
-        super().__init__(("series", f"{owner} {place} {self._names} {ids}"), cluster, ())
+        super().__init__(
+            ("series", f"{owner} {place} {self._names} {ids}"), cluster, ipywidgets.VBox([self.chart])
+        )
         if self._recorded:
             self._show()
         else:
@@ -120,10 +122,6 @@ class SeriesPanel(Board):
                 self._history.add_samples({sample[1]: [expand_sample(sample)]})
         self._live.draw()
 
-    def arrange(self) -> ipywidgets.Widget:
-        """Put the chart into a box."""
-        return ipywidgets.VBox([self.chart])
-
     def live_widgets(self) -> list[Any]:
         """Return the chart."""
         return [self.chart]
@@ -144,9 +142,7 @@ class SeriesPanel(Board):
         """Add new data to the charts."""
         with self._lock:
             history = self._history
-            snapshot = (
-                self._cluster.live_snapshot.snapshot
-            )  # the argument may have aged while waiting for the lock
+            snapshot = self._cluster.live_snapshot.snapshot  # the argument predates the wait for the lock
             self._collect()
             history.add_samples(self.metrics())
             while self._pending:

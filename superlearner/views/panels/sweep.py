@@ -18,11 +18,12 @@ from superlearner._util.simulated_mode import simulated_mode
 from superlearner.errors import InvalidSpec, Unsupported
 from superlearner.sandbox.pickling.payload import cut
 from superlearner.views.panels.chart import Chart
-from superlearner.views.panels.panel import Panel, close_widget, in_browser, row
+from superlearner.views.panels.panel import Panel, in_browser, row
 from superlearner.views.panels.sweep_controls import SweepControls
 from superlearner.views.panels.sweep_failures import FailedPoint, count, explain, report
 from superlearner.views.panels.sweep_plots import heading, plots, provenance, summary
 from superlearner.views.panels.sweep_point import Measurement, Point, takes_cluster
+from superlearner.views.widgets.base import close_widget
 
 #: Without threads: seconds between two points, in which the kernel can handle a click on Cancel.
 _PAUSE = 0.05
@@ -105,7 +106,7 @@ class Sweep(Panel):
         self.chart = Chart(on_tap=self._on_tap)
         #: The buttons, by label.
         self.buttons: dict[str, Any] = {}
-        self._run_all = self._button("Run all", lambda: self._submit(self._missing() or self._curve()))
+        self._button("Run all", lambda: self._submit(self._missing() or self._curve()))
         self._cancel = self._button("Cancel", self.cancel)
         self._replay = self._button("Replay", lambda: self._show_replay(self.replay is None))
         self._repeat = self._button("Repeat on a real cluster", self._on_repeat)

@@ -12,8 +12,8 @@ import ipywidgets
 import traitlets
 
 from superlearner.errors import InvalidSpec, did_you_mean
-from superlearner.views.panels.panel import close_widget
 from superlearner.views.panels.sweep_point import CLUSTER_PARAMETERS, DURATIONS, accepts, takes_cluster
+from superlearner.views.widgets.base import close_widget
 
 #: "Run all" measures every position of a slider that has at most this many; otherwise `_SAMPLES` of them.
 _MAX_POSITIONS, _SAMPLES = 12, 8

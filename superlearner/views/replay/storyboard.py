@@ -43,19 +43,9 @@ MAIN = "sandbox"
 class Storyboard:
     """Builds the view of a recording, which may still be growing.
 
-    Parameters
-    ----------
-    recording
-        What was recorded.
-    title
-        A caption.
-    prefix
-        Show only the sandbox with this id and those named ``<prefix>-...``, under their short names. Those that existed
-        before the recording are shown only if they take part. Empty: show all.
-    caller
-        What to call this client.
-    until
-        Unix time after which everything is ignored.
+    A `prefix` shows only the sandbox with that id and those named ``<prefix>-...``, under their short names; those that
+    existed before the recording are shown only if they take part. `caller` is the name shown for this client.
+    Everything after the Unix time `until` is ignored.
     """
 
     def __init__(

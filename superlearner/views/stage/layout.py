@@ -130,9 +130,8 @@ class RecentEvents:
             return replace(self, gave_up={**self.gave_up, id: (str(event.name), event.at)})
         if kind == "cluster_stopped":
             return RecentEvents()
-        fresh = {**self.fresh, id: event.at} if lost_its_state(event) else self.fresh
         if kind in {"process_exited", "process_started", "process_restarted"} and "path" in event.detail:
-            paths = {path: how for path, how in self.exits.get(id, {}).items() if path != _path(event)}
+            paths = _without(self.exits.get(id, {}), _path(event))
             if kind == "process_exited":
                 paths[_path(event)] = "stopped" if was_intended(event) else "died"
                 if len(paths) > MAX_EXITS:
@@ -145,32 +144,18 @@ class RecentEvents:
         if kind in {"host_exited", "sandbox_exited"}:
             return replace(self, hosts=self.hosts | {id}, stuck=self.stuck - {id})
         if kind in {"sandbox_started", "sandbox_restarted", "sandbox_restarting", "sandbox_destroyed"}:
-            exits = {other: paths for other, paths in self.exits.items() if other != id}
-            left = {
-                other: place
-                for other, place in self.left.items()
-                if (kind, other) != ("sandbox_destroyed", id)
-            }
-            failures = self.failures
+            exits, fresh = _without(self.exits, id), {id: event.at} if lost_its_state(event) else {}
+            later = replace(self, hosts=self.hosts - {id}, stuck=self.stuck - {id}, exits=exits)
             if kind == "sandbox_destroyed":
-                failures = {other: known for other, known in failures.items() if other != id}
-            return replace(
-                self,
-                hosts=self.hosts - {id},
-                stuck=self.stuck - {id},
-                exits=exits,
-                left=left,
-                fresh=fresh,
-                failures=failures,
-            )
+                return replace(later, left=_without(self.left, id), failures=_without(self.failures, id))
+            return replace(later, fresh={**self.fresh, **fresh})
         if kind in {"node_lost", "node_fenced"}:
             lost = {row.id: (node, row.epoch) for row in before.sandboxes(node=node)}
             gone = {**self.gone, node: kind.removeprefix("node_")}
             return replace(self, gone=gone, left={**self.left, **lost} if kind == "node_lost" else self.left)
         if kind in {"node_joined", "node_forgotten", "node_drained", "node_recovered"}:
-            gone = {name: word for name, word in self.gone.items() if name != node}
             left = {other: place for other, place in self.left.items() if place[0] != node}
-            return replace(self, gone=gone, left=left)
+            return replace(self, gone=_without(self.gone, node), left=left)
         return self
 
     def _failures(self, event: Event) -> Mapping[str, Mapping[str, tuple[tuple[float, ...], str]]]:
@@ -184,6 +169,10 @@ class RecentEvents:
         path = _path(event)
         times = (*known.get(path, ((),))[0], event.at)[-CRASH_LOOP:]
         return {**self.failures, event.sandbox or "": {**known, path: (times, reason(event.reason))}}
+
+
+def _without(mapping: Mapping[str, Any], key: str) -> dict[str, Any]:
+    return {other: value for other, value in mapping.items() if other != key}
 
 
 def lost_its_state(event: Event) -> bool:
@@ -202,7 +191,6 @@ def _restart(event: Event) -> str:
 
 
 def _is_failure(event: Event) -> bool:
-    """Return whether an event is a failure."""
     if event.kind in {"process_exited", "node_lost"}:
         return not was_intended(event) and event.reason != "it has left"
     return event.kind in {"host_exited", "sandbox_exited", "sandbox_unresponsive", "node_fenced"}
@@ -363,10 +351,7 @@ def _tree(
 
 def _process(process: ProcessInfo, how: str | None) -> dict[str, Any]:
     status = how or process.status
-    fields: dict[str, Any] = {
-        "name": process.name or process.id,
-        "status": stage_status(status),
-    }
+    fields: dict[str, Any] = {"name": process.name or process.id, "status": stage_status(status)}
     for name in ("pid", "strategy", "restarts", "value"):
         if value := getattr(process, name):
             fields[name] = value

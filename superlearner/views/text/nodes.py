@@ -91,7 +91,8 @@ class NodesView:
 
     def as_dict(self) -> dict[str, Any]:
         """Return the view as plain data, for a widget's trait."""
-        return asdict(self) | {"cards": [_plain(card) for card in self.cards], "text": self.text()}
+        cards = [asdict(c) | {"sandboxes": list(c.sandboxes), "flags": list(c.flags)} for c in self.cards]
+        return asdict(self) | {"cards": cards, "text": self.text()}
 
 
 def nodes(
@@ -211,7 +212,3 @@ def _card(info: NodeInfo, now: float, faults: Sequence[FaultRecord], tz: tzinfo 
         memory_load=None if gone or memory_load is None else min(1.0, memory_load),
         description=f"node {info.name}: {', '.join(words)}, {fmt.count(len(info.sandboxes), 'sandbox', 'sandboxes')}",
     )
-
-
-def _plain(card: NodeCard) -> dict[str, Any]:
-    return asdict(card) | {"sandboxes": list(card.sandboxes), "flags": list(card.flags)}

@@ -242,23 +242,21 @@ def joined(events: Iterable[Event]) -> Iterator[tuple[Event, Event | None]]:
     """
     held: Event | None = None
     for event in events:
-        if held is not None and event.kind == "restart_scheduled" and _same(held, event):
-            yield held, event
-            held = None
-            continue
         if held is not None:
-            yield held, None
-            held = None
-        if event.kind == "process_exited":
-            held = event
-        else:
+            restarts = (event.kind, event.sandbox, event.name) == (
+                "restart_scheduled",
+                held.sandbox,
+                held.name,
+            )
+            yield held, event if restarts else None
+            if restarts:
+                held = None
+                continue
+        held = event if event.kind == "process_exited" else None
+        if held is None:
             yield event, None
     if held is not None:
         yield held, None
-
-
-def _same(first: Event, second: Event) -> bool:
-    return (first.sandbox, first.name) == (second.sandbox, second.name)
 
 
 def describe(event: Event, restart: Event | None = None) -> Sentence:

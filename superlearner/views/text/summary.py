@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
 from superlearner.core.scheduling.quorum import has_quorum
@@ -38,13 +38,13 @@ def summarise(state: State, reachable: int, known: int) -> Headline:
     return next(found, {"tone": "well", "text": f"All is well{again}."})
 
 
-def names(ids: list[str], one: str, many: str) -> str:
+def names(ids: Sequence[str], plural: str = "sandboxes") -> str:
     """Name up to two things, else count them.
 
-    >>> names(["shop"], "sandbox", "sandboxes"), names(["a", "b", "c"], "sandbox", "sandboxes")
+    >>> names(["shop"]), names(["a", "b", "c"])
     ('shop', '3 sandboxes')
     """
-    return " and ".join(ids) if len(ids) < 3 else f"{len(ids)} {one if len(ids) == 1 else many}"
+    return " and ".join(ids) if len(ids) < 3 else f"{len(ids)} {plural}"
 
 
 def _wrong(text: str, advice: str) -> Headline:
@@ -62,12 +62,12 @@ def _silent_nodes(state: State) -> Iterator[Headline]:
             yield {"tone": "busy", "text": text}
         elif node["status"] != "down" and "lease" in node:
             hosted, word = _on(state, name), "frozen" if node.get("frozen") else "silent"
-            then = (
-                f"; {names(hosted, 'sandbox', 'sandboxes')} will fail over in {{left}}"
-                if hosted
-                else "; it will be declared lost in {left}"
-            )
-            yield {"tone": "busy", "text": f"{name} is {word}{then}.", "until": node["lease"][1]}
+            then = f"{names(hosted)} will fail over" if hosted else "it will be declared lost"
+            yield {
+                "tone": "busy",
+                "text": f"{name} is {word}; {then} in {{left}}.",
+                "until": node["lease"][1],
+            }
 
 
 def _lost_nodes(state: State) -> Iterator[Headline]:
@@ -85,7 +85,7 @@ def _lost_nodes(state: State) -> Iterator[Headline]:
         homes = sorted({str(state["sandboxes"][id]["node"] or "no node") for id in gone})
         run = all(state["sandboxes"][id]["status"] == "running" for id in gone)
         verb = ("is " if len(gone) == 1 else "are ") + ("now running" if run else "starting")
-        outcome = f"{names(gone, 'sandbox', 'sandboxes')} {verb} on {names(homes, 'node', 'nodes')}"
+        outcome = f"{names(gone)} {verb} on {names(homes, 'nodes')}"
         yield {"tone": "busy", "text": f"{name} is {word}; {outcome}."}
 
 
@@ -207,7 +207,7 @@ def _recoveries(state: State) -> Iterator[Headline]:
         advice = f"The event log shows why the children of {name} exited."
         text = f"{name} in {id} gave up after too many restarts; {id} restarted{how}."
         yield _wrong(text, f"{advice} {lost}" if how else advice)
-    them = names(fresh, "sandbox", "sandboxes")
+    them = names(fresh)
     if recent["again"]:
         but = f", but {them} restarted from scratch" if fresh else ""
         text = f"The scheduler restarted; everything is running again{but}."

@@ -1,9 +1,11 @@
-"""The base of widgets with a `view` trait of plain data, and text and SVG versions of it."""
+"""What all widgets share: a `view` trait of plain data with text and SVG versions, and how they are closed."""
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterator
 from typing import Any
 
+import ipywidgets
 import traitlets
 
 from superlearner.views.display import exportable
@@ -35,3 +37,19 @@ class ViewWidget(WatchedWidget):
         data = exportable(data) | {"text/plain": self.text()}
         image = self.svg()
         return (data | {"image/svg+xml": image} if image else data), metadata
+
+
+def close_widget(widget: Any, keep: Collection[Any] = ()) -> None:
+    """Close a widget with its children, layouts and styles, each of which has a comm."""
+    for part in list(parts_of(widget)):
+        if part not in keep:
+            part.close()
+
+
+def parts_of(widget: Any) -> Iterator[Any]:
+    """Yield a widget and, recursively, its children, layouts and styles."""
+    if isinstance(widget, ipywidgets.Widget):
+        yield widget
+        own = getattr(widget, "layout", None), getattr(widget, "style", None)
+        for part in (*getattr(widget, "children", ()), *own):
+            yield from parts_of(part)

@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from typing import Any, Self
-
-import ipywidgets
 
 from superlearner.core.history import Event
 from superlearner.core.snapshot.cluster import ClusterSnapshot
@@ -15,7 +13,7 @@ from superlearner.views.display import exportable
 from superlearner.views.text.error_text import explain, stale_reason
 from superlearner.views.threads import DEBOUNCE, live
 from superlearner.views.widgets.audience import Audience
-from superlearner.views.widgets.base import ViewWidget
+from superlearner.views.widgets.base import ViewWidget, close_widget
 
 #: The live boards by subject. A cell that is run again replaces its old board, which would otherwise draw forever.
 _LIVE: dict[tuple[str, str], Board] = {}
@@ -31,21 +29,17 @@ class Board:
     #: Seconds for which changes are batched into one redraw.
     gather = DEBOUNCE
 
-    def __init__(self, subject: tuple[str, str], cluster: Any, views: Iterable[ViewWidget]) -> None:
+    def __init__(self, subject: tuple[str, str], cluster: Any, box: Any, *views: ViewWidget) -> None:
         self._subject = subject
         self._cluster = cluster
-        self._views = tuple(views)
+        self._views = views
         #: The whole board as one widget, to put into a layout.
-        self.widget = self.arrange()
+        self.widget = box
         self._lock = threading.Lock()
         self._error = ""
         self._stop_watching: Callable[[], None] = lambda: None
         self._audience = Audience()
         self._live = live(self._draw, self._on_error, gather=self.gather)
-
-    def arrange(self) -> ipywidgets.Widget:
-        """Return the widgets in one box."""
-        raise NotImplementedError
 
     def draw(self, snapshot: ClusterSnapshot) -> None:
         """Draw a snapshot of the cluster."""
@@ -145,15 +139,6 @@ class Board:
 
     def __repr__(self) -> str:
         return self.text()
-
-
-def close_widget(widget: ipywidgets.Widget) -> None:
-    """Close a widget with its children and their layouts."""
-    for child in getattr(widget, "children", ()):
-        close_widget(child)
-    if getattr(widget, "layout", None) is not None:
-        widget.layout.close()
-    widget.close()
 
 
 def is_real(source: Any) -> bool:

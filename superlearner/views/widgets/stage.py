@@ -33,16 +33,12 @@ from superlearner.views.text.sandboxes import sandboxes
 from superlearner.views.text.status_marks import origin
 from superlearner.views.web.page import SCRIPTS, STYLES, code, recorded
 from superlearner.views.widgets.audience import with_heartbeat
-from superlearner.views.widgets.base import ViewWidget
-from superlearner.views.widgets.board import Board, close_widget, is_real, refuse_async
+from superlearner.views.widgets.base import ViewWidget, close_widget
+from superlearner.views.widgets.board import Board, is_real, refuse_async
 from superlearner.views.widgets.parts import Part
 
 if TYPE_CHECKING:
     from superlearner.views.panels.series import SeriesPanel
-
-
-def _nothing(*_: Any) -> None:
-    """Ignore a click on a recorded run."""
 
 
 class StageWidget(ViewWidget):
@@ -66,8 +62,8 @@ class StageWidget(ViewWidget):
     def __init__(
         self,
         traits: Mapping[str, Any],
-        on_press: Callable[[Press], None] = _nothing,
-        on_ask: Callable[[], None] = _nothing,
+        on_press: Callable[[Press], None] = lambda _: None,
+        on_ask: Callable[[], None] = lambda: None,
     ) -> None:
         super().__init__(**traits)
         self._on_press, self._on_ask = on_press, on_ask
@@ -166,17 +162,13 @@ class StageBoard(Board):
         traits = recorded(self._playback.as_dict(), real=self.real)
         traits["view"] |= {"live": True}
         self.stage = StageWidget(traits | {"selected": only or ""}, self._pressed, self._ask)
-        super().__init__(subject, cluster, (self.stage,))
+        super().__init__(subject, cluster, _linked(self.stage), self.stage)
         self._controls = ButtonController(
             self._do, lambda work, urgent: self._live.do(work, urgent=urgent), self._live.draw, only=only
         )
         self.stage.observe(lambda change: self._controls.choose(change["new"]), "selected")
         self.begin()
         self._live.do(self._load_history, urgent=True)  # so that no click waits for it
-
-    def arrange(self) -> ipywidgets.Widget:
-        """Put the stage into a box."""
-        return _linked(self.stage)
 
     @property
     def charts(self) -> SeriesPanel:
@@ -369,14 +361,8 @@ class Dashboard(StageBoard):
         """The nodes, with their state and load."""
 
         def view(now: ClusterSnapshot) -> Any:
-            return nodes(
-                now.nodes(),
-                real=self.real,
-                now=now.at,
-                status=now.status(),
-                faults=now.faults,
-                note=self.note,
-            )
+            status, real = now.status(), self.real
+            return nodes(now.nodes(), real=real, now=now.at, status=status, faults=now.faults, note=self.note)
 
         return self._part("nodes", view, "@{}".format)
 
