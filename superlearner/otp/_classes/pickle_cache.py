@@ -31,7 +31,10 @@ _MAX_SIZE = 2**16
 _MAX_MISSES = 4
 _MAX_CLASSES = 64
 #: Objects whose pickle cannot change, unless that of an object in them does; also those of `typing` and `dataclasses`.
-_IMMUTABLE = {str, bytes, tuple, frozenset, property, classmethod, staticmethod, types.CodeType, WithUpdates}
+_IMMUTABLE = {
+    str, bytes, tuple, frozenset, property, classmethod, staticmethod,
+    types.CodeType, types.BuiltinFunctionType, WithUpdates,
+}  # fmt: skip
 _FUNCTION_ATTRIBUTES = operator.attrgetter(
     "__code__", "__defaults__", "__kwdefaults__", "__annotations__", "__dict__",
     "__name__", "__qualname__", "__module__", "__doc__",

@@ -18,7 +18,7 @@ from superlearner.sandbox.host.held_actors import held_actors
 from superlearner.sandbox.host.segment_sender import SegmentSender
 from superlearner.sandbox.host.state_losses import background_work
 from superlearner.sandbox.host.unsaved_states import UnsavedStates, path_name
-from superlearner.sandbox.pickling.payload import cut, dumps
+from superlearner.sandbox.pickling.payload import cut, dumps_snapshot
 from superlearner.sandbox.protocol.frames import FrameError, FrameStream
 from superlearner.sandbox.spawn.limits import data_size
 from superlearner.sandbox.state_files import FILED, MOST_SENT, delete, host_file, write_snapshot
@@ -333,9 +333,7 @@ class Checkpointer:
             if saving is not None:
                 self._segments.send(saving)
             skipped = [[path_name(path), why] for path, why in snapshot["skipped"].items()]
-            payload = _large_state(path, snapshot, self._once_calls.memory.size) or dumps(
-                snapshot, "the checkpoint"
-            )
+            payload = _large_state(path, snapshot, self._once_calls.memory.size) or dumps_snapshot(snapshot)
             return ["saved", number, payload, self._saved_at, snapshot["next_serial"], skipped]
         except BaseException as error:  # pickling a value may raise SystemExit
             return ["not_saved", number, cut(f"{type(error).__name__}: {error}")]

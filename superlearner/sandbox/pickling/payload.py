@@ -62,6 +62,15 @@ def dumps(value: Any, what: str = "the request") -> bytes:
     return pickle.dumps(_by_value(value, what), _PROTOCOL) if has_local_code(data) else data
 
 
+def dumps_snapshot(snapshot: Mapping[str, Any]) -> bytes:
+    """Serialise a snapshot. Its states are pickles already, so their code only needs the check of Python's version."""
+    try:
+        data = pickle.dumps(snapshot, _PROTOCOL)
+    except Exception:  # a child's id is of a class that arrived by value
+        return dumps(snapshot, "the checkpoint")
+    return pickle.dumps(by_value.SamePython(snapshot), _PROTOCOL) if has_local_code(data) else data
+
+
 def dumps_message(value: Any, what: str = "the request", limit: Callable[[], int] | None = None) -> Payload:
     """Serialise a value as `dumps_large` does, faster if it is small; it may contain one `Parcel`."""
     try:
@@ -325,12 +334,8 @@ def pickle_modules_by_reference() -> None:
     _by_value_enabled, _module_count = False, 0
     class_identity.registry().sandbox = True
     installed = _prefixes(_INSTALLED)
-    sys.meta_path.insert(
-        0,
-        PickledImports(
-            (dumps, dumps_message, _Pickled.of, snapshots.dumps), lambda file: file.startswith(installed)
-        ),
-    )
+    picklers = dumps, dumps_snapshot, dumps_message, _Pickled.of, snapshots.dumps
+    sys.meta_path.insert(0, PickledImports(picklers, lambda file: file.startswith(installed)))
 
 
 def _by_value(value: Any, what: str, *, buffers: bool = False) -> object:
