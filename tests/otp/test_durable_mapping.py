@@ -52,6 +52,15 @@ class Row:
         vars(self).update(fields)
 
 
+@pytest.mark.parametrize("view", ["keys", "values", "items"])
+def test_its_views_are_reversible_and_track_the_values_they_hand_out(view):
+    plain = {"a": [1], "b": [2]}
+    rows = DurableDict(plain)
+    rows._touched.clear()
+    assert list(reversed(getattr(rows, view)())) == list(reversed(getattr(plain, view)()))
+    assert bool(rows._touched) == (view != "keys")
+
+
 def test_it_is_an_ordinary_mapping():
     rows = DurableDict({1: "one"}, items=[2])
     rows[1.0], rows["last"] = "uno", None

@@ -15,7 +15,16 @@ import itertools
 import logging
 import pickle
 import reprlib
-from collections.abc import Callable, Iterable, Iterator, Mapping, MutableMapping
+from collections.abc import (
+    Callable,
+    ItemsView,
+    Iterable,
+    Iterator,
+    KeysView,
+    Mapping,
+    MutableMapping,
+    ValuesView,
+)
 from contextlib import contextmanager
 from contextvars import ContextVar
 from types import FunctionType
@@ -121,6 +130,18 @@ class DurableDict(MutableMapping[K, V]):
     def __repr__(self) -> str:
         return f"DurableDict({dict(self._items.values())!r})"
 
+    def keys(self) -> KeysView[K]:
+        """Return a view of the keys."""
+        return _Keys(self)
+
+    def values(self) -> ValuesView[V]:
+        """Return a view of the values."""
+        return _Values(self)
+
+    def items(self) -> ItemsView[K, V]:
+        """Return a view of the items."""
+        return _Items(self)
+
     def popitem(self) -> tuple[K, V]:
         """Remove and return the last item, as `dict` does."""
         key, value = self._forget(self._numbers.popitem()[1])
@@ -208,6 +229,27 @@ class DurableDict(MutableMapping[K, V]):
         if len(self._numbers) < len(self._items):
             raise pickle.UnpicklingError("some keys of a DurableDict have become equal")
         self._inline = dict.fromkeys(inline)
+
+
+class _Keys(KeysView[K]):
+    _mapping: DurableDict[K, Any]
+
+    def __reversed__(self) -> Iterator[K]:
+        return reversed(self._mapping)
+
+
+class _Values(ValuesView[V]):
+    _mapping: DurableDict[Any, V]
+
+    def __reversed__(self) -> Iterator[V]:
+        return (self._mapping[key] for key in reversed(self._mapping))
+
+
+class _Items(ItemsView[K, V]):
+    _mapping: DurableDict[K, V]
+
+    def __reversed__(self) -> Iterator[tuple[K, V]]:
+        return ((key, self._mapping[key]) for key in reversed(self._mapping))
 
 
 class _Encoder(pickle.Pickler):
