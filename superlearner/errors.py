@@ -511,11 +511,14 @@ class StateLost(SandboxFailed):
     code = "state_lost"
     template = "The durable sandbox {id!r} accepts no requests because {reason!w}."
     advice = (
-        "Call cluster.sandbox(id).reset() to start from scratch, or restore(epoch, seq) to accept an older checkpoint. "
+        "If a node with a replica is unreachable, wait until it rejoins; if the sandbox does not recover then, call "
+        "cluster.sandbox(id).restart(). Otherwise call restore(epoch, seq) to accept an older, intact checkpoint, or "
+        "reset() to start from scratch. "
         "To survive the loss of all workers, a cluster needs a state_dir on reliable storage."
     )
     plain_advice = (
-        "Reset it to start from scratch, or restore an older checkpoint. "
+        "If a node with a replica is unreachable, wait until it rejoins; if the sandbox does not recover then, restart "
+        "it. Otherwise restore an older, intact checkpoint, or reset it to start from scratch. "
         "To survive the loss of all workers, a cluster needs a state_dir on reliable storage."
     )
 

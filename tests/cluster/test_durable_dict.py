@@ -140,7 +140,7 @@ def test_a_node_that_loses_its_files_gets_the_segments_again(cluster, fresh):
     }
     for path in folder.iterdir():
         path.unlink()
-    with pytest.raises(NotDurable, match="has disappeared"):
+    with pytest.raises(NotDurable, match="is missing or truncated"):
         shop.add(1, "x" * 10_000).result()
     shop.add(2, "tea").result()
     cluster.chaos.kill_sandbox(fresh)

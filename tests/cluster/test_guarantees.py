@@ -184,7 +184,11 @@ class Scene:
 
 def is_about_state(alert):
     """Leave out alerts about availability, such as a sandbox that waits for a worker."""
-    return alert.rule.endswith("_state") or "failed permanently" in alert.summary
+    return (
+        alert.rule.endswith("_state")
+        or "failed permanently" in alert.summary
+        or "state is lost" in alert.summary
+    )
 
 
 def fault(row):

@@ -27,7 +27,12 @@ from superlearner.cluster.storage.file_format import checkpoint_name, stored_ver
 from superlearner.cluster.storage.staged_files import StagedFiles
 from superlearner.cluster.storage.state_dir import StateDirectory
 from superlearner.core.control.saved_registry import SavedGroup, SavedSandbox
-from superlearner.core.durability.checkpoints import CheckpointVersion, TornCheckpoint, choose
+from superlearner.core.durability.checkpoints import (
+    CheckpointVersion,
+    DamagedCheckpoint,
+    TornCheckpoint,
+    choose,
+)
 from superlearner.core.durability.segments import identify
 from superlearner.core.spec import GroupSpec, SandboxSpec
 from superlearner.errors import NotDurable, Unsupported
@@ -157,7 +162,7 @@ def test_only_damage_to_an_unsynced_file_counts_as_a_power_cut(disk, files):
     second.write_bytes(first.read_bytes())  # a reused file with its old content
     first.write_bytes(b"")
     found = [(type(one), one.good) for one in files.others("shop", ())]
-    assert found == [(TornCheckpoint, False), (CheckpointVersion, False)]
+    assert found == [(TornCheckpoint, False), (DamagedCheckpoint, False)]
 
 
 def test_a_directory_that_has_disappeared_is_an_error(disk, files):

@@ -212,7 +212,9 @@ def test_a_checkpoint_without_one_of_its_segments_is_damaged_until_that_is_writt
     files = place.start(place.registry(), 1)
     files.put(place.segmented(1, 1, b"base", b"layer"), 2)
     place.remove(place.segments()[1, 4])
-    assert [one.good for one in files.others("shop", ())] == [False]
+    (found,) = files.others("shop", ())
+    assert not found.good
+    assert f"1-{identify(b'base').hex()}.segment is missing or damaged" in found.why
     files.sync("shop")
     files.put(place.segmented(1, 2, b"base", b"layer"), 2)
     assert [one.good for one in files.others("shop", ())] == [True, True]

@@ -61,6 +61,7 @@ LIMITS = Thresholds(processes=10, memory=100)
             "critical",
             "failed permanently (it crashed)",
         ),
+        (SandboxFacts("s", "failed", reason="its state is lost"), "sandbox_failure", "critical", "rejoins"),
         (SandboxFacts("s", "lost"), "sandbox_failure", "critical", "No node can take sandbox s."),
         (SandboxFacts("s", "running", responsive=False), "sandbox_failure", "warning", "is not responding"),
         (

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 from core_sim import Sim
 from hypothesis import given
@@ -12,6 +14,7 @@ from superlearner import errors
 from superlearner.core.control.events import CheckpointStored, InstanceStartFailed
 from superlearner.core.control.instructions import StartInstance
 from superlearner.core.durability.checkpoints import ANY_VERSION, TornCheckpoint
+from superlearner.core.durability.segments import identify
 from superlearner.core.instance import decisions
 from superlearner.errors import StartFailed
 
@@ -82,6 +85,23 @@ def test_durable_sandbox_does_not_start_without_its_acknowledged_state(left, flo
     with pytest.raises(StartFailed, match=why) as caught:
         start(holding(*left, floor=floor, checkpoint=DURABLE))
     assert errors.is_state_lost(caught.value.reason)
+
+
+@pytest.mark.parametrize(
+    ("broken", "why"),
+    [
+        (replace(version(1, 2), manifest=identify(b"rows"), segments=(b"ro",)), "missing or truncated"),
+        (replace(torn(1, 2), why="the segment 1-a.segment is damaged"), "1-a.segment"),
+    ],
+)
+def test_damaged_segment_is_named_with_the_effect_and_what_to_do(broken, why):
+    with pytest.raises(StartFailed, match=why):
+        start(holding(broken, checkpoint=DURABLE))
+    node = holding(broken, version(1, 1))
+    assert start(node) == [1, 1]
+    event = node.of(decisions.RecordEvent)[-1]
+    assert why in event.reason
+    assert "Repeat the lost changes" in event.detail["advice"]
 
 
 def test_durable_sandbox_resumes_from_the_synced_checkpoint_after_a_power_cut():

@@ -204,8 +204,10 @@ ERRORS = [
         True,
         "The durable sandbox 'shop' accepts no requests because its state is lost: all its checkpoints are damaged.",
         (
-            "Call cluster.sandbox(id).reset() to start from scratch, or restore(epoch, seq) to accept an older "
-            "checkpoint. To survive the loss of all workers, a cluster needs a state_dir on reliable storage."
+            "If a node with a replica is unreachable, wait until it rejoins; if the sandbox does not recover then, "
+            "call cluster.sandbox(id).restart(). Otherwise call restore(epoch, seq) to accept an older, intact "
+            "checkpoint, or reset() to start from scratch. "
+            "To survive the loss of all workers, a cluster needs a state_dir on reliable storage."
         ),
     ),
     (

@@ -15,7 +15,7 @@ from superlearner.cluster.storage.bucket_checkpoints import BucketCheckpoints
 from superlearner.cluster.storage.checkpoint_files import CheckpointFiles
 from superlearner.cluster.wire.link_faults import LOCAL_ENDPOINT, Endpoint
 from superlearner.core.control.instructions import StartInstance
-from superlearner.core.durability.checkpoints import CheckpointStore, CheckpointVersion
+from superlearner.core.durability.checkpoints import CheckpointStore, CheckpointVersion, TornCheckpoint
 from superlearner.core.durability.replies import Replication
 from superlearner.core.instance.decisions import Interrupted
 from superlearner.core.spec import Checkpoint, SandboxSpec
@@ -182,9 +182,9 @@ class Node(NodeServices):
             except OSError as error:  # do not mistake an older checkpoint for the newest
                 reason = f"its checkpoints could not be read from {self.writer.files.path}: {error}"
                 raise Interrupted(reason, sandbox) from None
-            found |= {
-                version.version: version for version in stored if version.version not in found or version.good
-            }
+            for version in stored:  # a torn one must not hide other damage, which counts as a loss
+                if version.version not in found or not isinstance(version, TornCheckpoint):
+                    found[version.version] = version
         return sorted(found.values(), reverse=True)
 
     # -- Messages between sandboxes -------------------------------------------------------------------

@@ -137,8 +137,8 @@ class Replicator:
                     continue
                 try:
                     found[key] = CheckpointVersion(**await self.copy_contents(plain, address, found.values()))
-                except (OSError, TimeoutError):
-                    found[key] = damaged(sandbox, key)  # do not mistake an older one for the newest
+                except OSError:  # do not mistake an older one for the newest
+                    found[key] = damaged(sandbox, key, f"its replica at {address} is damaged or unreachable")
         return list(found.values())
 
     async def copy_contents(

@@ -17,7 +17,12 @@ import msgpack
 
 from superlearner.cluster.storage.bucket import Bucket
 from superlearner.cluster.storage.file_format import checkpoint_name, damaged, sealed, unsealed, versions_in
-from superlearner.cluster.storage.segment_files import SegmentReader, SegmentWriter, load_content
+from superlearner.cluster.storage.segment_files import (
+    DamagedSegment,
+    SegmentReader,
+    SegmentWriter,
+    load_content,
+)
 from superlearner.core.durability import conditional_writes as rules
 from superlearner.core.durability.checkpoints import CheckpointVersion, Content
 from superlearner.core.durability.conditional_writes import Head, Requests, Tagged
@@ -199,16 +204,21 @@ class BucketCheckpoints:
                 progress(received, total)
                 yield block
 
-        def load(listed: CheckpointVersion) -> CheckpointVersion | None:
-            if not _apart(listed):
-                return segments.complete(listed)
-            state = load_content(
-                blocks(checkpoint_name(listed.version)), listed.size, listed.checksum, self._states
-            )
-            return None if state is None else segments.complete(replace(listed, payload=state))
+        def load(one: CheckpointVersion) -> CheckpointVersion:
+            if _apart(one):
+                state = load_content(
+                    blocks(checkpoint_name(one.version)), one.size, one.checksum, self._states
+                )
+                if state is None:
+                    return damaged(sandbox, one.version)
+                one = replace(one, payload=state)
+            try:
+                return segments.complete(one)
+            except DamagedSegment as error:
+                return damaged(sandbox, one.version, str(error))
 
-        segments = SegmentReader(lambda *which: blocks(segment_name(*which)), self._states)
-        return [load(one) or damaged(sandbox, one.version) for one in wanted]
+        segments = SegmentReader(segment_name, self._states, blocks)
+        return list(map(load, wanted))
 
 
 def _apart(listed: CheckpointVersion) -> bool:

@@ -22,7 +22,7 @@ from superlearner.cluster.storage.file_format import (
     write_segment,
     write_version,
 )
-from superlearner.cluster.storage.segment_files import SegmentReader, SegmentWriter, file_blocks
+from superlearner.cluster.storage.segment_files import DamagedSegment, SegmentReader, SegmentWriter
 from superlearner.cluster.storage.staged_files import stages
 from superlearner.cluster.storage.state_dir import SANDBOXES, SPEC, STORED
 from superlearner.core.durability.checkpoints import CheckpointVersion
@@ -191,20 +191,21 @@ class CheckpointFiles:
 
         A damaged one has a wrong checksum. It is a `TornCheckpoint` if it was never synced.
         """
-        stored = stored_versions(f"{self._sandboxes}/{sandbox}")
-        segments = SegmentReader(
-            lambda *which: file_blocks(f"{self._sandboxes}/{sandbox}/{segment_name(*which)}"),
-            self._states,
-        )
-        return [self._read(sandbox, version, segments) for version in stored if version not in known]
+        folder = f"{self._sandboxes}/{sandbox}"
+        segments = SegmentReader(lambda *which: f"{folder}/{segment_name(*which)}", self._states)
+        return [self._read(sandbox, one, segments) for one in stored_versions(folder) if one not in known]
 
     def _read(self, sandbox: str, version: Version, segments: SegmentReader) -> CheckpointVersion:
         try:
-            found = read_checkpoint(Path(self._file(sandbox, version)), self._states)
-            found = found and segments.complete(found)
-            return found or damaged(sandbox, version, torn=version > self.last_synced(sandbox))
-        except (OSError, MemoryError):
-            return damaged(sandbox, version)
+            try:
+                if found := read_checkpoint(Path(self._file(sandbox, version)), self._states):
+                    return segments.complete(found)
+                why = ""
+            except DamagedSegment as error:
+                why = str(error)
+            return damaged(sandbox, version, why, torn=version > self.last_synced(sandbox))
+        except (OSError, MemoryError) as error:
+            return damaged(sandbox, version, f"it cannot be read: {str(error) or 'out of memory'}")
 
     def last_synced(self, sandbox: str) -> Version:
         """Return the newest version that is known to be synced, by any node; (0, 0) if there is none."""

@@ -18,7 +18,12 @@ from pathlib import Path
 
 import msgpack
 
-from superlearner.core.durability.checkpoints import CheckpointVersion, Content, TornCheckpoint
+from superlearner.core.durability.checkpoints import (
+    CheckpointVersion,
+    Content,
+    DamagedCheckpoint,
+    TornCheckpoint,
+)
 from superlearner.core.durability.retention import Version
 from superlearner.errors import SuperlearnerError
 from superlearner.sandbox.state_files import BLOCK, FILED, StateFolder
@@ -137,10 +142,10 @@ def read_checkpoint(path: Path, states: StateFolder | None) -> CheckpointVersion
     return found if checkpoint_name(found.version) == path.name else None
 
 
-def damaged(sandbox: str, version: Version, *, torn: bool = False) -> CheckpointVersion:
-    """Return a placeholder for a version that exists but cannot be read; its checksum is wrong."""
-    kind = TornCheckpoint if torn else CheckpointVersion
-    return kind(sandbox, *version, at=0.0, size=0, checksum=1, payload=b"")
+def damaged(sandbox: str, version: Version, why: str = "", *, torn: bool = False) -> CheckpointVersion:
+    """Return a placeholder for a version that exists but cannot be read."""
+    kind = TornCheckpoint if torn else DamagedCheckpoint
+    return kind(sandbox, *version, at=0.0, size=0, checksum=1, payload=b"", why=why)
 
 
 def write_version(path: str, version: Version) -> None:

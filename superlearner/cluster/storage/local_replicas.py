@@ -13,7 +13,6 @@ import shutil
 import struct
 import weakref
 import zlib
-from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import fields, replace
 from functools import partial
@@ -23,7 +22,7 @@ from pathlib import Path
 import msgpack
 
 from superlearner.cluster.storage.file_format import open_private, write_all, write_segment
-from superlearner.cluster.storage.segment_files import SegmentReader, file_blocks
+from superlearner.cluster.storage.segment_files import SegmentReader
 from superlearner.core.durability.checkpoints import CheckpointStore, CheckpointVersion
 from superlearner.core.durability.segments import SegmentId, ids_in
 from superlearner.sandbox.state_files import StateFolder, delete
@@ -63,7 +62,7 @@ class LocalReplicas(CheckpointStore):
         weakref.finalize(self, _close_all, self._handles)
         for sandbox in {path.name.partition(".")[0] for path in Path(folder).iterdir()}:
             try:
-                segments = SegmentReader(partial(self._segment_blocks, sandbox), states)
+                segments = SegmentReader(partial(self._segment_path, sandbox), states)
                 found = [
                     (one, slot) for slot in (0, 1) if (one := self._read(sandbox, slot, states, segments))
                 ]
@@ -149,8 +148,8 @@ class LocalReplicas(CheckpointStore):
             self._linked.add(path)
             os.link(version.payload.path, path + _STATE)
 
-    def _segment_blocks(self, sandbox: str, _epoch: int, id: SegmentId) -> Iterator[bytes]:
-        return file_blocks(f"{self._folder}/{sandbox}{_SEGMENTS}/{id.hex()}")
+    def _segment_path(self, sandbox: str, _epoch: int, id: SegmentId) -> str:
+        return f"{self._folder}/{sandbox}{_SEGMENTS}/{id.hex()}"
 
     def _read(
         self, sandbox: str, slot: int, states: StateFolder, segments: SegmentReader
@@ -167,8 +166,6 @@ class LocalReplicas(CheckpointStore):
         if zlib.crc32(body) != checksum:
             raise OSError(f"the checksum of {path} is wrong")
         version = segments.complete(CheckpointVersion(*msgpack.unpackb(body)))
-        if version is None:
-            raise OSError(f"a segment of {path} is missing or damaged")
         self._manifests[path] = version.manifest
         if not version.large:
             return version

@@ -13,6 +13,7 @@ from pathlib import Path
 from superlearner.core.durability.checkpoints import CheckpointVersion, Content
 from superlearner.core.durability.retention import Version
 from superlearner.core.durability.segments import (
+    SEGMENT_LOST,
     SegmentId,
     SegmentLedger,
     checksum_of,
@@ -23,8 +24,7 @@ from superlearner.core.durability.segments import (
 from superlearner.sandbox.state_files import BLOCK, FILED, StateFolder
 
 
-def file_blocks(path: str) -> Iterator[bytes]:
-    """Yield the content of a file."""
+def _file_blocks(path: str) -> Iterator[bytes]:
     with Path(path).open("rb") as file:
         yield from iter(partial(file.read, BLOCK), b"")
 
@@ -72,7 +72,7 @@ class SegmentWriter:
             for id, content in zip(ids_in(version.manifest), version.segments, strict=True):
                 if id not in ledger.written or (synced and not ledger.written[id]):
                     if len(content) != size_of(id):
-                        raise OSError("the file with one of its segments has disappeared from the node")
+                        raise OSError(SEGMENT_LOST)
                     write(segment_name(ledger.epoch, id), content)
                     ledger.written[id] = synced
             self._complete = version.manifest, synced
@@ -101,23 +101,30 @@ class SegmentWriter:
             delete(released)
 
 
+class DamagedSegment(Exception):
+    """A stored segment is missing, or does not match its id."""
+
+
 class SegmentReader:
-    """Reads the segments of several versions, each only once, with ``blocks(epoch, id)``."""
+    """Reads the segments of several versions, each only once, with ``blocks(locate(epoch, id))``."""
 
     def __init__(
-        self, blocks: Callable[[int, SegmentId], Iterator[bytes]], states: StateFolder | None
+        self,
+        locate: Callable[[int, SegmentId], str],
+        states: StateFolder | None,
+        blocks: Callable[[str], Iterator[bytes]] = _file_blocks,
     ) -> None:
-        self._blocks, self._states = blocks, states
+        self._locate, self._states, self._blocks = locate, states, blocks
         self._found: dict[SegmentId, Content] = {}
 
-    def complete(self, version: CheckpointVersion) -> CheckpointVersion | None:
-        """Return a version with its segments; None if one is missing or damaged."""
+    def complete(self, version: CheckpointVersion) -> CheckpointVersion:
+        """Return a version with its segments, or raise `DamagedSegment`."""
         ids = ids_in(version.manifest)
         for id in ids:
             if id not in self._found:
-                blocks = self._blocks(version.epoch, id)
-                content = load_content(blocks, size_of(id), checksum_of(id), self._states)
+                where = self._locate(version.epoch, id)
+                content = load_content(self._blocks(where), size_of(id), checksum_of(id), self._states)
                 if content is None:
-                    return None
+                    raise DamagedSegment(f"the DurableDict segment {where} is missing or damaged")
                 self._found[id] = content
         return replace(version, segments=tuple(self._found[id] for id in ids)) if ids else version

@@ -10,7 +10,7 @@ from operator import attrgetter
 from typing import Any, Protocol, TypeAlias
 
 from superlearner._util.immutable import immutable
-from superlearner.core.durability.segments import SegmentId, ids_in, size_of, total_size
+from superlearner.core.durability.segments import SEGMENT_LOST, SegmentId, ids_in, size_of, total_size
 from superlearner.errors import CheckpointFailed, InvalidSpec, StaleEpoch
 
 #: Bytes from which a state is large: fewer versions of it are kept, and its checkpoints wait for each other.
@@ -142,7 +142,15 @@ class CheckpointVersion:
         return (self.epoch, self.seq) < (other.epoch, other.seq)
 
 
-class TornCheckpoint(CheckpointVersion):
+@immutable
+class DamagedCheckpoint(CheckpointVersion):
+    """Stands for a version that exists but cannot be read; its checksum is wrong."""
+
+    #: The cause, where more is known than that.
+    why: str = ""
+
+
+class TornCheckpoint(DamagedCheckpoint):
     """A version that was damaged before it was synced to disk, as by a power cut."""
 
     __slots__ = ()
@@ -212,7 +220,8 @@ class CheckpointStore:
         # Segments are checked only when they change.
         checked = not version.manifest or (held and version.segments and held[0].segments is version.segments)
         if not (version.good_payload if checked else version.good):
-            raise CheckpointFailed(version.sandbox, f"version {version.version} does not match its checksum")
+            why = f"version {version.version} does not match its checksum"
+            raise CheckpointFailed(version.sandbox, SEGMENT_LOST if version.good_payload else why)
         versions = [version, *held]
         if held and not held[0] < version:
             versions = sorted([version, *(v for v in held if v.version != version.version)], reverse=True)

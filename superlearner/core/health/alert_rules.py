@@ -13,6 +13,7 @@ from superlearner.core.health.thresholds import FULL, ROOM, Thresholds
 from superlearner.core.history import Event
 from superlearner.core.info import SandboxStatus
 from superlearner.core.supervision.restart import LEFT, RETIRED, was_requested
+from superlearner.errors import StateLost, is_state_lost
 
 #: The events that indicate a failure of a node or a sandbox.
 _FAILS = frozenset(
@@ -249,7 +250,10 @@ def _of_sandbox(sandbox: SandboxFacts, limits: Thresholds) -> Iterator[Condition
         REPLACED_WITHIN if sandbox.planned else 0.0,
     )
     why = "" if sandbox.reason is None else f" ({sandbox.reason.rstrip('.')})"
-    if sandbox.status == "failed":
+    if sandbox.status == "failed" and is_state_lost(sandbox.reason):
+        summary = f"Sandbox {sandbox.id} accepts no requests because {sandbox.reason}."
+        yield Condition(failure, "critical", f"{summary} {StateLost.plain_advice}", sandbox.node)
+    elif sandbox.status == "failed":
         yield Condition(
             failure, "critical", f"Sandbox {sandbox.id} has failed permanently{why}.", sandbox.node
         )

@@ -16,7 +16,14 @@ from collections.abc import Sequence
 from typing import Any
 
 from superlearner.core.control.instructions import Addresses, StartInstance
-from superlearner.core.durability.checkpoints import ANY_VERSION, CheckpointVersion, TornCheckpoint, choose
+from superlearner.core.durability.checkpoints import (
+    ANY_VERSION,
+    CheckpointVersion,
+    DamagedCheckpoint,
+    TornCheckpoint,
+    choose,
+)
+from superlearner.core.durability.segments import SEGMENT_LOST
 from superlearner.core.instance.checkpoints import Checkpoints
 from superlearner.core.instance.decisions import FetchVersions, ReadVersions, RecordEvent, Steps
 from superlearner.errors import NOT_RESTORED, STATE_LOST, StartFailed, in_words
@@ -41,6 +48,8 @@ class Candidates:
         self.strict = self._exact is not None or checkpoints.durable
         #: Why each skipped version could not be used.
         self._refused: dict[tuple[int, int], Any] = {}
+        #: Whether one of them was damaged, and a power cut is not the likely cause.
+        self.found_damage = False
 
     def next(self) -> Steps[CheckpointVersion | None]:
         """Return the next one; None means a start from scratch.
@@ -63,6 +72,7 @@ class Candidates:
     def refuse(self, version: CheckpointVersion, reason: Any) -> Steps[None]:
         """Record that a version cannot be used."""
         self._refused[version.version] = reason
+        self.found_damage |= not version.good and (type(version) is not TornCheckpoint or bool(version.why))
         yield RecordEvent(
             "checkpoint_refused", reason, {"seq": version.seq, "checkpoint_epoch": version.epoch}
         )
@@ -149,8 +159,11 @@ class Candidates:
 
 def damage(version: CheckpointVersion) -> str:
     """Return what is wrong with a damaged version."""
-    torn = isinstance(version, TornCheckpoint)
-    return "it was not synced to disk when the machine went down" if torn else "its checksum is wrong"
+    if isinstance(version, DamagedCheckpoint) and version.why:
+        return version.why
+    if isinstance(version, TornCheckpoint):
+        return "it was not synced to disk when the machine went down"
+    return SEGMENT_LOST if version.good_payload else "its checksum is wrong"
 
 
 def does_not_load(version: tuple[int, int], reason: Any) -> str:
@@ -161,7 +174,9 @@ def does_not_load(version: tuple[int, int], reason: Any) -> str:
 def _what_is_left(versions: Sequence[CheckpointVersion]) -> str:
     if (intact := choose(versions)) is not None:
         return f"the newest intact replica, {_name(intact.version)}, may lack acknowledged changes"
-    return "all its checkpoints are damaged" if versions else "no replica of its checkpoints is left"
+    if versions:
+        return f"all its checkpoints are damaged ({_name(versions[0].version)}: {damage(versions[0])})"
+    return "no replica of its checkpoints is left"
 
 
 def _name(version: tuple[int, int]) -> str:

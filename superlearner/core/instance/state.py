@@ -45,6 +45,9 @@ Status = Literal["starting", "running", "restarting", "migrating", "stopping", "
 REPORT_TIMEOUT = 0.25
 _LAUNCHES, _RESTARTS = "launches", "restarts"
 _INTERRUPTED = "it was stopped meanwhile"
+_AFTER_DAMAGE = (
+    "It is running again. Repeat the lost changes, and check the disk and what else writes to those files."
+)
 
 
 class InstanceState:
@@ -124,7 +127,8 @@ class InstanceState:
         if version is not None:
             restored = {"restored": list(version.version), "restored_at": version.at}
         if (loss := candidates.loss(version)) is not None:
-            yield RecordEvent("state_lost", loss, restored)
+            advice = {"advice": _AFTER_DAMAGE} if candidates.found_damage else {}
+            yield RecordEvent("state_lost", loss, restored | advice)
         started = {"pid": pid, **restored}
         if again is not None:
             self.restarts += 1

@@ -13,7 +13,7 @@ from superlearner._util.clocks import unix_time
 from superlearner._util.signal_numbers import SIGKILL
 from superlearner.core.durability.checkpoints import CheckpointVersion, Content, LargeState
 from superlearner.core.durability.overdue_changes import OverdueChanges
-from superlearner.core.durability.segments import SegmentId, ids_in, size_of
+from superlearner.core.durability.segments import SEGMENT_LOST, SegmentId, ids_in, size_of
 from superlearner.core.history import Event
 from superlearner.core.instance.decisions import Interrupted, Saved
 from superlearner.core.spec import SandboxSpec
@@ -351,9 +351,7 @@ class HostConnection:
                     self._on_not_saved(number, error.reason)
                     return
                 if self._manifest is None:
-                    self._on_not_saved(
-                        number, "the file with one of its segments has disappeared from the node"
-                    )
+                    self._on_not_saved(number, SEGMENT_LOST)
                     return
                 missing, mark = tuple((a, b) for a, b in skipped), self._owner.on_checkpoint_taken()
                 self._on_saved(number, Saved(state, next_serial, missing, mark, *self._manifest))
