@@ -105,6 +105,16 @@ def test_run_all_covers_the_first_control(control, values):
         assert {point.real for point in panel.points} == {None}
 
 
+@pytest.mark.parametrize(
+    ("options", "scale"),
+    [([1, 4, 16, 64], "log"), ([1, 2, 4, 8], "linear"), ([1, 20, 30], "linear"), ([0, 1, 100], "linear")],
+)
+def test_options_that_double_over_a_wide_range_get_a_logarithmic_axis(options, scale):
+    with sweep(lambda x: {"y": x}, x=options) as panel:
+        panel.wait()
+        assert panel.chart.plots[0].x_scale == scale
+
+
 def test_series_of_all_options_are_overlaid_under_short_names():
     def run(defence, stall=1):
         return {"failed": stall, "goodput (payments/s)": [stall, len(defence)]}

@@ -62,7 +62,8 @@ def empty_figure(x_axis: str, y_axis: str) -> Any:
         if kind == "linear":
             axis.ticker.update(name=f"{name}_ticker", desired_num_ticks=5 if name == "x" else 4)
         elif kind == "log":
-            axis.formatter.min_exponent = 5
+            axis.ticker.name = f"{name}_ticker"
+            axis.formatter = models.BasicTickFormatter()
         elif kind == "time":
             axis.ticker.desired_num_ticks = 3
             axis.formatter = models.CustomJSTickFormatter(code=f"const time = tick;{_CLOCK}")

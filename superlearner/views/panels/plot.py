@@ -174,6 +174,9 @@ class Plot:
             found["y_ticker"] = {"min_interval": int(all(y.is_integer() for y in all_y))}
         if x_axis == "linear":
             found["x_ticker"] = {"min_interval": int(all(x.is_integer() for x in all_x + ends))}
+        elif x_axis == "log":
+            doubles = all(math.frexp(x)[0] == 0.5 for x in all_x + ends)  # powers of two
+            found["x_ticker"] = {"base": 2 if doubles else 10}
         for name, columns in COLUMNS.items():
             found[name] = {"data": {key: [row[i] for row in rows[name]] for i, key in enumerate(columns)}}
         return found

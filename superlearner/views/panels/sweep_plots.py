@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from itertools import cycle
+from itertools import cycle, pairwise
 from typing import Any, NamedTuple
 
 from superlearner.views.panels.plot import Plot, Series, Style
@@ -42,13 +42,14 @@ def plots(
     origins = sorted({point.origin for point in points.values()} - {""}, reverse=True)
     slider = controls.widgets[controls.x]
     positions = [parameters[controls.x] for parameters in controls.curve()]
-    numeric = all(map(is_number, [*positions, *(point.parameters[controls.x] for point in points.values())]))
+    xs = [*positions, *(point.parameters[controls.x] for point in points.values())]
+    numeric = all(map(is_number, xs))
+    logarithmic = numeric and min(xs) > 0 and (hasattr(slider, "base") or _is_geometric(sorted(positions)))
     labels = [controls.label(controls.x, value) for value in positions]
     # The legend names only the parameters that differ between points.
     varied = [
         n for n in controls.widgets if len({controls.label(n, p.parameters[n]) for p in points.values()}) > 1
     ]
-
     other_controls = [name for name in controls.widgets if name != controls.x]
 
     def x_of(point: Point | FailedPoint) -> Any:
@@ -94,7 +95,7 @@ def plots(
             series,
             x_label=slider.description,
             y_label=y_label,
-            x_scale="log" if hasattr(slider, "base") else "linear",
+            x_scale="log" if logarithmic else "linear",
             x_range=(min(positions), max(positions)) if numeric else None,
         )
 
@@ -147,6 +148,11 @@ def plots(
             (against_time if any(map(_is_series, values.values())) else against_parameter)(metric, values)
         )
     return found
+
+
+def _is_geometric(values: Sequence[float]) -> bool:
+    """Return whether each value at least doubles, over so wide a range that a linear axis would crowd the first."""
+    return values[-1] > 20 * values[0] and all(later >= 2 * earlier for earlier, later in pairwise(values))
 
 
 def _captions(metric: str) -> tuple[str, str]:

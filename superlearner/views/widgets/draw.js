@@ -131,7 +131,8 @@ class Scene {
     add("lease", "circle", { cx: x + 7, cy: y + 17, r: 2.75, class: "lease", pathLength: 100, "stroke-dasharray": `${left * 100} 100` });
     add("name", "text", { class: "strong", x: x + 20, y: y + 21.5 }, name);
     const room = Math.floor((w - 36 - name.length * 8) / 6.2);
-    add("word", "text", { class: words ? "right" : "right small soft", x: x + w, y: y + 21.5 }, shorten(words || cpu, room));
+    const brief = [state, lease.replace(" expires in", ""), "✕ cut off"].filter(Boolean).join(" · ");
+    add("word", "text", { class: words ? "right" : "right small soft", x: x + w, y: y + 21.5 }, shorten(apart && words.length > room ? brief : words || cpu, room));
   }
 
   note({ key, note, more, across, x, y }) {

@@ -77,6 +77,7 @@ class SandboxBody {
     const group = this.sheet.put(key, "g", { ...thing(key, this.chosen, label, [status]), "data-pid": process.pid ?? "", "data-status": process.status });
     const add = (part, tag, attributes, text) => this.sheet.put(`${key} ${part}`, tag, attributes, text, group);
     const box = add("box", "rect", { class: "box", x, y: y - 11, width, height: 22, rx: supervisor ? 2 : 11 });
+    if (name.length + value.length >= letters) add("title", "title", {}, `${name} ${value}`.trim()); // what is clipped, on hover
     add("name", "text", { class: "name", x: x + 11, y: y + 4 }, shorten(name, letters));
     if (value && letters - name.length > 2)
       add("value", "text", { class: "value right soft", x: x + width - 11, y: y + 4 }, shorten(value, letters - name.length - 1));
