@@ -367,6 +367,11 @@ class Verdict:
     label: str = ""
 
 
+def title_of(question: Question) -> str:
+    """Return a question as the learner sees it."""
+    return question.title if isinstance(question, Exercise | Puzzle) else question.question
+
+
 def read(finder: Callable[[Observation], T], seen: Observation) -> T | None:
     """Return the result of `finder`, or None if it fails on a reply of an unexpected type."""
     try:
@@ -376,7 +381,7 @@ def read(finder: Callable[[Observation], T], seen: Observation) -> T | None:
 
 
 def known_at(evidence: Evidence) -> float:
-    """Return the Unix time at which a result became known: that of its newest evidence."""
+    """Return the Unix time at which a result became known, from its newest evidence."""
     if not evidence:
         return inf
     newest = evidence[-1]

@@ -15,7 +15,7 @@ from typing import Any
 
 from superlearner._util.immutable import immutable
 from superlearner.errors import Unsupported
-from superlearner.teaching.check import Exercise, Puzzle, Question
+from superlearner.teaching.check import Exercise, Puzzle, Question, title_of
 from superlearner.teaching.export.gradebook import COLUMNS, attribution_warnings, gradebook, group
 from superlearner.teaching.export.inputs import read_inputs
 from superlearner.teaching.export.parsing import InvalidProgress, parse
@@ -122,7 +122,7 @@ class Classroom:
             yield QuestionProgress(
                 lesson,
                 id,
-                _title(question, id),
+                title_of(question) if question else id,
                 done=len(rows) - len(missing),
                 tried=len(tried),
                 wrong=sum(row.first in {"wrong", "crashed"} for row in tried),
@@ -207,12 +207,6 @@ class Classroom:
             parts = [Chart([self._plot()], height=300), ipywidgets.HTML(shown.html)]
             shown = replace(shown, widget=replace_widget("classroom", ipywidgets.VBox(parts)))
         return shown._repr_mimebundle_()
-
-
-def _title(question: Question | None, id: str) -> str:
-    if question is None:
-        return id
-    return question.title if isinstance(question, Exercise | Puzzle) else question.question
 
 
 def _answer(question: Question | None, mistake: str) -> str:

@@ -12,7 +12,7 @@ from superlearner.core.checking.operations import Operation
 from superlearner.core.history import Event
 from superlearner.errors import NoConnection, NoQuorum
 from superlearner.teaching.check import Evidence, Mismatch, Observation
-from superlearner.teaching.grading.comparable import short
+from superlearner.teaching.grading.comparable import reply_text
 
 #: A supervisor's decisions about an exit.
 _DECIDED = ("restart_scheduled", "supervisor_gave_up")
@@ -81,8 +81,7 @@ def answers(seen: Observation, *labels: str) -> tuple[Any, ...]:
 
 def wrong_reply(requirement: str, call: Operation, expected: str) -> Mismatch:
     """Return the mismatch of a call whose reply breaks a requirement."""
-    got = short(call.value) if call.outcome == "ok" else f"no reply ({str(call.reason).replace('_', ' ')})"
-    return Mismatch(requirement, expected, got, [call])
+    return Mismatch(requirement, expected, reply_text(call), [call])
 
 
 def request_ids(seen: Observation, address: str, until: float = inf) -> str:

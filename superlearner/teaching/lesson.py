@@ -65,7 +65,7 @@ class InvalidLesson(SuperlearnerError, ValueError):
     line: int = 0
 
 
-def invalid(message: str, line: int) -> InvalidLesson:
+def _invalid(message: str, line: int) -> InvalidLesson:
     """Return an error about one line of a cell."""
     error = InvalidLesson(message)
     error.line = line
@@ -179,9 +179,7 @@ class Lesson:
         if not (self.folder / "check.py").exists():
             return {}
         declared = getattr(self._checks(), "QUESTIONS", None)
-        if not isinstance(declared, tuple) or not all(
-            isinstance(question, Question) for question in declared
-        ):
+        if not isinstance(declared, tuple) or not all(isinstance(one, Question) for one in declared):
             raise InvalidLesson(
                 f"{self.place('check.py', 'QUESTIONS')}: check.py must define QUESTIONS, a tuple of "
                 "Exercise, Prediction, Recall, ChartQuestion and Puzzle."
@@ -264,7 +262,7 @@ def _strip(source: str, *, keep: str) -> str:
         if marker is not None:
             inside = _step_over(marker.group(1), marker.group(2), inside, line, number)
         elif _FOREIGN.match(line):
-            raise invalid(
+            raise _invalid(
                 f"{line.strip()!r} is a marker of another tool: what it hides would reach the learner. Write "
                 "### BEGIN SOLUTION ... ### END SOLUTION, and put what tests it into check.py.",
                 number,
@@ -281,7 +279,7 @@ def _strip(source: str, *, keep: str) -> str:
 def _step_over(edge: str, part: str, inside: str | None, line: str, number: int) -> str | None:
     if (edge == "BEGIN") == (inside is None) and (edge == "BEGIN" or part == inside):
         return part if edge == "BEGIN" else None
-    raise invalid(
+    raise _invalid(
         f"{line.strip()!r} is unmatched: write ### BEGIN {part} ... ### END {part}, not nested.", number
     )
 
@@ -289,7 +287,7 @@ def _step_over(edge: str, part: str, inside: str | None, line: str, number: int)
 def _uncomment(line: str, number: int) -> str:
     match = re.fullmatch(r"(\s*)#(?: (.*))?", line)
     if match is None:
-        raise invalid(
+        raise _invalid(
             f"The starter's line {line!r} must be a comment, so that the solved lesson does not run it.",
             number,
         )
@@ -310,7 +308,7 @@ def lessons_folder(start: Path | None = None) -> Path:
     named = os.environ.get(LESSONS_VARIABLE)
     if named:
         folder = Path(named).expanduser()
-        if not _holds_lessons(folder):
+        if not find_lessons(folder):
             raise LessonNotFound(f"{LESSONS_VARIABLE}={named!r} contains no lessons.")
         return folder
     begin = (start or Path.cwd()).resolve()
@@ -318,7 +316,7 @@ def lessons_folder(start: Path | None = None) -> Path:
         if any(map(_is_ours, find_lessons(above / "lessons"))):
             return above / "lessons"
     packaged = course_folder() / "lessons"
-    if _holds_lessons(packaged):
+    if find_lessons(packaged):
         return packaged
     raise LessonNotFound(f"No lessons were found above {begin} or in the package ({packaged}).")
 
@@ -357,10 +355,6 @@ def all_lessons(start: Path | None = None) -> list[Lesson]:
 def _by_precedence(start: Path | None) -> list[Lesson]:
     folders = (lessons_folder(start), course_folder() / "lessons", added_folder())
     return [lesson for folder in folders for lesson in find_lessons(folder)]
-
-
-def _holds_lessons(folder: Path) -> bool:
-    return next(iter(folder.glob("*/lesson.md")), None) is not None
 
 
 def _is_ours(lesson: Lesson) -> bool:

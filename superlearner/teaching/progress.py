@@ -8,7 +8,7 @@ import os
 import secrets
 import sys
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import asdict, replace
 from datetime import UTC, datetime
 from pathlib import Path
@@ -95,17 +95,17 @@ class Progress:
     def learner_id(self) -> str:
         """Return the random id by which a teacher can merge this learner's exports. It reveals nothing else."""
         if "learner" not in (known := self._read()):
-            with self._locked():
-                self._write(known := self._read())
+            with self._editing() as known:
+                pass  # every write adds an id
         return str(known["learner"])
 
     def restore(self, entries: Mapping[tuple[str, str], Entry], learner: str) -> None:
         """Replace these entries, by lesson and question id, and adopt the `learner` id unless it is empty."""
-        with self._locked():
-            known = self._read()
+        with self._editing() as known:
             for (lesson, about), entry in entries.items():
                 known.setdefault("lessons", {}).setdefault(lesson, {})[about] = asdict(entry)
-            self._write(known | {"learner": learner} if learner else known)
+            if learner:
+                known["learner"] = learner
 
     def entry(self, lesson: str, about: str) -> Entry:
         """Return the entry for one question, or an empty entry if there is none."""
@@ -159,27 +159,21 @@ class Progress:
 
     def predicted(self, lesson: str, notebook: str, about: str, **fields: Any) -> None:
         """Record a pending prediction (choice, time or confidence), so that it survives a kernel restart."""
-        with self._locked():
-            known = self._read()
+        with self._editing() as known:
             notebooks = known.setdefault("predictions", {}).setdefault(lesson, {})
             notebooks.setdefault(notebook, {}).setdefault(about, {}).update(fields)
-            self._write(known)
 
     def forget(self, lesson: str) -> None:
         """Delete the progress of one lesson."""
-        with self._locked():
-            known = self._read()
+        with self._editing() as known:
             for kind in ("lessons", "predictions"):
                 known.get(kind, {}).pop(lesson, None)
-            self._write(known)
 
-    def _change(self, lesson: str, about: str, change: Any) -> Entry:
-        with self._locked():
-            known = self._read()
+    def _change(self, lesson: str, about: str, change: Callable[[Entry], Entry]) -> Entry:
+        with self._editing() as known:
             entries = known.setdefault("lessons", {}).setdefault(lesson, {})
-            entry: Entry = change(_entry(entries.get(about, {})))
+            entry = change(_entry(entries.get(about, {})))
             entries[about] = asdict(entry)
-            self._write(known)
         return entry
 
     def _read(self) -> dict[str, Any]:
@@ -195,19 +189,18 @@ class Progress:
         self.path.replace(self.path.with_name(f"{self.path.name}.unreadable"))
         return {"version": _VERSION}
 
-    def _write(self, known: dict[str, Any]) -> None:
-        known.setdefault("learner", f"id-{secrets.token_hex(6)}")
-        known["saved"] = timestamp()
-        write_private(self.path, json.dumps(known, indent=1, sort_keys=True) + "\n", sync=True)
-
     @contextlib.contextmanager
-    def _locked(self) -> Iterator[None]:
+    def _editing(self) -> Iterator[dict[str, Any]]:
+        """Yield the content of the file under a lock, and write it back."""
         self.path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
         # A separate file, because each write replaces the progress file.
         descriptor = os.open(self.path.with_name(f".{self.path.name}.lock"), os.O_CREAT | os.O_RDWR, 0o600)
         try:
             _lock(descriptor)
-            yield
+            yield (known := self._read())
+            known.setdefault("learner", f"id-{secrets.token_hex(6)}")
+            known["saved"] = timestamp()
+            write_private(self.path, json.dumps(known, indent=1, sort_keys=True) + "\n", sync=True)
         finally:
             os.close(descriptor)
 
@@ -248,14 +241,8 @@ def is_valid(known: Any) -> bool:
     if not isinstance(known, dict) or known.get("version") != _VERSION:
         return False
     lessons = known.get("lessons", {})
-    return (
-        _is_nested(known.get("predictions", {}), 4)
-        and isinstance(lessons, dict)
-        and all(
-            isinstance(entries, dict) and all(map(_is_entry, entries.values()))
-            for entries in lessons.values()
-        )
-    )
+    nested = _is_nested(known.get("predictions", {}), 4) and _is_nested(lessons, 3)
+    return nested and all(_is_entry(one) for entries in lessons.values() for one in entries.values())
 
 
 def _is_nested(plain: Any, depth: int) -> bool:
@@ -265,10 +252,9 @@ def _is_nested(plain: Any, depth: int) -> bool:
     )
 
 
-def _is_entry(plain: Any) -> bool:
+def _is_entry(plain: dict[str, Any]) -> bool:
     return (
-        isinstance(plain, dict)
-        and all(isinstance(plain.get(name, 0), int) for name in ("tries", "hints"))
+        all(isinstance(plain.get(name, 0), int) for name in ("tries", "hints"))
         and isinstance(plain.get("best_steps"), int | None)
         and all(isinstance(plain.get(name), str | None) for name in ("sure", "mistake"))
         and all(plain.get(name) in (None, *get_args(Outcome)) for name in ("outcome", "first"))

@@ -323,7 +323,7 @@ class Shop(GenServer):
         return Reply((state["rates"], state["exit"]), state)
 
     def handle_info(self, message: Any, state: dict[str, Any]) -> dict[str, Any]:
-        """Keep the latest rates, and the reason for which the run has ended."""
+        """Keep the latest rates, and the run's exit reason."""
         return state | ({"exit": str(message.reason)} if isinstance(message, Down) else {"rates": message})
 
     def format_status(self, state: dict[str, Any]) -> str:

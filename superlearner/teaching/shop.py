@@ -11,6 +11,7 @@ from superlearner.examples.cards import Bank
 from superlearner.examples.hall import PROGRAMME, Hall
 from superlearner.examples.holds import Session
 from superlearner.examples.standby import Payments
+from superlearner.teaching.grading.recorder import wait_for
 
 __all__ = ["PROGRAMME", "Bank", "Customers", "Hall", "Payments", "Session"]
 
@@ -47,12 +48,7 @@ class Customers:
 
     def wait_for(self, tickets: int, timeout: float = 30.0) -> None:
         """Wait until this many tickets have been sold."""
-        deadline = self._cluster.clock() + timeout
-        while True:
-            self._served.clear()
-            left = max(0.0, deadline - self._cluster.clock())
-            if self.tickets >= tickets or not self._cluster.wait(self._served, left):
-                return
+        wait_for(self._cluster, self._served, lambda: self.tickets >= tickets, bool, timeout)
 
     async def _begin(self) -> asyncio.Task[None]:
         await self._buy()

@@ -5,7 +5,6 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from html import escape
 from typing import Any
 
 from superlearner.core.spec import Checkpoint
@@ -14,6 +13,7 @@ from superlearner.otp import child, supervisor
 from superlearner.teaching.grading.kernel_history import own_name
 from superlearner.teaching.housekeeping.required_nodes import restore_nodes
 from superlearner.teaching.shop import Hall
+from superlearner.teaching.ui.choices import status_html
 from superlearner.views.text.numbers import seconds
 
 #: What can be broken, by the text of its button.
@@ -99,8 +99,8 @@ class Tour:
             widget = widgets.Button(description=text, button_style=style, layout={"width": "auto"})
 
             def clicked(_: Any) -> None:
-                status.value = '<div role="status">One moment…</div>'
-                status.value = f'<div role="status">{escape(result_of(act))}</div>'
+                status.value = status_html("One moment…")
+                status.value = status_html(result_of(act))
 
             widget.on_click(clicked)
             return widget

@@ -33,7 +33,7 @@ def displayed(subject: Any) -> dict[str, Any]:
 
 def kernel_shell() -> Any:
     """Return the IPython shell of a notebook's kernel; None anywhere else."""
-    shell = _ipython()
+    shell = ipython_shell()
     return None if getattr(shell, "kernel", None) is None else shell
 
 
@@ -50,7 +50,7 @@ def exportable(bundle: dict[str, Any]) -> dict[str, Any]:
 
 def current_cell() -> tuple[str | None, int | None]:
     """Return the running cell's id, if the front end sends one, and its execution count."""
-    shell = _ipython()
+    shell = ipython_shell()
     request = getattr(shell, "parent_header", None) or {}
     return request.get("metadata", {}).get("cellId"), getattr(shell, "execution_count", None)
 
@@ -65,6 +65,6 @@ def replace_in_cell(widget: Any) -> None:
         shown.append((execution, widget))
 
 
-def _ipython() -> Any:
+def ipython_shell() -> Any:
     """Return the IPython shell, if any, without importing IPython."""
     return getattr(sys.modules.get("IPython"), "get_ipython", lambda: None)()

@@ -16,6 +16,7 @@ from superlearner.teaching.check import Observation
 from superlearner.teaching.grading import kernel_history as notebook
 from superlearner.teaching.grading.kernel_history import NOTEBOOK, Notebook, undefined
 from superlearner.teaching.lesson import Lesson, find_lesson
+from superlearner.teaching.questions import predictions
 from superlearner.teaching.shop import Payments
 from superlearner.testing import VirtualCluster
 
@@ -271,7 +272,7 @@ def test_how_sure_one_is_may_be_clicked_first_and_outlives_another_choice(q):
 def test_how_sure_one_was_is_not_said_of_the_next_prediction(q):
     def run() -> str:
         seen = Observation((replace(AGAIN, at=time.time()),))
-        return repr(q._predictions.show_comparison(q.lesson.questions()["next"], seen))
+        return repr(predictions.show_comparison(q._context, q.lesson.questions()["next"], seen))
 
     q.predict("next", "gone", sure="certain")
     assert "You were certain." in run()

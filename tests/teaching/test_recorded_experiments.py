@@ -134,7 +134,7 @@ def test_no_order_of_predictions_experiments_and_checks_earns_a_false_verdict(le
         chosen, ran = {}, {}  # the last choice, and when it became another; the last run
         for step, (what, which) in enumerate(order):
             if what == "run":
-                q._predictions.conclude(questions[which], at(seen[which], next(clock)))
+                predictions.conclude(q._context, questions[which], at(seen[which], next(clock)))
                 ran[which] = step
             else:
                 q.predict(what, which)

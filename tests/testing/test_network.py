@@ -3,6 +3,7 @@
 import asyncio
 import enum
 import gc
+import inspect
 import itertools
 import math
 import random
@@ -381,6 +382,7 @@ def test_broken_code_is_reported_with_its_line(function, name, in_thread, monkey
     (thread.start(), thread.join()) if in_thread else act()
     assert run.violation.property == name
     assert f"in {function.__name__}\n" in run.violation.details
+    assert run.failing_line in map(str.strip, inspect.getsource(function).splitlines())
     assert run.violation.members == ("alpha",)
 
 

@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
-from superlearner.teaching.authoring.lesson_files import notebook_files
+from superlearner.teaching.authoring.lesson_files import clashes, notebook_files
 from superlearner.teaching.authoring.lint import problems
 from superlearner.teaching.lesson import InvalidLesson, Lesson, find_lessons
 from superlearner.teaching.new_files import create_numbered
@@ -44,12 +44,7 @@ def notebook(
     for a browser, and begins with a note that its cluster is simulated.
     """
     seen: Counter[str] = Counter()
-    note: dict[str, Any] = {
-        "cell_type": "markdown",
-        "id": "simulated",
-        "metadata": {},
-        "source": [_SIMULATED],
-    }
+    note = {"cell_type": "markdown", "id": "simulated", "metadata": {}, "source": [_SIMULATED]}
     cells: list[dict[str, Any]] = [note] if simulated else []
     after_experiment = False
     for cell in lesson.cells():
@@ -105,9 +100,8 @@ def folded(text: str) -> str:
 
 def render(lesson: Lesson, *, solution: bool = False) -> str:
     """Return the text of a lesson's notebook file."""
-    return (
-        json.dumps(notebook(lesson, solution=solution), indent=1, sort_keys=True, ensure_ascii=False) + "\n"
-    )
+    content = notebook(lesson, solution=solution)
+    return json.dumps(content, indent=1, sort_keys=True, ensure_ascii=False) + "\n"
 
 
 def target(lesson: Lesson, notebooks: Path | None = None) -> Path:
@@ -209,17 +203,8 @@ def check(folder: Path, notebooks: Path | None = None) -> list[str]:
     outdated = (
         f"{path.name} is out of date: run `superlearner lessons build`." for path in stale(sound, notebooks)
     )
-    return [problem for wrong in found.values() for problem in wrong] + (_clashes(sound) or list(outdated))
-
-
-def _clashes(lessons: list[Lesson]) -> list[str]:
-    """Report different files of the same name: all notebooks share one folder."""
-    found, first = [], dict[str, Path]()
-    for lesson in lessons:
-        for name, path in notebook_files(lesson).items():
-            if first.setdefault(name, path).read_bytes() != path.read_bytes():
-                found.append(f"{path}: {first[name]} has the same name but other content: rename one.")
-    return found
+    twice = [f"{b}: {a} has the same name but other content: rename one." for _, a, b in clashes(sound)]
+    return [problem for wrong in found.values() for problem in wrong] + (twice or list(outdated))
 
 
 def _cell_id(lesson: str, kind: str, source: str, seen: Counter[str]) -> str:

@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterator, Mapping
 
 from superlearner.teaching.check import ChartQuestion, Exercise, Prediction, Puzzle, Question
-from superlearner.teaching.lesson import InvalidLesson, Lesson
+from superlearner.teaching.lesson import Lesson
 from superlearner.teaching.lesson_text import Cell
 
 #: The methods of `q` that take a question's id, and the kinds of question that they accept.
@@ -26,7 +26,7 @@ _MAGIC = re.compile(r"\s*[%!?]|.*\?\s*$")
 
 
 def cell_problems(lesson: Lesson, cells: list[Cell], questions: Mapping[str, Question]) -> Iterator[str]:
-    """Yield the problems of a lesson's code cells, each with its line."""
+    """Yield the problems of a lesson's code cells, each with its line. Their markers must be valid."""
     for cell in cells:
         if cell.kind != "code" or any(_MAGIC.match(line) for line in cell.source.splitlines()):
             continue
@@ -40,8 +40,6 @@ def cell_problems(lesson: Lesson, cells: list[Cell], questions: Mapping[str, Que
                 which, line = "" if solution else ", as the learner gets it,", (error.text or "").strip()
                 offset = next((n for n, text in enumerate(cell.source.splitlines()) if line in text), 0)
                 yield f"{_place(lesson, cell, offset)}: this cell{which} is not valid Python: {error.msg} in {line!r}."
-                break
-            except InvalidLesson:  # `problems` reports it
                 break
             if solution:
                 yield from (f"{_place(lesson, cell)}: {wrong}" for wrong in _calls(lesson, tree, questions))

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import subprocess
 import sys
 import tempfile
@@ -11,11 +10,9 @@ import time
 from collections.abc import Iterable
 from pathlib import Path
 
-from superlearner._util.simulated_mode import SIMULATED_VARIABLE
-from superlearner.teaching.authoring.lesson_files import copy_notebook_files
+from superlearner.teaching.authoring.lesson_files import prepare_scratch
 from superlearner.teaching.course import REAL_ONLY
-from superlearner.teaching.lesson import LESSONS_VARIABLE, Lesson
-from superlearner.teaching.progress import PROGRESS_VARIABLE
+from superlearner.teaching.lesson import Lesson
 
 #: Seconds that one cell, or one case of an exercise, may take.
 STEP_LIMIT = 120.0
@@ -30,20 +27,13 @@ def _run(lesson: Lesson) -> list[str]:
     with tempfile.TemporaryDirectory(prefix="superlearner-check-") as scratch:
         report, errors, notebooks = (Path(scratch) / name for name in ("report", "errors", "notebooks"))
         report.touch()
-        copy_notebook_files(lesson, notebooks)
-        folder = lesson.folder.absolute()
-        environment = {
-            SIMULATED_VARIABLE: "1",
-            LESSONS_VARIABLE: str(folder.parent),
-            PROGRESS_VARIABLE: str(Path(scratch) / "progress.json"),
-            "PYTHONUTF8": "1",
-        }
+        folder, environment = lesson.folder.absolute(), prepare_scratch(lesson, notebooks)
         with (
             errors.open("wb") as stderr,
             subprocess.Popen(
                 [sys.executable, "-m", "superlearner.teaching.authoring.dry_run_main", folder, report],
                 cwd=notebooks,
-                env=os.environ | environment,
+                env=environment,
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.DEVNULL,
                 stderr=stderr,

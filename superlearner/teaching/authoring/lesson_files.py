@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import os
 import re
 import shutil
+from collections.abc import Iterable, Iterator
 from pathlib import Path, PurePosixPath
 
-from superlearner.teaching.lesson import Lesson
+from superlearner._util.simulated_mode import SIMULATED_VARIABLE
+from superlearner.teaching.lesson import LESSONS_VARIABLE, Lesson
+from superlearner.teaching.progress import PROGRESS_VARIABLE
 
 _IMPORT = re.compile(r"^\s*(?:#\s*)?(?:from\s+(\w+)|import\s+([\w., ]+))", re.MULTILINE)
 
@@ -60,12 +64,30 @@ def notebook_files(lesson: Lesson) -> dict[str, Path]:
     return dict(sorted(chosen.items()))
 
 
-def copy_notebook_files(lesson: Lesson, folder: Path) -> None:
-    """Create `folder`, with copies of the lesson's `notebook_files`."""
-    folder.mkdir()
+def clashes(lessons: Iterable[Lesson]) -> Iterator[tuple[str, Path, Path]]:
+    """Yield each name that two different `notebook_files` have, with their paths: all notebooks share one folder."""
+    first: dict[str, Path] = {}
+    for lesson in lessons:
+        for name, path in notebook_files(lesson).items():
+            if first.setdefault(name, path).read_bytes() != path.read_bytes():
+                yield name, first[name], path
+
+
+def prepare_scratch(lesson: Lesson, work: Path, *, real: bool = False) -> dict[str, str]:
+    """Create `work` with copies of the `notebook_files`; return the environment for running the lesson there.
+
+    The progress file is put next to that folder.
+    """
+    work.mkdir()
     for name, path in notebook_files(lesson).items():
-        (folder / name).parent.mkdir(parents=True, exist_ok=True)
-        shutil.copyfile(path, folder / name)
+        (work / name).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copyfile(path, work / name)
+    return os.environ | {
+        SIMULATED_VARIABLE: "0" if real else "1",
+        LESSONS_VARIABLE: str(lesson.folder.absolute().parent),
+        PROGRESS_VARIABLE: str(work.with_name("progress.json")),
+        "PYTHONUTF8": "1",
+    }
 
 
 def _imported(source: str) -> set[str]:

@@ -15,7 +15,7 @@ from pathlib import Path, PurePosixPath
 
 from superlearner.errors import SuperlearnerError
 from superlearner.teaching.authoring.build import unbuildable
-from superlearner.teaching.authoring.lesson_files import files_in, is_ignored, notebook_files
+from superlearner.teaching.authoring.lesson_files import clashes, files_in, is_ignored, notebook_files
 from superlearner.teaching.course import added_folder, course_folder
 from superlearner.teaching.lesson import Lesson, find_lessons
 from superlearner.teaching.new_files import create, replace
@@ -110,15 +110,12 @@ def _install(files: Mapping[str, bytes], staging: Path) -> Lesson:
 
 def _check_conflicts(lesson: Lesson) -> None:
     """Refuse files that would collide with another lesson's in the student's one folder of notebooks."""
-    files = notebook_files(lesson)
     for other in find_lessons(added_folder()):
-        theirs = {} if other.name == lesson.name else notebook_files(other)
-        for name in sorted(files.keys() & theirs.keys()):
-            if files[name].read_bytes() != theirs[name].read_bytes():
-                raise InvalidPackage(
-                    f"the lesson {other.name} has a different file named {name}. Ask the author to rename one, or "
-                    f"delete {other.folder} first"
-                )
+        for name, _, _ in clashes([lesson, other] if other.name != lesson.name else []):
+            raise InvalidPackage(
+                f"the lesson {other.name} has a different file named {name}. Ask the author to rename one, or "
+                f"delete {other.folder} first"
+            )
 
 
 def _read_folder(lesson: Lesson, skip: Path | None = None) -> dict[str, bytes]:

@@ -197,8 +197,5 @@ class Incident:
                 return
 
     async def _call(self, hall: str, process: str, request: Any, *, idempotent: bool = False) -> Any:
-        return (
-            await self._cluster.awaited()
-            .sandbox(hall)
-            .call(process, request, PATIENCE, idempotent=idempotent)
-        )
+        box = self._cluster.awaited().sandbox(hall)
+        return await box.call(process, request, PATIENCE, idempotent=idempotent)

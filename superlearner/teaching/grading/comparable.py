@@ -6,6 +6,7 @@ import reprlib
 from typing import Any
 
 from superlearner._util.immutable import immutable
+from superlearner.core.checking.operations import Operation
 
 _SHORT = reprlib.Repr()
 _SHORT.maxstring = _SHORT.maxother = 80
@@ -56,3 +57,8 @@ def short(value: Any) -> str:
         return " ".join(_SHORT.repr(value).split())
     except Exception:
         return f"<{type(value).__name__}>"
+
+
+def reply_text(call: Operation) -> str:
+    """Return the reply to a call as one line, or why there was none."""
+    return short(call.value) if call.outcome == "ok" else f"no reply ({str(call.reason).replace('_', ' ')})"

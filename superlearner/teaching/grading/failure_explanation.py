@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -81,28 +80,14 @@ def _placed(seen: Observation, step: Event | Operation, homes: dict[str, Any]) -
     if isinstance(step, Operation) or step.kind != "fault_injected" or step.sandbox is not None:
         return step
     detail = step.detail
-    ends = dict.fromkeys(
-        [
-            step.node,
-            detail.get("a"),
-            detail.get("b"),
-            *(node for group in detail.get("groups", ()) for node in group),
-        ]
-    )
-    on = {
-        node: [name for name in _sandboxes(seen) if (owner_at(seen, name, step.at) or ("",))[0] == node]
-        for node in ends
-    }
-    carries = {}
-    for node, names in on.items():
-        if names:
-            carries[node] = [
-                f"{name} (before on {homes[name]})" if homes.get(name, node) != node else name
-                for name in names
-            ]
-            homes.update((name, node) for name in names)
+    grouped = [node for group in detail.get("groups", ()) for node in group]
+    sandboxes = dict.fromkeys(event.sandbox for event in seen.of("sandbox_started") if event.sandbox)
+    carries: dict[str, list[str]] = {}
+    for node in dict.fromkeys([step.node, detail.get("a"), detail.get("b"), *grouped]):
+        for name in sandboxes:
+            if (owner_at(seen, name, step.at) or ("",))[0] == node:
+                before, homes[name] = homes.get(name, node), node
+                carries.setdefault(node, []).append(
+                    name if before == node else f"{name} (before on {before})"
+                )
     return replace(step, detail={**step.detail, "carries": carries})
-
-
-def _sandboxes(seen: Observation) -> Iterable[str]:
-    return dict.fromkeys(event.sandbox for event in seen.of("sandbox_started") if event.sandbox)

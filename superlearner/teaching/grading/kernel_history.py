@@ -23,6 +23,7 @@ from superlearner.errors import did_you_mean
 from superlearner.teaching.check import Observation, Verdict
 from superlearner.teaching.lesson import Lesson
 from superlearner.teaching.ui.replay import AnyReplay
+from superlearner.views.display import ipython_shell
 
 #: How many calls are remembered.
 CALLS = 10_000
@@ -102,12 +103,7 @@ class Notebook:
         from superlearner.cluster.client.sandbox_handle import call_observers
 
         call_observers.append(self.calls.append)
-        try:
-            from IPython import get_ipython
-        except ImportError:
-            return
-        shell = get_ipython()
-        if shell is not None:
+        if (shell := ipython_shell()) is not None:
             shell.events.register("post_run_cell", self._cell_ended)
 
     def _cell_ended(self, result: Any) -> None:
@@ -133,11 +129,7 @@ class Notebook:
 
     def value(self, name: str) -> Any:
         """Return the value of a notebook variable; None if it is undefined or there is no notebook."""
-        try:
-            from IPython import get_ipython
-        except ImportError:
-            return None
-        shell = get_ipython()
+        shell = ipython_shell()
         return None if shell is None else shell.user_ns.get(name)
 
     def explain_name(self, name: str | None) -> str:

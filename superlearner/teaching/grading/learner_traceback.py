@@ -69,10 +69,14 @@ def statement_of(code: CodeType) -> ast.AST:
     except SyntaxError:  # another program's file
         return ast.Pass()
     for statement in tree.body:
-        begins = min(part.lineno for part in (statement, *getattr(statement, "decorator_list", ())))
-        if begins <= code.co_firstlineno <= (statement.end_lineno or begins):
+        if first_line(statement) <= code.co_firstlineno <= (statement.end_lineno or statement.lineno):
             return statement
     return ast.Pass()
+
+
+def first_line(statement: ast.stmt) -> int:
+    """Return the line on which a statement begins, with its decorators."""
+    return min(part.lineno for part in (statement, *getattr(statement, "decorator_list", ())))
 
 
 def functions(value: Any) -> list[FunctionType]:

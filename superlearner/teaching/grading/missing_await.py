@@ -9,7 +9,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from superlearner.teaching.grading.learner_traceback import functions, statement_of
+from superlearner.teaching.grading.learner_traceback import first_line, functions, statement_of
 
 #: Functions that run the coroutines they are given.
 _RUNNERS = frozenset({"create_task", "ensure_future", "gather", "run", "shield", "wait", "wait_for"})
@@ -44,17 +44,14 @@ def line_without_await(given: Any) -> str:
     for function in functions(given):
         code = function.__code__
         for node in ast.walk(statement_of(code)):
-            if isinstance(node, ast.AsyncFunctionDef) and (node.name, _begin(node)) == (
-                code.co_name,
-                code.co_firstlineno,
+            if (
+                isinstance(node, ast.AsyncFunctionDef)
+                and node.name == code.co_name
+                and first_line(node) == code.co_firstlineno
             ):
                 for call in _never_awaited(node, function.__globals__):
                     return linecache.getline(code.co_filename, call.lineno).strip()
     return ""
-
-
-def _begin(node: ast.AsyncFunctionDef) -> int:
-    return min([node.lineno, *(part.lineno for part in node.decorator_list)])
 
 
 def _never_awaited(function: ast.AsyncFunctionDef, names: Mapping[str, Any]) -> Iterator[ast.Call]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import re
 import threading
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from math import inf
 from typing import Any, Self, TypeVar
@@ -18,6 +18,7 @@ from superlearner.core.history import Event
 from superlearner.core.message_reports import TRACED, MessageReport
 from superlearner.core.snapshot.rows import without_rows
 from superlearner.errors import CallTimeout, SuperlearnerError
+from superlearner.teaching.check import Observation
 from superlearner.teaching.grading.printed import in_order
 from superlearner.views.replay.recording import LIMIT, Recording
 from superlearner.views.replay.storyboard import MAIN as MAIN  # noqa: PLC0414 - exported
@@ -82,7 +83,6 @@ class ClusterRecorder:
         self._events: list[Event] = []
         self._calls: list[Operation] = []
         self.run = RecordedRun(Recording(manager), id)
-        self._lock = threading.Lock()
         #: Sandboxes of an earlier step, which are left out until they are started again or called.
         self.left_over: set[str] = set()
         #: Whether `complete` has found an unresponsive sandbox.
@@ -148,35 +148,28 @@ class ClusterRecorder:
     @property
     def events(self) -> tuple[Event, ...]:
         """All events so far."""
-        with self._lock:
-            return tuple(self._events)
+        return tuple(self._events)
 
     @property
     def calls(self) -> tuple[Operation, ...]:
         """All calls so far, in order of completion."""
-        with self._lock:
-            return tuple(self._calls)
+        return tuple(self._calls)
 
-    def wait(self, wanted: Callable[[Event], bool], *, since: int = 0, timeout: float) -> Event | None:
-        """Return the first `wanted` event from index `since` on; None on a timeout."""
+    def wait(self, kind: str, name: str | None = None, *, since: int, timeout: float) -> Event | None:
+        """Return the first event of a kind from index `since` on; None on a timeout.
+
+        `name` is that of a process, a sandbox or a node.
+        """
 
         def found() -> Event | None:
-            return next(filter(wanted, self._events[since:]), None)
+            events = (event for event in self._events[since:] if event.kind == kind)
+            return next((one for one in events if name in (None, one.name, one.sandbox, one.node)), None)
 
-        return self._wait_for(found, timeout)
+        return self.wait_until(found, timeout)
 
-    def wait_until(self, enough: Callable[[], object], timeout: float = EVENTS_TIMEOUT) -> None:
-        """Wait until `enough` returns true, or until the timeout."""
-        self._wait_for(enough, timeout)
-
-    def _wait_for(self, found: Callable[[], T], timeout: float) -> T:
-        deadline = self._manager.clock() + timeout
-        while True:
-            self._changed.clear()
-            if value := found():
-                return value
-            if not self._manager.wait(self._changed, max(0.0, deadline - self._manager.clock())):
-                return found()
+    def wait_until(self, read: Callable[[], T], timeout: float = EVENTS_TIMEOUT) -> T:
+        """Call `read` after each event and call until its result is true or time is up; return that result."""
+        return wait_for(self._manager, self._changed, read, bool, timeout) or read()
 
     def complete(self) -> bool:
         """Wait until all earlier events of the sandboxes are recorded; return False on a timeout.
@@ -196,9 +189,7 @@ class ClusterRecorder:
                 continue
             except SuperlearnerError:
                 continue
-            if not self.wait(
-                lambda event: event.kind == "checkpoint_stored", since=since, timeout=EVENTS_TIMEOUT
-            ):
+            if not self.wait("checkpoint_stored", since=since, timeout=EVENTS_TIMEOUT):
                 return False
         return True
 
@@ -217,8 +208,7 @@ class ClusterRecorder:
         renamed = replace(without_rows(event), sandbox=None if name == MAIN and event.name else name)
         if isinstance(event.reason, str):
             renamed = replace(renamed, reason=local_names(event.reason, self._id))
-        with self._lock:
-            self._events.append(renamed)
+        self._events.append(renamed)
         self._changed.set()
 
     def _called(self, call: Operation) -> None:
@@ -229,8 +219,7 @@ class ClusterRecorder:
             subject = process if name == MAIN else f"{name}/{process}"
             # For its caller, a call without a reply has also ended.
             ended = call.completed or unix_time()
-            with self._lock:
-                self._calls.append(replace(call, subject=subject, completed=ended))
+            self._calls.append(replace(call, subject=subject, completed=ended))
             self._changed.set()
 
     def _name(self, sandbox: str | None) -> str | None:
@@ -242,23 +231,33 @@ class ClusterRecorder:
         return sandbox.removeprefix(prefix) if sandbox and sandbox.startswith(prefix) else None
 
 
-def read_events(
-    cluster: Any, sandbox: str | None, enough: Callable[[Sequence[Event]], bool]
-) -> tuple[Event, ...]:
-    """Return the events of `cluster` or of one sandbox; wait briefly until they are `enough`."""
-    return poll_until(cluster, lambda: tuple(cluster.events(sandbox=sandbox)), enough, EVENTS_TIMEOUT)
+def with_recorded_events(
+    cluster: Any, sandbox: str | None, seen: Observation, enough: Callable[[Observation], bool]
+) -> Observation:
+    """Return `seen` with the events of `cluster`, if any, or of one sandbox; wait briefly until they are `enough`."""
+    if cluster is None:
+        return seen
+    return poll_until(cluster, lambda: replace(seen, events=tuple(cluster.events(sandbox=sandbox))), enough)
 
 
-def poll_until(cluster: Any, read: Callable[[], T], enough: Callable[[T], bool], timeout: float) -> T:
+def poll_until(
+    cluster: Any, read: Callable[[], T], enough: Callable[[T], bool], timeout: float = EVENTS_TIMEOUT
+) -> T:
     """Call `read` after each event of `cluster` until its result is `enough` or time is up; return that result."""
     changed = threading.Event()
     unsubscribe = cluster.subscribe(lambda _event: changed.set())
-    deadline = cluster.clock() + timeout
     try:
-        while True:
-            changed.clear()
-            seen = read()
-            if enough(seen) or not cluster.wait(changed, max(0.0, deadline - cluster.clock())):
-                return seen
+        return wait_for(cluster, changed, read, enough, timeout)
     finally:
         unsubscribe()
+
+
+def wait_for(
+    cluster: Any, changed: threading.Event, read: Callable[[], T], enough: Callable[[T], bool], timeout: float
+) -> T:
+    """Call `read` whenever `changed` is set, until its result is `enough` or time is up; return that result."""
+    deadline = cluster.clock() + timeout
+    while True:
+        changed.clear()
+        if enough(seen := read()) or not cluster.wait(changed, max(0.0, deadline - cluster.clock())):
+            return seen

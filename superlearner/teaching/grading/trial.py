@@ -22,7 +22,7 @@ from superlearner.teaching.grading.kernel_history import own_labels
 from superlearner.teaching.grading.learner_traceback import blank_line, line_of_error, line_of_event
 from superlearner.teaching.grading.recorder import EVENTS_TIMEOUT, MAIN, ClusterRecorder, traced
 
-#: Seconds that one step may take before it counts as unanswered.
+#: Seconds that one step may take before it times out.
 STEP_TIMEOUT = 5.0
 #: Virtual seconds in which the last events of a run arrive.
 _LAST_EVENTS = 0.1
@@ -180,7 +180,7 @@ class Trial:
                 return box.call(process, request, **options)
             return self.cluster.run(self._retried(box.id, process, request, attempts, options))
 
-        answer = self._record_result(label, ask, target, _unanswered(target, request), options["timeout"])
+        answer = self._record_result(label, ask, target, _no_reply(target, request), options["timeout"])
         if ends and not isinstance(answer, Raised):
             self._settle(target)
         return answer
@@ -199,7 +199,7 @@ class Trial:
             return tasks
 
         for (label, request), task in zip(requests.items(), self.cluster.run(ask()), strict=True):
-            self._record_result(label, task.result, target, _unanswered(target, request), options["timeout"])
+            self._record_result(label, task.result, target, _no_reply(target, request), options["timeout"])
 
     def cast(self, target: str, message: Any) -> None:
         """Cast a message to a process."""
@@ -232,11 +232,7 @@ class Trial:
 
     def wait(self, kind: str, name: str | None = None, *, timeout: float = 30.0) -> Event:
         """Wait for an event of this kind that happened after the previous step began."""
-
-        def wanted(event: Event) -> bool:
-            return event.kind == kind and name in (None, event.name, event.sandbox, event.node)
-
-        event = self._record.wait(wanted, since=self._before, timeout=timeout)
+        event = self._record.wait(kind, name, since=self._before, timeout=timeout)
         if event is None:
             raise CheckAborted(f"Within {timeout:g} s nothing was recorded of {kind.replace('_', ' ')}.")
         return event
@@ -274,9 +270,7 @@ class Trial:
             with contextlib.suppress(NoSandbox):
                 self.cluster.destroy_sandbox(id)
                 # This event follows all other events of the sandbox.
-                self._record.wait(
-                    lambda event: event.kind == "sandbox_destroyed", since=since, timeout=EVENTS_TIMEOUT
-                )
+                self._record.wait("sandbox_destroyed", since=since, timeout=EVENTS_TIMEOUT)
 
     async def _retried(
         self, id: str, process: str, request: Any, attempts: int, options: Mapping[str, Any]
@@ -293,8 +287,8 @@ class Trial:
 
     def _find(self, target: str) -> tuple[Any, str]:
         self._before = len(self._record.events)
-        sandbox, slash, process = target.rpartition("/")
-        return self.sandbox(sandbox if slash else ""), process
+        sandbox, _, process = target.rpartition("/")
+        return self.sandbox(sandbox), process
 
     def _record_result(
         self,
@@ -345,10 +339,12 @@ class Trial:
     def _settle(self, target: str) -> None:
         """Wait until a process has exited and its supervisor has decided about that."""
         sandbox, _, process = target.rpartition("/")
-        self._record.wait(
-            lambda event: event.kind == "process_exited" and event.name == process,
-            since=self._before,
-            timeout=STEP_TIMEOUT,
+        self._record.wait_until(
+            lambda: any(
+                (one.kind, one.name) == ("process_exited", process)
+                for one in self._record.events[self._before :]
+            ),
+            STEP_TIMEOUT,
         )
         try:
             # A supervisor handles one message at a time, so by its reply it has handled the exit.
@@ -359,7 +355,7 @@ class Trial:
             raise self._hangs(target, f"the supervisor of {process!r} did not answer") from None
 
 
-def _unanswered(target: str, request: Any) -> str:
+def _no_reply(target: str, request: Any) -> str:
     return f"{target!r} did not answer {short(request)}"
 
 
@@ -442,7 +438,7 @@ def observe(
             else:
                 trial.close()
         # After an abort, the errors that the clean-up causes in waiting callers are irrelevant.
-        events = without_shutdown(of_this_trial(record.events[:tried] if aborted else record.events))
+        events = without_shutdown(without_earlier_epochs(record.events[:tried] if aborted else record.events))
         died = next((event for event in events if line_of_event(event, given)), None)
         return Observation(
             events,
@@ -459,11 +455,11 @@ def observe(
         )
 
 
-def of_this_trial(events: tuple[Event, ...]) -> tuple[Event, ...]:
+def without_earlier_epochs(events: tuple[Event, ...]) -> tuple[Event, ...]:
     """Return `events` without those of an earlier sandbox that had the same id: its last ones may come late.
 
     >>> late, created = Event("process_exited", name="a", epoch=1), Event("sandbox_created", sandbox=MAIN, epoch=2)
-    >>> of_this_trial((late, created, late)) == (created,)
+    >>> without_earlier_epochs((late, created, late)) == (created,)
     True
     """
     first: dict[str | None, int] = {}

@@ -6,7 +6,8 @@
 >>> q.check("counter", Counter)                                                 # doctest: +SKIP
 
 These methods return feedback whatever the learner's code does. They raise only for a question id that the lesson does
-not have. `Questions` delegates to one module per subject in this package.
+not have.
+`Questions` delegates to one module per subject in this package, and their state is in a `LessonContext`.
 """
 
 from __future__ import annotations
@@ -18,20 +19,23 @@ from typing import Any
 
 from superlearner.core.history import Event
 from superlearner.errors import Unsupported
-from superlearner.teaching.check import ChartQuestion, Exercise, Observation, Prediction, Puzzle, Recall
+from superlearner.teaching.check import (
+    ChartQuestion,
+    Exercise,
+    Observation,
+    Prediction,
+    Puzzle,
+    Recall,
+    title_of,
+)
 from superlearner.teaching.course import FINALE_NEEDS_REAL, REAL_ONLY, needs_real_cluster
 from superlearner.teaching.grading.comparable import comparable
 from superlearner.teaching.housekeeping.fault_alerts import acknowledge_own
 from superlearner.teaching.housekeeping.required_nodes import restore_nodes
 from superlearner.teaching.lesson import Lesson, find_lesson
 from superlearner.teaching.progress import Progress, completion, is_done
+from superlearner.teaching.questions import exercises, hints, multiple_choice, predictions, results, sandboxes
 from superlearner.teaching.questions.context import LessonContext, NoQuestion
-from superlearner.teaching.questions.exercises import Exercises
-from superlearner.teaching.questions.hints import Hints
-from superlearner.teaching.questions.multiple_choice import MultipleChoice
-from superlearner.teaching.questions.predictions import Predictions
-from superlearner.teaching.questions.results import Results
-from superlearner.teaching.questions.sandboxes import NotebookSandboxes
 from superlearner.teaching.ui.experiment import Experiment
 from superlearner.teaching.ui.feedback import Shown, outcome_word, show_note
 
@@ -76,13 +80,8 @@ class Questions:
 
     def __init__(self, lesson: Lesson, progress: Progress, cluster: Any = None) -> None:
         self.lesson = lesson
-        self._context = context = LessonContext(lesson, progress, cluster)
-        self._sandboxes = NotebookSandboxes(context)
-        self._choices = MultipleChoice(context, self._sandboxes)
-        self._hints = Hints(context)
-        self._results = Results(context, self._sandboxes, self._hints)
-        self._predictions = Predictions(context, self._sandboxes, self._results)
-        self._exercises = Exercises(context, self._sandboxes, self._results)
+        self._context = LessonContext(lesson, progress, cluster)
+        predictions.restore(self._context)
 
     def __repr__(self) -> str:
         return self._cover().text
@@ -103,7 +102,7 @@ class Questions:
     @property
     def sandbox(self) -> str:
         """The id of this notebook's sandbox, such as ``lesson-01-3f2a91``. Each copy of a notebook has its own."""
-        return self._sandboxes.main
+        return self._context.sandbox
 
     def start(self, app: Any, name: str = "", **options: Any) -> Any:
         """Start an application in this notebook's sandbox, replacing any earlier one, and return the sandbox.
@@ -111,7 +110,7 @@ class Questions:
         With a `name`, start an additional sandbox. `options` are passed to `Cluster.create_sandbox`; labels apply only
         to this notebook's sandboxes.
         """
-        return self._sandboxes.start(app, name, **options)
+        return sandboxes.start(self._context, app, name, **options)
 
     def network(self, about: str, given: Any) -> Any:
         """Return the `superlearner.testing.Network` on which an exercise checks a solution, with its requirements."""
@@ -122,7 +121,7 @@ class Questions:
 
     def deploy(self, network: Any) -> Any:
         """Run a `superlearner.testing.Network` in this notebook's sandboxes, replacing any earlier ones."""
-        return network.deploy(self._context.connect(), _create=self._sandboxes.start)
+        return network.deploy(self._context.connect(), _create=self.start)
 
     def finale(self, about: str, given: Any) -> Shown:
         """Let a protocol serve clients on the real cluster under faults, with a live chart, and judge their history.
@@ -140,15 +139,15 @@ class Questions:
 
     def clean_up(self, cluster: Any = None) -> None:
         """Destroy this notebook's sandboxes, including any from an earlier run."""
-        self._sandboxes.clean_up(cluster)
+        sandboxes.clean_up(self._context, cluster)
 
     def clean_up_others(self) -> Shown:
         """Destroy the sandboxes that `q` started in your other lessons. Everything else is kept."""
-        return self._sandboxes.clean_up_others()
+        return sandboxes.clean_up_others(self._context)
 
     def story(self) -> str:
         """Describe what has happened in this notebook's sandboxes since each was started."""
-        return self._sandboxes.story()
+        return sandboxes.story(self._context)
 
     def recall(self, about: str | None = None, choice: Any = ...) -> Shown:
         """Ask a question about an earlier lesson. A click, or a typed `choice`, gets immediate feedback.
@@ -156,11 +155,11 @@ class Questions:
         Without `about`, show all such questions and the button that resets the lesson. If other lessons have left
         sandboxes running, another button removes them.
         """
-        return self._choices.recall(about, choice)
+        return multiple_choice.recall(self._context, about, choice)
 
     def ask(self, about: str, choice: Any = ...) -> Shown:
         """Ask a question about a chart. A click, or a typed `choice`, gets immediate feedback."""
-        return self._choices.ask(about, choice)
+        return multiple_choice.ask(self._context, about, choice)
 
     def puzzle(self, about: str) -> Shown:
         """Open a puzzle in the debugger. Solving it records the number of steps, and shows the fix."""
@@ -184,11 +183,11 @@ class Questions:
         sure
             Your confidence: ``"guess"``, ``"fairly"`` or ``"certain"``.
         """
-        return self._predictions.predict(about, choice, sure=sure)
+        return predictions.predict(self._context, about, choice, sure=sure)
 
     def experiment(self, about: str) -> Experiment:
         """Record and show what happens in a ``with`` block, then compare the prediction `about` with it."""
-        return self._predictions.experiment(about)
+        return predictions.experiment(self._context, about)
 
     def check(
         self,
@@ -232,8 +231,8 @@ class Questions:
             return self.puzzle(about)
         seen = Observation(tuple(events), {name: comparable(value) for name, value in values.items()})
         if isinstance(question, Prediction):
-            return self._predictions.check(question, cluster, sandbox, seen)
-        return self._exercises.check(question, given, cluster, sandbox, seen)
+            return predictions.check(self._context, question, cluster, sandbox, seen)
+        return exercises.check(self._context, question, given, cluster, sandbox, seen)
 
     def rerun(self, about: str | None = None, given: Any = None) -> Shown:
         """Repeat only the case in which a check has failed, with the current code. Progress is not affected.
@@ -245,11 +244,11 @@ class Questions:
         given
             The solution. Default: the newest definition of the one that failed.
         """
-        return self._exercises.rerun(about, given)
+        return exercises.rerun(self._context, about, given)
 
     def printed(self, about: str | None = None) -> Shown:
         """Show everything that your code printed in the run of the last check or experiment, or of `about`."""
-        return self._results.printed(about)
+        return results.printed(self._context, about)
 
     def replay(self, about: str | None = None) -> Any:
         """Replay a check or experiment, opened at the step that decided its verdict.
@@ -261,22 +260,22 @@ class Questions:
         about
             The id of the exercise or prediction. Default: the most recent one with a recorded run.
         """
-        return self._results.replay(about)
+        return results.replay(self._context, about)
 
     def hint(self, about: str | None = None) -> Shown:
         """Show the next hint: first the one for the latest mistake, then the general ones in order."""
-        return self._hints.hint(about)
+        return hints.hint(self._context, about)
 
     def solution(self, about: str | None = None, *, reveal: bool = False) -> Shown:
         """Show the worked solution. Pass ``reveal=True`` to confirm."""
-        return self._hints.solution(about, reveal=reveal)
+        return hints.solution(self._context, about, reveal=reveal)
 
     def use(self, about: str, given: Any = None) -> Any:
         """Return the learner's solution if it passes its check, or else the worked solution.
 
         This lets the lesson continue either way. Without `given`, return the worked solution.
         """
-        return self._exercises.use(about, given)
+        return exercises.use(self._context, about, given)
 
     def progress(self) -> Shown:
         """Show the learner's progress in this lesson."""
@@ -284,7 +283,7 @@ class Questions:
         items = []
         for id, question in self._context.questions.items():
             entry = entries.get(id)
-            title = question.title if isinstance(question, Exercise | Puzzle) else question.question
+            title = title_of(question)
             if isinstance(question, Puzzle):
                 best = f"done in {entry.best_steps} steps" if entry and entry.best_steps else "to do"
                 items.append(f"{best} (par {question.par}): {title}")

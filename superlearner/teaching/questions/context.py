@@ -10,6 +10,7 @@ from superlearner.teaching.check import Exercise, Puzzle, Question
 from superlearner.teaching.grading.kernel_history import NOTEBOOK, own_name
 from superlearner.teaching.lesson import Lesson
 from superlearner.teaching.progress import Entry, Progress
+from superlearner.teaching.ui.experiment import Experiment
 
 
 class NoQuestion(SuperlearnerError, LookupError):
@@ -29,8 +30,17 @@ class LessonContext:
         self.questions = lesson.questions()
         self._earlier = lesson.earlier_questions()
         self.memory = NOTEBOOK.memory(lesson)
+        #: The prefix of this lesson's sandbox ids, in any notebook.
+        self.stem = f"lesson-{lesson.name.partition('_')[0]}"
+        #: The most recent experiment, which must know when a sandbox is replaced.
+        self.experiment: Experiment | None = None
         for question in self.questions.values():
             NOTEBOOK.words.update(() if isinstance(question, Exercise | Puzzle) else question.choices)
+
+    @property
+    def sandbox(self) -> str:
+        """The id of the notebook's main sandbox."""
+        return f"{self.stem}-{own_name()}"
 
     @property
     def real(self) -> bool:
@@ -69,14 +79,14 @@ class LessonContext:
         except OSError:
             return {}  # a check reports the error
 
-    def save(self, note: Callable[[], Any]) -> str | None:
-        """Write to the progress file; return a message for the learner if that fails."""
+    def save(self, update: Callable[..., object], *arguments: Any, **fields: Any) -> str:
+        """Call a method of `progress` for this lesson; return a message for the learner if that fails."""
         try:
-            note()
+            update(self.lesson.name, *arguments, **fields)
         except OSError as error:
             return f"(Your progress could not be saved: {error}.)"
-        return None
+        return ""
 
     def save_prediction(self, about: str, **fields: Any) -> None:
         """Save a prediction, so that it survives a kernel restart."""
-        self.save(lambda: self.progress.predicted(self.lesson.name, own_name(), about, **fields))
+        self.save(self.progress.predicted, own_name(), about, **fields)

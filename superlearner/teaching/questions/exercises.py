@@ -1,8 +1,9 @@
-"""Exercises: runs the learner's solution, and has `superlearner.teaching.judge` judge the record."""
+"""Exercises: runs the learner's solution, and judges the record."""
 
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from dataclasses import replace
 from types import FunctionType
 from typing import Any
@@ -11,195 +12,202 @@ from superlearner.teaching.authoring.exercise_script import run_source, standalo
 from superlearner.teaching.check import Exercise, Observation, Verdict, read
 from superlearner.teaching.grading.failure_explanation import explained
 from superlearner.teaching.grading.kernel_history import NOTEBOOK, interruptible
+from superlearner.teaching.grading.recorder import with_recorded_events
 from superlearner.teaching.housekeeping.required_nodes import restore_nodes
+from superlearner.teaching.questions import results
 from superlearner.teaching.questions.context import LessonContext, NoQuestion
-from superlearner.teaching.questions.recorded_events import with_recorded_events
-from superlearner.teaching.questions.results import HINT, Results
-from superlearner.teaching.questions.sandboxes import NotebookSandboxes
 from superlearner.teaching.schedules import describe_steps, play, repeat, run_solution
 from superlearner.teaching.ui.feedback import Shown, show_note
 
 _RERUN = "q.rerun() repeats only this case, with your current code."
 
 
-class Exercises:
-    """Checks the learner's solutions."""
-
-    def __init__(self, context: LessonContext, sandboxes: NotebookSandboxes, results: Results) -> None:
-        self._context = context
-        self._sandboxes = sandboxes
-        self._results = results
-
-    def check(
-        self, exercise: Exercise, given: Any, cluster: Any, sandbox: str | None, seen: Observation
-    ) -> Shown:
-        """Run a solution, or read what the cluster has recorded, and show the verdict."""
-        given = NOTEBOOK.value(exercise.defines) if given is None else given
-        if self._is_borrowed(exercise, given):
-            text = f"This {exercise.defines} is the worked solution from q.use. Run your own cell, then this one."
-            return self._results.show(
-                Verdict(exercise.id, "not tried", text), exercise, [], real=self._context.real
-            )
-        with interruptible():
-            if exercise.script:
-                seen = self._run(exercise, given, cluster)
-            else:
-                seen = with_recorded_events(
-                    cluster, sandbox, seen, lambda seen: read(exercise.passed, seen) is not None
-                )
-            verdict = self._judge(exercise, given, seen)
-        if verdict.outcome == "passed":
-            with interruptible():
-                verdict = replace(verdict, costs=self._costs(exercise, seen, cluster))
-        return self._show(exercise, given, seen, verdict, self._results.record(exercise.id, verdict))
-
-    def rerun(self, about: str | None, given: Any) -> Shown:
-        """See `Questions.rerun`."""
-        memory = self._context.memory
-        about = self._context.question(about).id if about else next(reversed(memory.failures), "")
-        if about not in memory.failures:
-            return show_note("Rerun", "There is no failed case to repeat. Run q.check first.")
-        exercise, (failed, before) = self._context.question(about), memory.failures[about]
-        assert isinstance(exercise, Exercise)
-        given, memory.last = _newest(before, exercise) if given is None else given, about
-        if self._is_borrowed(exercise, given):
-            return self.check(exercise, given, None, None, Observation())
-        with interruptible():
-            seen = self._run(exercise, given, None, failed)
-        verdict = explained(exercise, seen)
-        if verdict.outcome == "passed":
-            text = f'This case no longer fails. To try all the others, run q.check("{about}", {exercise.defines}).'
-            verdict = replace(verdict, outcome="not tried", label="this case passes", message=text)
-        memory.verdicts[about] = verdict
-        return self._show(exercise, given, seen, verdict)
-
-    def _show(
-        self, exercise: Exercise, given: Any, seen: Observation, verdict: Verdict, saved: str | None = None
-    ) -> Shown:
-        failed, failures = verdict.outcome in ("wrong", "crashed"), self._context.memory.failures
-        repeatable = failed and bool(seen.began or seen.found_by)  # otherwise nothing has run
-        if repeatable or verdict.outcome == "passed":
-            failures.pop(exercise.id, None)
-        if repeatable:
-            failures[exercise.id] = seen, given
-        notes = [
-            seen.other_nodes if failed else None,
-            _about_schedule(exercise, verdict, seen),
-            _RERUN if repeatable else None,
-            _next_step(exercise, verdict),
-            self._results.keep_run(seen, verdict),
-            saved,
-        ]
-        real = seen.run.real if seen.run else self._context.real
-        return self._results.show(verdict, exercise, notes, real=real and not exercise.traces)
-
-    def use(self, about: str, given: Any = None) -> Any:
-        """See `Questions.use`."""
-        question = self._context.question(about)
-        if not isinstance(question, Exercise) or not question.defines:
-            raise NoQuestion(
-                f"The exercise {about!r} of {self._context.lesson.name} does not define anything that can be used."
-            )
-        if given is not None:
-            if not self._is_borrowed(question, given) and self._passes(question, given):
-                return given
-            print(  # noqa: T201 - a plain line under the learner's cell
-                f"Your {question.defines} has not passed its check yet. The next cells use the worked solution in its "
-                "place, so you can read on and come back."
-            )
-        worked = self._worked(question)
-        self._context.memory.borrowed.append((question.defines, worked))
-        return worked
-
-    def _worked(self, exercise: Exercise) -> Any:
-        source = standalone(self._context.lesson, exercise.id)
-        return run_source(source, f"<the worked {exercise.defines}>")[exercise.defines]
-
-    def _costs(
-        self, exercise: Exercise, seen: Observation, cluster: Any
-    ) -> tuple[tuple[str, float, float], ...]:
-        """Repeat the run that passed with the worked solution, and return the costs of both."""
-        if exercise.costs is None:
-            return ()
-        worked, id = self._worked(exercise), self._sandboxes.check_id(exercise.id)
-        if exercise.schedules:
-            again = play(exercise, seen.steps, worked, None, id)
+def check(
+    context: LessonContext,
+    exercise: Exercise,
+    given: Any,
+    cluster: Any,
+    sandbox: str | None,
+    seen: Observation,
+    show: Callable[..., Shown] = results.show,
+) -> Shown:
+    """Run a solution, or read what the cluster has recorded, and show the verdict."""
+    given = NOTEBOOK.value(exercise.defines) if given is None else given
+    if _is_borrowed(context, exercise, given):
+        text = f"This {exercise.defines} is the worked solution from q.use. Run your own cell, then this one."
+        return show(context, Verdict(exercise.id, "not tried", text), exercise, [], real=context.real)
+    with interruptible():
+        if exercise.script:
+            seen = _run(context, exercise, given, cluster)
         else:
-            measured = replace(exercise, script=exercise.benchmark or exercise.script, explore=())
-            again = run_solution(measured, worked, cluster or self._context.cluster, id)
-        yours, theirs = read(exercise.costs, seen) or {}, read(exercise.costs, again) or {}
-        return tuple((label, value, theirs[label]) for label, value in yours.items() if label in theirs)
-
-    def _is_borrowed(self, exercise: Exercise, given: Any) -> bool:
-        """Return whether this is a worked solution from `use`, or a subclass. An earlier stage's may be extended."""
-        origins = given.__mro__ if isinstance(given, type) else (given,)
-        return any(
-            worked is given or (name == exercise.defines and worked in origins)
-            for name, worked in self._context.memory.borrowed
-        )
-
-    def _passes(self, exercise: Exercise, given: Any) -> bool:
-        passed = self._context.memory.passed
-        if exercise.id in passed and (passed[exercise.id] is given or not exercise.script):
-            return True
-        # The check's cell may have been skipped, or the solution changed since.
-        with interruptible():
-            return (
-                bool(exercise.script)
-                and self._judge(exercise, given, self._run(exercise, given)).outcome == "passed"
+            seen = with_recorded_events(
+                cluster, sandbox, seen, lambda seen: read(exercise.passed, seen) is not None
             )
-
-    def _run(
-        self, exercise: Exercise, given: Any, cluster: Any = None, only: Observation | None = None
-    ) -> Observation:
-        """Run a solution as the exercise prescribes, or in the case of one earlier record; return what was observed."""
-        cluster = cluster or (self._context.connect() if exercise.needs_cluster else self._context.cluster)
-        failed = NOTEBOOK.failed.get(exercise.defines)
-        if failed is not None:
-            seen = Observation(
-                broken_off=f"{failed} There is nothing new to check. Fix that cell, run it, then run this cell again."
-            )
-        elif given is None or given is ...:
-            seen = Observation(answers={"given": ...})
-        elif callable(NOTEBOOK.value(exercise.defines)) and not callable(given):
-            seen = Observation(
-                broken_off=f"Pass {exercise.defines} itself, without parentheses or quotes: "
-                f'q.check("{exercise.id}", {exercise.defines}).'
-            )
-        elif not isinstance(given, type) and self._is_class(exercise):
-            seen = Observation(
-                broken_off=f"{exercise.defines} must be a class. Does its cell begin with “class {exercise.defines}”?"
-            )
-        else:
-            id = self._sandboxes.check_id(exercise.id)
-            other_nodes = restore_nodes(cluster) if exercise.needs_cluster else None
-            seen = (
-                repeat(exercise, only, given, cluster, id)
-                if only
-                else run_solution(exercise, given, cluster, id)
-            )
-            seen = replace(seen, other_nodes=other_nodes)
-        return seen
-
-    def _is_class(self, exercise: Exercise) -> bool:
-        """Return whether an exercise asks for a class."""
-        return exercise.id in self._context.questions and bool(
-            re.search(
-                rf"^class {exercise.defines}\b", self._context.lesson.solution(exercise.id), re.MULTILINE
-            )
-        )
-
-    def _judge(self, exercise: Exercise, given: Any, seen: Observation) -> Verdict:
-        """Judge an observation, and remember the verdict."""
-        verdict = explained(exercise, seen)
-        before = self._context.memory.verdicts.get(exercise.id)
-        read = self._context.memory.hints_read.get(exercise.id, [])
-        if verdict.hint in read and (before is None or before.hint != verdict.hint):
-            read.remove(verdict.hint)  # other mistakes came in between, so show it again
-        self._context.memory.verdicts[exercise.id] = verdict
+        verdict = _judge(context, exercise, given, seen)
         if verdict.outcome == "passed":
-            self._context.memory.passed[exercise.id] = given
-        return verdict
+            verdict = replace(verdict, costs=_costs(context, exercise, seen, cluster))
+    saved = results.record(context, exercise.id, verdict)
+    return _present(context, exercise, given, seen, verdict, saved, show)
+
+
+def rerun(context: LessonContext, about: str | None, given: Any) -> Shown:
+    """See `Questions.rerun`."""
+    memory = context.memory
+    about = context.question(about).id if about else next(reversed(memory.failures), "")
+    if about not in memory.failures:
+        return show_note("Rerun", "There is no failed case to repeat. Run q.check first.")
+    exercise, (failed, before) = context.question(about), memory.failures[about]
+    assert isinstance(exercise, Exercise)
+    given, memory.last = _newest(before, exercise) if given is None else given, about
+    if _is_borrowed(context, exercise, given):
+        return check(context, exercise, given, None, None, Observation())
+    with interruptible():
+        seen = _run(context, exercise, given, None, failed)
+    verdict = explained(exercise, seen)
+    if verdict.outcome == "passed":
+        again = f'q.check("{about}", {exercise.defines})'
+        text = f"This case no longer fails. To try all the others, run {again}."
+        verdict = replace(verdict, outcome="not tried", label="this case passes", message=text)
+    memory.verdicts[about] = verdict
+    return _present(context, exercise, given, seen, verdict, "", results.show)
+
+
+def _present(
+    context: LessonContext,
+    exercise: Exercise,
+    given: Any,
+    seen: Observation,
+    verdict: Verdict,
+    saved: str,
+    show: Callable[..., Shown],
+) -> Shown:
+    failed, failures = verdict.outcome in ("wrong", "crashed"), context.memory.failures
+    repeatable = failed and bool(seen.began or seen.found_by)  # otherwise nothing has run
+    if repeatable or verdict.outcome == "passed":
+        failures.pop(exercise.id, None)
+    if repeatable:
+        failures[exercise.id] = seen, given
+    notes = [
+        seen.other_nodes if failed else None,
+        _about_schedule(exercise, verdict, seen),
+        _RERUN if repeatable else None,
+        _next_step(exercise, verdict),
+        results.keep_run(context, seen, verdict),
+        saved,
+    ]
+    real = seen.run.real if seen.run else context.real
+    return show(context, verdict, exercise, notes, real=real and not exercise.traces)
+
+
+def use(context: LessonContext, about: str, given: Any = None) -> Any:
+    """See `Questions.use`."""
+    question = context.question(about)
+    if not isinstance(question, Exercise) or not question.defines:
+        raise NoQuestion(
+            f"The exercise {about!r} of {context.lesson.name} does not define anything that can be used."
+        )
+    if given is not None:
+        if not _is_borrowed(context, question, given) and _passes(context, question, given):
+            return given
+        print(  # noqa: T201 - a plain line under the learner's cell
+            f"Your {question.defines} has not passed its check yet. The next cells use the worked solution in its "
+            "place, so you can read on and come back."
+        )
+    worked = _worked(context, question)
+    context.memory.borrowed.append((question.defines, worked))
+    return worked
+
+
+def _worked(context: LessonContext, exercise: Exercise) -> Any:
+    source = standalone(context.lesson, exercise.id)
+    return run_source(source, f"<the worked {exercise.defines}>")[exercise.defines]
+
+
+def _costs(
+    context: LessonContext, exercise: Exercise, seen: Observation, cluster: Any
+) -> tuple[tuple[str, float, float], ...]:
+    """Repeat the run that passed with the worked solution, and return the costs of both."""
+    if exercise.costs is None:
+        return ()
+    worked, id = _worked(context, exercise), _sandbox_id(context, exercise)
+    if exercise.schedules:
+        again = play(exercise, seen.steps, worked, None, id)
+    else:
+        measured = replace(exercise, script=exercise.benchmark or exercise.script, explore=())
+        again = run_solution(measured, worked, cluster or context.cluster, id)
+    yours, theirs = read(exercise.costs, seen) or {}, read(exercise.costs, again) or {}
+    return tuple((label, value, theirs[label]) for label, value in yours.items() if label in theirs)
+
+
+def _is_borrowed(context: LessonContext, exercise: Exercise, given: Any) -> bool:
+    """Return whether this is a worked solution from `use`, or a subclass. An earlier stage's may be extended."""
+    origins = given.__mro__ if isinstance(given, type) else (given,)
+    return any(
+        worked is given or (name == exercise.defines and worked in origins)
+        for name, worked in context.memory.borrowed
+    )
+
+
+def _passes(context: LessonContext, exercise: Exercise, given: Any) -> bool:
+    passed = context.memory.passed
+    if not exercise.script:
+        return exercise.id in passed
+    if passed.get(exercise.id) is given:
+        return True
+    # The check's cell may have been skipped, or the solution changed since.
+    with interruptible():
+        return _judge(context, exercise, given, _run(context, exercise, given)).outcome == "passed"
+
+
+def _run(
+    context: LessonContext,
+    exercise: Exercise,
+    given: Any,
+    cluster: Any = None,
+    only: Observation | None = None,
+) -> Observation:
+    """Run a solution as the exercise prescribes, or in the case of one earlier record; return what was observed."""
+    cluster = cluster or (context.connect() if exercise.needs_cluster else context.cluster)
+    name = exercise.defines
+    if (failed := NOTEBOOK.failed.get(name)) is not None:
+        problem = f"{failed} There is nothing new to check. Fix that cell, run it, then run this cell again."
+    elif given is None or given is ...:
+        return Observation(answers={"given": ...})
+    elif callable(NOTEBOOK.value(name)) and not callable(given):
+        problem = f'Pass {name} itself, without parentheses or quotes: q.check("{exercise.id}", {name}).'
+    elif not isinstance(given, type) and _is_class(context, exercise):
+        problem = f"{name} must be a class. Does its cell begin with “class {name}”?"
+    else:
+        id = _sandbox_id(context, exercise)
+        other_nodes = restore_nodes(cluster) if exercise.needs_cluster else None
+        seen = (
+            repeat(exercise, only, given, cluster, id) if only else run_solution(exercise, given, cluster, id)
+        )
+        return replace(seen, other_nodes=other_nodes)
+    return Observation(broken_off=problem)
+
+
+def _sandbox_id(context: LessonContext, exercise: Exercise) -> str:
+    return f"{context.sandbox.replace('lesson', 'check')}-{exercise.id}"
+
+
+def _is_class(context: LessonContext, exercise: Exercise) -> bool:
+    """Return whether an exercise asks for a class."""
+    source = context.lesson.solution(exercise.id) if exercise.id in context.questions else ""
+    return re.search(rf"^class {exercise.defines}\b", source, re.MULTILINE) is not None
+
+
+def _judge(context: LessonContext, exercise: Exercise, given: Any, seen: Observation) -> Verdict:
+    """Judge an observation, and remember the verdict."""
+    verdict = explained(exercise, seen)
+    before = context.memory.verdicts.get(exercise.id)
+    read = context.memory.hints_read.get(exercise.id, [])
+    if verdict.hint in read and (before is None or before.hint != verdict.hint):
+        read.remove(verdict.hint)  # other mistakes came in between, so show it again
+    context.memory.verdicts[exercise.id] = verdict
+    if verdict.outcome == "passed":
+        context.memory.passed[exercise.id] = given
+    return verdict
 
 
 def _newest(solution: Any, exercise: Exercise) -> Any:
@@ -217,7 +225,7 @@ def _next_step(question: Exercise, verdict: Verdict) -> str | None:
     unknown = re.search(r"NameError: name '(\w+)'", verdict.message)
     if unknown and (about := NOTEBOOK.explain_name(unknown[1])):
         return about
-    return HINT if verdict.hint or question.hints else None
+    return results.HINT if verdict.hint or question.hints else None
 
 
 def _about_schedule(question: Exercise, verdict: Verdict, seen: Observation) -> str | None:

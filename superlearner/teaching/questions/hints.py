@@ -1,4 +1,4 @@
-"""Staged hints and worked solutions."""
+"""Reveals hints one at a time, and worked solutions, and records what was read."""
 
 from __future__ import annotations
 
@@ -7,69 +7,59 @@ from superlearner.teaching.questions.context import LessonContext
 from superlearner.teaching.ui.feedback import Shown, show_note
 
 
-class Hints:
-    """Reveals hints one at a time, and records what was read."""
-
-    def __init__(self, context: LessonContext) -> None:
-        self._context = context
-
-    def hint(self, about: str | None = None) -> Shown:
-        """See `Questions.hint`."""
-        about = self._context.resolve(about)
-        question = self._context.question(about)
-        if isinstance(question, Recall):
-            return show_note("Hint", "Take a guess: the answer is shown immediately.")
-        if isinstance(question, ChartQuestion):
-            return show_note("Hint", 'Press "Run all" above the chart, then hover over its points.')
-        verdict = self._context.memory.verdicts.get(about)
-        read = self._context.memory.hints_read.setdefault(about, [])
-        if verdict is not None and verdict.hint and verdict.hint not in read:
-            title, text = "A hint for what the check found", verdict.hint
-        elif question.hints:
-            # The last hint is the strongest, so it is repeated once all have been read.
-            number = next(
-                (n for n, hint in enumerate(question.hints, 1) if hint not in read), len(question.hints)
-            )
-            title, text = f"Hint {number} of {len(question.hints)}", question.hints[number - 1]
-        else:
-            return show_note("Hint", "This one has no hints: run the cells above it and read what they show.")
-        earlier = self.so_far(about, but=text)
-        if text not in read:
-            read.append(text)
-        note = self._context.save(
-            lambda: self._context.progress.hinted(self._context.lesson.name, about, len(read))
+def hint(context: LessonContext, about: str | None = None) -> Shown:
+    """See `Questions.hint`."""
+    about = context.resolve(about)
+    question = context.question(about)
+    if isinstance(question, Recall):
+        return show_note("Hint", "Take a guess: the answer is shown immediately.")
+    if isinstance(question, ChartQuestion):
+        return show_note("Hint", 'Press "Run all" above the chart, then hover over its points.')
+    verdict = context.memory.verdicts.get(about)
+    read = context.memory.hints_read.setdefault(about, [])
+    if verdict is not None and verdict.hint and verdict.hint not in read:
+        title, text = "A hint for what the check found", verdict.hint
+    elif question.hints:
+        # The last hint is the strongest, so it is repeated once all have been read.
+        number = next(
+            (n for n, hint in enumerate(question.hints, 1) if hint not in read), len(question.hints)
         )
-        last = question.hints and set(question.hints) <= set(read) and isinstance(question, Exercise)
-        more = f'This was the last hint. q.solution("{about}") leads to a worked solution.' if last else None
-        return show_note(title, text, items=[item for item in (more, *earlier, note) if item])
+        title, text = f"Hint {number} of {len(question.hints)}", question.hints[number - 1]
+    else:
+        return show_note("Hint", "This one has no hints: run the cells above it and read what they show.")
+    earlier = so_far(context, about, but=text)
+    if text not in read:
+        read.append(text)
+    note = context.save(context.progress.hinted, about, len(read))
+    last = question.hints and set(question.hints) <= set(read) and isinstance(question, Exercise)
+    more = f'This was the last hint. q.solution("{about}") leads to a worked solution.' if last else None
+    return show_note(title, text, items=[item for item in (more, *earlier, note) if item])
 
-    def so_far(self, about: str, *, but: str = "") -> list[str]:
-        """Return the hints that the learner has read."""
-        return [
-            f"Earlier hint: {hint}" for hint in self._context.memory.hints_read.get(about, ()) if hint != but
-        ]
 
-    def solution(self, about: str | None = None, *, reveal: bool = False) -> Shown:
-        """See `Questions.solution`."""
-        about = self._context.resolve(about)
-        question = self._context.question(about)
-        if isinstance(question, Puzzle):
-            return show_note("Solution", "The puzzle's Hint button leads to one.")
-        if not isinstance(question, Exercise):
-            return show_note("Solution", "The cluster itself gives the answer: run the next cells.")
-        if not reveal:
-            left = set(question.hints) - set(self._context.memory.hints_read.get(about, ()))
-            text = f'To read one worked solution, write q.solution("{about}", reveal=True).'
-            more = " There are hints left: q.hint() shows the next one." if left else ""
-            return show_note("Solution", text + more)
-        if about not in self._context.questions:
-            return show_note(
-                "Solution",
-                "This lesson no longer has the exercise. Get a fresh copy to see the current version.",
-            )
-        note = self._context.save(lambda: self._context.progress.revealed(self._context.lesson.name, about))
-        code = self._context.lesson.solution(about)
-        text = "This is one of several ways. Read it, then write your own from memory."
+def so_far(context: LessonContext, about: str, *, but: str = "") -> list[str]:
+    """Return the hints that the learner has read."""
+    return [f"Earlier hint: {hint}" for hint in context.memory.hints_read.get(about, ()) if hint != but]
+
+
+def solution(context: LessonContext, about: str | None = None, *, reveal: bool = False) -> Shown:
+    """See `Questions.solution`."""
+    about = context.resolve(about)
+    question = context.question(about)
+    if isinstance(question, Puzzle):
+        return show_note("Solution", "The puzzle's Hint button leads to one.")
+    if not isinstance(question, Exercise):
+        return show_note("Solution", "The cluster itself gives the answer: run the next cells.")
+    if not reveal:
+        left = set(question.hints) - set(context.memory.hints_read.get(about, ()))
+        text = f'To read one worked solution, write q.solution("{about}", reveal=True).'
+        more = " There are hints left: q.hint() shows the next one." if left else ""
+        return show_note("Solution", text + more)
+    if about not in context.questions:
         return show_note(
-            f"A worked solution: {question.title}", text, code=code, items=[note] if note else []
+            "Solution",
+            "This lesson no longer has the exercise. Get a fresh copy to see the current version.",
         )
+    note = context.save(context.progress.revealed, about)
+    code = context.lesson.solution(about)
+    text = "This is one of several ways. Read it, then write your own from memory."
+    return show_note(f"A worked solution: {question.title}", text, code=code, items=[note] if note else [])

@@ -8,9 +8,8 @@ from functools import partial
 from typing import Any
 
 from superlearner.teaching.check import Exercise, Observation, Question, Verdict
+from superlearner.teaching.questions import hints
 from superlearner.teaching.questions.context import LessonContext
-from superlearner.teaching.questions.hints import Hints
-from superlearner.teaching.questions.sandboxes import NotebookSandboxes
 from superlearner.teaching.ui.choices import stacked, with_actions
 from superlearner.teaching.ui.feedback import Shown, show_note, show_verdict
 from superlearner.teaching.ui.replay import replace_widget, replay_of
@@ -20,79 +19,73 @@ HINT = "q.hint() gives a hint."
 _REPLAY = "q.replay() shows it."
 
 
-class Results:
-    """Records and displays the verdicts of predictions and exercises."""
+def record(context: LessonContext, about: str, verdict: Verdict) -> str:
+    """Save a verdict as progress; return a note for the learner, if there is one."""
+    chosen = context.memory.predicted.get(about)
+    sure = context.memory.sure.get(about) if chosen else None
+    if sure and verdict.outcome != "not tried":  # confidence applies to one prediction only
+        del context.memory.sure[about]
+        context.save_prediction(about, sure=None)
+    if verdict.changed and verdict.outcome != "not tried":
+        return "Your progress is unchanged: only the lesson's original experiment counts."
+    mistake = chosen.key if chosen and verdict.outcome == "wrong" else verdict.mistake
+    note = context.save(context.progress.checked, about, verdict.outcome, sure=sure, mistake=mistake)
+    before = context.entries().get(about)
+    if verdict.outcome == "not tried" and before is not None and before.outcome == "passed":
+        return "You passed this one before, and that still counts."
+    return note
 
-    def __init__(self, context: LessonContext, sandboxes: NotebookSandboxes, hints: Hints) -> None:
-        self._context = context
-        self._sandboxes = sandboxes
-        self._hints = hints
 
-    def record(self, about: str, verdict: Verdict) -> str | None:
-        """Save a verdict as progress; return a note for the learner, if there is one."""
-        chosen = self._context.memory.predicted.get(about)
-        sure = self._context.memory.sure.get(about) if chosen else None
-        if sure and verdict.outcome != "not tried":  # confidence applies to one prediction only
-            del self._context.memory.sure[about]
-            self._context.save_prediction(about, sure=None)
-        if verdict.changed and verdict.outcome != "not tried":
-            return "Your progress is unchanged: only the lesson's original experiment counts."
-        mistake = chosen.key if chosen and verdict.outcome == "wrong" else verdict.mistake
-        note = self._context.save(
-            lambda: self._context.progress.checked(
-                self._context.lesson.name, about, verdict.outcome, sure=sure, mistake=mistake
-            )
-        )
-        before = self._context.entries().get(about)
-        if verdict.outcome == "not tried" and before is not None and before.outcome == "passed":
-            return "You passed this one before, and that still counts."
-        return note
+def keep_run(context: LessonContext, seen: Observation, verdict: Verdict) -> str | None:
+    """Keep a run that shows the evidence for `replay`, and say so."""
+    context.memory.replays.pop(verdict.about, None)
+    checked = isinstance(context.question(verdict.about), Exercise)
+    found = replay_of(seen, verdict, checked=checked, marks=None if checked else MARKS.get(context.sandbox))
+    if found is None:
+        return None
+    context.memory.replays[verdict.about] = found
+    return _REPLAY
 
-    def keep_run(self, seen: Observation, verdict: Verdict) -> str | None:
-        """Keep a run that shows the evidence for `replay`, and say so."""
-        self._context.memory.replays.pop(verdict.about, None)
-        checked = isinstance(self._context.question(verdict.about), Exercise)
-        replay = replay_of(
-            seen, verdict, checked=checked, marks=None if checked else MARKS.get(self._sandboxes.main)
-        )
-        if replay is None:
-            return None
-        self._context.memory.replays[verdict.about] = replay
-        return _REPLAY
 
-    def show(self, verdict: Verdict, question: Question, notes: Iterable[str | None], *, real: bool) -> Shown:
-        """Show a verdict; where widgets are available, the commands in its notes become buttons."""
-        remarks = [note for note in notes if note]
-        typed = {HINT: ("Hint", self._hints.hint), _REPLAY: ("Replay", self.replay)}
-        actions = {name: partial(act, question.id) for note, (name, act) in typed.items() if note in remarks}
-        others = [note for note in remarks if note not in typed]
-        image, stage = "", None
-        if isinstance(question, Exercise) and verdict.outcome != "passed" and _REPLAY in remarks:
-            del actions["Replay"]
-            image, stage = self._context.memory.replays[question.id].drawn()
-        clicked = show_verdict(verdict, question, notes=others, real=real)
-        earlier = self._hints.so_far(question.id) if HINT in remarks else []
-        shown = show_verdict(verdict, question, notes=[*earlier, *remarks], real=real, image=image)
-        widget = with_actions(
-            clicked.html, actions, show_note("Hints so far", "", items=earlier) if earlier else None
-        )
-        if stage is not None:
-            from ipywidgets import HTML
+def show(
+    context: LessonContext, verdict: Verdict, question: Question, notes: Iterable[str | None], *, real: bool
+) -> Shown:
+    """Show a verdict; where widgets are available, the commands in its notes become buttons."""
+    remarks = [note for note in notes if note]
+    typed = {HINT: ("Hint", hints.hint), _REPLAY: ("Replay", replay)}
+    actions = {
+        name: partial(act, context, question.id) for note, (name, act) in typed.items() if note in remarks
+    }
+    others = [note for note in remarks if note not in typed]
+    image, stage = "", None
+    if isinstance(question, Exercise) and verdict.outcome != "passed" and _REPLAY in remarks:
+        del actions["Replay"]
+        image, stage = context.memory.replays[question.id].drawn()
+    clicked = show_verdict(verdict, question, notes=others, real=real)
+    earlier = hints.so_far(context, question.id) if HINT in remarks else []
+    shown = show_verdict(verdict, question, notes=[*earlier, *remarks], real=real, image=image)
+    widget = with_actions(
+        clicked.html, actions, show_note("Hints so far", "", items=earlier) if earlier else None
+    )
+    if stage is not None:
+        from ipywidgets import HTML
 
-            widget = stacked([widget or HTML(clicked.html), stage])
-        return replace(shown, widget=replace_widget(f"verdict {question.id}", widget))
+        widget = stacked([widget or HTML(clicked.html), stage])
+    return replace(shown, widget=replace_widget(f"verdict {question.id}", widget))
 
-    def replay(self, about: str | None = None) -> Any:
-        """See `Questions.replay`."""
-        replays = self._context.memory.replays
-        last = replays.get(about) if about else next(reversed(replays.values()), None)
-        if last is None:
-            return show_note("Replay", "There is nothing to show yet: run a check or an experiment first.")
-        return replace_widget(f"replay {about}", last.drawn()[1]) or show_note("Replay", last.text())
 
-    def printed(self, about: str | None = None) -> Shown:
-        """See `Questions.printed`."""
-        verdict = self._context.memory.verdicts.get(self._context.resolve(about))
-        if verdict is None or not verdict.output:
-            return show_note("Printed", "Your code printed nothing in that run.")
-        return show_note("Printed", "", code=verdict.output)
+def replay(context: LessonContext, about: str | None = None) -> Any:
+    """See `Questions.replay`."""
+    replays = context.memory.replays
+    last = replays.get(about) if about else next(reversed(replays.values()), None)
+    if last is None:
+        return show_note("Replay", "There is nothing to show yet: run a check or an experiment first.")
+    return replace_widget(f"replay {about}", last.drawn()[1]) or show_note("Replay", last.text())
+
+
+def printed(context: LessonContext, about: str | None = None) -> Shown:
+    """See `Questions.printed`."""
+    verdict = context.memory.verdicts.get(context.resolve(about))
+    if verdict is None or not verdict.output:
+        return show_note("Printed", "Your code printed nothing in that run.")
+    return show_note("Printed", "", code=verdict.output)

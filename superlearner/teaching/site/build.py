@@ -17,7 +17,7 @@ from typing import Any
 import superlearner
 from superlearner._util.install_command import install_command
 from superlearner.teaching.authoring import build
-from superlearner.teaching.authoring.lesson_files import notebook_files
+from superlearner.teaching.authoring.lesson_files import clashes, notebook_files
 from superlearner.teaching.course import REAL_ONLY, course_folder, needs_real_cluster
 from superlearner.teaching.lesson import Lesson
 from superlearner.teaching.site.broken_references import broken_references
@@ -74,7 +74,12 @@ def build_site(
         raise SiteNotBuilt(f"This needs {error.name}: run `{install_command('site')}`.") from None
     # Before the downloads, so that a broken lesson fails fast.
     notebooks = {f"{lesson.name}.ipynb": published_notebook(lesson) for lesson in lessons}
-    needed = _lesson_files(lessons)
+    for name, first, second in clashes(lessons):
+        raise SiteNotBuilt(
+            f"{first} and {second} differ, but both would be {name} on the site; nothing was written. "
+            "Rename one of them."
+        )
+    needed = {name: path for lesson in lessons for name, path in notebook_files(lesson).items()}
     welcome = welcome_page(lessons, manual=manual is not None)
     with TemporaryDirectory(prefix="superlearner-site-") as work:
         lite = Path(work) / "lite"
@@ -118,19 +123,6 @@ def published_notebook(lesson: Lesson, *, solution: bool = False) -> dict[str, A
     sources = filter(None, ("".join(cell["source"]) for cell in notebook["cells"]))
     version = {"checksum": zlib.crc32("\0".join(sources).encode())}
     return notebook | {"metadata": notebook["metadata"] | {"superlearner": version}}
-
-
-def _lesson_files(lessons: list[Lesson]) -> dict[str, Path]:
-    """Return the images, data and modules of all lessons, by their path on the site."""
-    found: dict[str, Path] = {}
-    for lesson in lessons:
-        for name, path in notebook_files(lesson).items():
-            if found.setdefault(name, path).read_bytes() != path.read_bytes():
-                raise SiteNotBuilt(
-                    f"{found[name]} and {path} differ, but both would be {name} on the site; nothing was written. "
-                    "Rename one of them."
-                )
-    return found
 
 
 def _write_contents(lite: Path, notebooks: dict[str, Any], needed: dict[str, Path]) -> None:

@@ -17,6 +17,9 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
+from packaging.requirements import Requirement
+from packaging.utils import canonicalize_name
+
 import superlearner
 from superlearner.errors import SuperlearnerError
 
@@ -36,8 +39,9 @@ WANTED = (
 )
 #: Packages with an optional C extension and no pure wheel, so one is built from the installed copy.
 WITHOUT_C = ("msgpack", "pyyaml")
-#: The package name and environment marker of a requirement.
-_REQUIREMENT = re.compile(r"([\w.-]+)\s*(?:\[.*?\])?\s*(?:[(<>=!~].*?)?\s*(?:;\s*(.*))?$")
+#: The values for the environment markers of requirements.
+_BROWSER = {"extra": "", "sys_platform": "emscripten", "platform_system": "Emscripten", "os_name": "posix"}
+_BROWSER |= {"python_version": "3.14", "python_full_version": "3.14.2"}
 #: Left out of the wheel: what a browser cannot use, and the lessons, which each site chooses.
 _EXCLUDED = (
     *("superlearner/cli/", "superlearner/cluster/local/"),
@@ -110,7 +114,7 @@ def add_packages(runtime: Path, more: Iterable[Path], lessons: Iterable[Path]) -
     _write_own_wheel(runtime, lessons)
     for name in WITHOUT_C:
         _write_pure_wheel(runtime, distribution(name))
-    have = {_name(wheel.name.partition("-")[0]) for wheel in runtime.glob("*.whl")}
+    have = {_package_of(wheel) for wheel in runtime.glob("*.whl")}
     waiting = [name for name in WANTED if name not in have]
     while waiting:
         _download(runtime, waiting, index["packages"])
@@ -118,8 +122,11 @@ def add_packages(runtime: Path, more: Iterable[Path], lessons: Iterable[Path]) -
         needed = {need for wheel in runtime.glob("*.whl") for need in _needs(wheel)}
         waiting = sorted(needed - have - {"widgetsnbextension"})
     for wheel in runtime.glob("*.whl"):
-        _drop_unused(wheel)
-    return _write_index(runtime)
+        _write_archive(wheel, [file for file in _read_wheel(wheel).items() if not _UNUSED.search(file[0])])
+    have = {_package_of(wheel) for wheel in runtime.glob("*.whl")}
+    packages = {_package_of(wheel): _entry(wheel, have) for wheel in sorted(runtime.glob("*.whl"))}
+    (runtime / INDEX).write_text(json.dumps({**index, "packages": packages}, indent=1), "utf-8")
+    return sorted(packages)
 
 
 def installed_modules(runtime: Path) -> set[str]:
@@ -149,8 +156,7 @@ def pack(runtime: Path) -> None:
     files = {FIRST_IMPORTS: first.read_bytes() if first.exists() else _KERNEL_IMPORTS}
     first.unlink(missing_ok=True)
     for wheel in sorted(runtime.glob("*.whl")):
-        with zipfile.ZipFile(wheel) as archive:
-            files |= {name: archive.read(name) for name in archive.namelist() if not name.endswith("/")}
+        files |= {name: content for name, content in _read_wheel(wheel).items() if not name.endswith("/")}
         wheel.unlink()
     index = json.dumps([(name, len(content)) for name, content in files.items()]).encode()
     packed = b"".join((len(index).to_bytes(4, "little"), index, *files.values()))
@@ -159,25 +165,6 @@ def pack(runtime: Path) -> None:
     (runtime / INDEX).write_text(json.dumps({**known, "packages": {}}), "utf-8")
     (runtime / _MODULE).rename(runtime / _RUNTIME)
     shutil.copy(Path(__file__).with_name("python.mjs"), runtime / _MODULE)
-
-
-def _write_index(runtime: Path) -> list[str]:
-    """Write Pyodide's index of the wheels beside it; return the names of the packages."""
-    index = json.loads((runtime / INDEX).read_text("utf-8"))
-    wheels = sorted(runtime.glob("*.whl"))
-    have = {_name(wheel.name.partition("-")[0]) for wheel in wheels}
-    packages = {entry["name"]: entry for wheel in wheels for entry in [_entry(wheel, have)]}
-    (runtime / INDEX).write_text(json.dumps({**index, "packages": packages}, indent=1), "utf-8")
-    return sorted(packages)
-
-
-def _drop_unused(wheel: Path) -> None:
-    """Rewrite a wheel without its `_UNUSED` files."""
-    with zipfile.ZipFile(wheel) as archive:
-        files = {name: archive.read(name) for name in archive.namelist() if not _UNUSED.search(name)}
-    with zipfile.ZipFile(wheel, "w") as archive:
-        for name, content in files.items():
-            archive.writestr(zipfile.ZipInfo(name), content, zipfile.ZIP_DEFLATED)
 
 
 def _download(target: Path, names: Iterable[str], known: dict[str, Any]) -> None:
@@ -199,9 +186,20 @@ def _run(command: list[str], folder: Path, what: str) -> None:
         raise SiteNotBuilt(f"Could not get {what}: {done.stderr.strip()[-500:]}")
 
 
-def _name(name: str) -> str:
-    """Normalise a package name."""
-    return re.sub(r"[-_.]+", "-", name).lower()
+def _package_of(wheel: Path) -> str:
+    return canonicalize_name(wheel.name.partition("-")[0])
+
+
+def _read_wheel(wheel: Path) -> dict[str, bytes]:
+    with zipfile.ZipFile(wheel) as archive:
+        return {name: archive.read(name) for name in archive.namelist()}
+
+
+def _write_archive(path: Path, files: Iterable[tuple[str, bytes]]) -> None:
+    """Write a zip archive without timestamps, so that it is reproducible."""
+    with zipfile.ZipFile(path, "w") as archive:
+        for name, content in files:
+            archive.writestr(zipfile.ZipInfo(name), content, zipfile.ZIP_DEFLATED)
 
 
 def _needs(wheel: Path) -> Iterator[str]:
@@ -211,33 +209,19 @@ def _needs(wheel: Path) -> Iterator[str]:
     with zipfile.ZipFile(wheel) as archive:
         metadata = next(name for name in archive.namelist() if name.endswith(".dist-info/METADATA"))
         lines = archive.read(metadata).decode().partition("\n\n")[0].splitlines()
-    for line in lines:
-        found = _REQUIREMENT.match(line.removeprefix("Requires-Dist: "))
-        if line.startswith("Requires-Dist: ") and found and _applies(found[2] or ""):
-            yield _name(found[1])
-
-
-def _applies(marker: str) -> bool:
-    from packaging.markers import Marker
-
-    environment = {
-        "extra": "",
-        "sys_platform": "emscripten",
-        "platform_system": "Emscripten",
-        "os_name": "posix",
-    }
-    environment |= {"python_version": "3.14", "python_full_version": "3.14.2"}
-    return not marker or Marker(marker).evaluate(environment)
+    needs = [Requirement(line.partition(": ")[2]) for line in lines if line.startswith("Requires-Dist: ")]
+    yield from (
+        canonicalize_name(one.name) for one in needs if not one.marker or one.marker.evaluate(_BROWSER)
+    )
 
 
 def _entry(wheel: Path, have: set[str]) -> dict[str, Any]:
     """Return a wheel's entry in Pyodide's index."""
-    name, version, *_ = wheel.name.split("-")
     with zipfile.ZipFile(wheel) as archive:
         tops = {path.split("/")[0] for path in archive.namelist() if path.endswith(".py")}
     return {
-        "name": _name(name),
-        "version": version,
+        "name": _package_of(wheel),
+        "version": wheel.name.split("-")[1],
         "file_name": wheel.name,
         "install_dir": "site",
         "sha256": hashlib.sha256(wheel.read_bytes()).hexdigest(),
@@ -255,16 +239,9 @@ def _write_wheel(target: Path, package: Distribution, files: Iterable[tuple[str,
     name = re.sub(r"[-_.]+", "_", package.metadata["Name"]).lower()
     info = f"{name}-{package.version}.dist-info"
     wheel = "Wheel-Version: 1.0\nGenerator: superlearner\nRoot-Is-Purelib: true\nTag: py3-none-any\n"
-    path = target / f"{name}-{package.version}-py3-none-any.whl"
-    with zipfile.ZipFile(path, "w", zipfile.ZIP_DEFLATED) as archive:
-        for file, content in (
-            *files,
-            (f"{info}/METADATA", (package.read_text("METADATA") or "").encode()),
-            (f"{info}/WHEEL", wheel.encode()),
-            (f"{info}/RECORD", b""),
-        ):
-            # No timestamps, so that the wheel is reproducible.
-            archive.writestr(zipfile.ZipInfo(file), content, zipfile.ZIP_DEFLATED)
+    texts = {"METADATA": package.read_text("METADATA") or "", "WHEEL": wheel, "RECORD": ""}
+    metadata = [(f"{info}/{file}", text.encode()) for file, text in texts.items()]
+    _write_archive(target / f"{name}-{package.version}-py3-none-any.whl", [*files, *metadata])
 
 
 def _write_pure_wheel(target: Path, package: Distribution) -> None:

@@ -18,14 +18,13 @@ from textwrap import indent
 
 import psutil
 
-from superlearner._util.simulated_mode import SIMULATED_VARIABLE, linux_features, simulated_mode
+from superlearner._util.simulated_mode import linux_features, simulated_mode
 from superlearner.errors import Unsupported
-from superlearner.teaching.authoring.lesson_files import copy_notebook_files
+from superlearner.teaching.authoring.lesson_files import prepare_scratch
 from superlearner.teaching.check import Exercise, Outcome, Verdict
 from superlearner.teaching.course import REAL_ONLY, needs_real_cluster
 from superlearner.teaching.grading.printed import shortened
-from superlearner.teaching.lesson import LESSONS_VARIABLE, Lesson
-from superlearner.teaching.progress import PROGRESS_VARIABLE
+from superlearner.teaching.lesson import Lesson
 from superlearner.teaching.submissions.starter import exercises
 from superlearner.teaching.ui.feedback import Shown, show_verdict
 
@@ -65,21 +64,14 @@ def grade(lesson: Lesson, file: Path, *, seed: int, timeout: float) -> Iterator[
         with tempfile.TemporaryDirectory(prefix="grade-", ignore_cleanup_errors=True) as name:
             scratch = Path(name)
             work, output, result = scratch / "work", scratch / "output", scratch / "result"
-            copy_notebook_files(lesson, work)
             job = [lesson.folder.absolute(), exercise.id, file.absolute(), result, seed, timeout, *failed]
-            environment = {
-                SIMULATED_VARIABLE: "0" if real else "1",
-                LESSONS_VARIABLE: str(lesson.folder.absolute().parent),
-                PROGRESS_VARIABLE: str(scratch / "progress.json"),
-                "TMPDIR": name,  # a cluster that is killed leaves its files
-                "PYTHONUTF8": "1",
-                "PYTHONUNBUFFERED": "1",
-            }
+            # A cluster that is killed leaves its temporary files.
+            environment = prepare_scratch(lesson, work, real=real) | {"TMPDIR": name, "PYTHONUNBUFFERED": "1"}
             with output.open("wb") as sink:
                 child = psutil.Popen(
                     [sys.executable, "-m", "superlearner.teaching.submissions.grader_main", *map(str, job)],
                     cwd=work,
-                    env=os.environ | environment,
+                    env=environment,
                     stdin=subprocess.DEVNULL,
                     stdout=sink,
                     stderr=sink,

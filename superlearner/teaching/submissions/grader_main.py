@@ -23,10 +23,8 @@ from superlearner.teaching.grading.trial import CheckAborted, timed_out
 from superlearner.teaching.lesson import Lesson
 from superlearner.teaching.progress import Progress
 from superlearner.teaching.questions.context import LessonContext
-from superlearner.teaching.questions.exercises import Exercises
-from superlearner.teaching.questions.hints import Hints
-from superlearner.teaching.questions.results import Results
-from superlearner.teaching.questions.sandboxes import NotebookSandboxes
+from superlearner.teaching.questions.exercises import check as check_exercise
+from superlearner.teaching.questions.exercises import use
 from superlearner.teaching.submissions.grader import Grade
 from superlearner.teaching.submissions.source import Statement, Unreadable, needed_by, read_cells, statements
 from superlearner.teaching.submissions.starter import exercises
@@ -39,18 +37,18 @@ _STATEMENT_SHARE = 0.1
 _SKIPPED = re.compile(r"(\w+ = )?q\.(check|use|hint|solution|replay|rerun)\(|if __name__ ==")
 
 
-class _FileResults(Results):
-    """Shows a verdict with its hint and replay, in place of the methods of ``q`` that lead to them."""
-
-    def show(self, verdict: Verdict, question: Question, notes: Iterable[str | None], *, real: bool) -> Shown:
-        remarks = [note for note in notes if note and not note.startswith("q.")]
-        if verdict.hint:
-            remarks.append(f"Hint: {verdict.hint}")
-        if verdict.outcome == "not tried":
-            verdict = replace(verdict, message="There is still a ... in your code. Replace it.")
-        replay = self._context.memory.replays.get(question.id)
-        image = "" if replay is None else replay.drawn()[0]
-        return show_verdict(verdict, question, notes=remarks, real=real, image=image, on_cut="")
+def _show(
+    context: LessonContext, verdict: Verdict, question: Question, notes: Iterable[str | None], *, real: bool
+) -> Shown:
+    """Show a verdict with its hint and replay, in place of the methods of ``q`` that lead to them."""
+    remarks = [note for note in notes if note and not note.startswith("q.")]
+    if verdict.hint:
+        remarks.append(f"Hint: {verdict.hint}")
+    if verdict.outcome == "not tried":
+        verdict = replace(verdict, message="There is still a ... in your code. Replace it.")
+    replay = context.memory.replays.get(question.id)
+    image = "" if replay is None else replay.drawn()[0]
+    return show_verdict(verdict, question, notes=remarks, real=real, image=image, on_cut="")
 
 
 def select(program: list[Statement], exercise: Exercise) -> list[Statement]:
@@ -100,8 +98,6 @@ def check(lesson: Lesson, exercise: Exercise, file: Path, timeout: float, failed
     except Unreadable as error:
         return unchecked("not tried", str(error))
     context = LessonContext(lesson, Progress(), None)
-    sandboxes = NotebookSandboxes(context)
-    checker = Exercises(context, sandboxes, _FileResults(context, sandboxes, Hints(context)))
     main = sys.modules["__main__"] = ModuleType("__main__")
     namespace, needed = vars(main), needed_by([exercise.defines], program)
     namespace.update(__file__=str(file), display=print)
@@ -113,7 +109,7 @@ def check(lesson: Lesson, exercise: Exercise, file: Path, timeout: float, failed
             and f'{earlier.defines} = q.use("{id}"' in lesson.text()
         ):
             print(f"Your {earlier.defines} has not passed, so the worked solution stands in for it.")  # noqa: T201
-            namespace[earlier.defines] = checker.use(id)
+            namespace[earlier.defines] = use(context, id)
             program = [one for one in program if earlier.defines not in one.binds]
     errors = load(program, namespace, timeout * _STATEMENT_SHARE)
     newest = {name: one for one in program for name in one.binds}
@@ -128,7 +124,9 @@ def check(lesson: Lesson, exercise: Exercise, file: Path, timeout: float, failed
         return unchecked("not tried", f"{file.name} does not define {exercise.defines}.")
     with superlearner.Cluster(nodes=3) as context.cluster, time_limit():
         try:
-            return checker.check(exercise, namespace[exercise.defines], None, None, Observation())
+            return check_exercise(
+                context, exercise, namespace[exercise.defines], None, None, Observation(), _show
+            )
         except (SystemExit, KeyboardInterrupt) as error:
             return unchecked("crashed", f"Your code ended the check with {error!r}.")
 

@@ -18,6 +18,7 @@ from types import CodeType
 from superlearner._util.garbage import parse
 from superlearner.teaching.authoring.exercise_script import plain
 from superlearner.teaching.grading.kernel_history import bound_by
+from superlearner.teaching.grading.learner_traceback import first_line
 
 #: A line that may begin a top-level statement.
 _STATEMENT = re.compile(r"^(?!(?:else|elif|except|finally)\b)(?=[\w@]|# %%)", re.MULTILINE)
@@ -114,7 +115,7 @@ def _compile(text: str, cell: int, line: int, flags: int) -> list[Statement]:
     try:
         for node in parse(padded, filename).body:
             code = compile(ast.Module([node], []), filename, "exec", flags, dont_inherit=True)
-            first = min(part.lineno for part in (node, *getattr(node, "decorator_list", ())))
+            first = first_line(node)
             binds = frozenset(op.argval for op in dis.get_instructions(code) if op.opname in _STORES)
             source = "".join(lines[first - 1 : node.end_lineno]).rstrip()
             found.append(Statement(source, cell, first, code, binds, frozenset(_reads(code))))

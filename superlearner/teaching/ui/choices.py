@@ -21,6 +21,11 @@ def arranged(question: str, choices: Mapping[str, str]) -> dict[str, str]:
     return {key: choices[key] for key in sorted(choices, key=place.__getitem__)}
 
 
+def status_html(text: str) -> str:
+    """Return text as an element whose changes screen readers announce."""
+    return f'<div role="status">{escape(text)}</div>'
+
+
 def choice_buttons(
     question: str,
     choices: Mapping[str, str],
@@ -32,7 +37,7 @@ def choice_buttons(
 ) -> Any | None:
     """Return a widget with a button for each choice, `chosen` marked; None if ipywidgets is not installed.
 
-    `choose` is called with the key of a clicked button, and returns the HTML that replaces `said` below the buttons.
+    `choose` is called with the key of a clicked button, and returns the text that replaces `said` below the buttons.
     With `wide`, each choice has a line of its own.
     """
     try:
@@ -42,7 +47,7 @@ def choice_buttons(
     place = {"justify_content": "flex-start", "align_items": "center", "display": "flex"} if wide else {}
     layout = widgets.Layout(width="auto", height="auto", margin="2px 4px 2px 0", **place)
     buttons = {key: widgets.Button(description=text, layout=layout) for key, text in choices.items()}
-    status = widgets.HTML(f'<div role="status">{said}</div>' if said else "")
+    status = widgets.HTML(said and status_html(said))
 
     def mark(key: str | None) -> None:
         for other, button in buttons.items():
@@ -51,8 +56,7 @@ def choice_buttons(
             button.icon = "circle" if other == key else ""
 
     def clicked(key: str) -> None:
-        # Screen readers announce changes of an element with this role.
-        status.value = f'<div role="status">{choose(key)}</div>'
+        status.value = status_html(choose(key))
         mark(key)
 
     for key, button in buttons.items():
@@ -106,16 +110,13 @@ def paged(questions: list[Any | None]) -> Any | None:
     import ipywidgets as widgets
 
     stack, position = widgets.Stack(pages, selected_index=0), widgets.HTML()
-    back, forward = (
-        widgets.Button(description="Previous question"),
-        widgets.Button(description="Next question"),
-    )
+    back, forward = (widgets.Button(description=f"{which} question") for which in ("Previous", "Next"))
 
     def turn(by: int) -> None:
         # A second click may arrive before the button is disabled.
         index = stack.selected_index = max(0, min(stack.selected_index + by, len(pages) - 1))
         back.disabled, forward.disabled = index == 0, index == len(pages) - 1
-        position.value = f'<div role="status">Question {index + 1} of {len(pages)}</div>'
+        position.value = status_html(f"Question {index + 1} of {len(pages)}")
 
     back.on_click(lambda _button: turn(-1))
     forward.on_click(lambda _button: turn(1))

@@ -12,7 +12,6 @@ from types import TracebackType
 from typing import Any, Self
 
 from superlearner.cluster.client.observer import Observer, observed_by
-from superlearner.core.history import Event
 from superlearner.errors import SuperlearnerError
 from superlearner.teaching.check import Observation, Prediction, read
 from superlearner.teaching.grading.kernel_history import interruptible
@@ -66,7 +65,7 @@ class Experiment(Observer):
         finally:
             self._cleanup.close()
         if self._record.hanging:
-            print("The experiment hangs. Look for an endless loop or wait in your code.")  # noqa: T201 - as what is printed below
+            print("The experiment hangs. Look for an endless loop or wait in your code.")  # noqa: T201
         if isinstance(error, SuperlearnerError):
             # The error is the expected result, so omit its advice, but keep a spelling suggestion.
             message = f"{type(error).__name__}: {error.what()} {getattr(error, 'hint', '')}".rstrip()
@@ -93,7 +92,7 @@ class Experiment(Observer):
 
     def fate(self, name: str, within: float = 10.0) -> str:
         """Describe what happened to a process since its sandbox started; wait `within` seconds for it to exit."""
-        event = self._event("process_exited", name, within)
+        event = self._record.wait("process_exited", name, since=self._started, timeout=within)
         return f"{name} is still running." if event is None else describe(event).text
 
     def wait(self, kind: str, name: str | None = None, within: float = 30.0) -> str:
@@ -101,15 +100,8 @@ class Experiment(Observer):
 
         `name` is that of a node, a sandbox or a process.
         """
-        event = self._event(kind, name, within)
+        event = self._record.wait(kind, name, since=self._started, timeout=within)
         return f"No {kind} within {within:g} s." if event is None else describe(event).text
-
-    def _event(self, kind: str, name: str | None, within: float) -> Event | None:
-        def wanted(event: Event) -> bool:
-            named = name in (None, event.name, event.sandbox, event.node)
-            return event.kind == kind and named
-
-        return self._record.wait(wanted, since=self._started, timeout=within)
 
     def _seen(self) -> Observation:
         """Return the record since the sandbox was created, without the shutdown of its predecessor."""

@@ -20,19 +20,17 @@ from superlearner.teaching.check import (
     ChartQuestion,
     Evidence,
     Exercise,
-    Mismatch,
     Prediction,
-    Puzzle,
     Question,
     Recall,
-    Trace,
     Verdict,
     known_at,
+    title_of,
 )
-from superlearner.teaching.grading.comparable import short
+from superlearner.teaching.grading.comparable import reply_text, short
 from superlearner.teaching.grading.printed import shortened
 from superlearner.teaching.ui.choices import arranged
-from superlearner.views.display import exportable
+from superlearner.views.display import exportable, ipython_shell
 from superlearner.views.protocol.text import transcript
 from superlearner.views.replay.storyboard import opened_state
 from superlearner.views.stage.layout import text
@@ -88,15 +86,11 @@ class Shown:
 
 def show(shown: object) -> None:
     """Show something in the middle of a cell; outside a notebook its text is printed."""
-    try:
-        from IPython import get_ipython
-        from IPython.display import display
-    except ImportError:
-        print(shown)  # noqa: T201
-        return
-    if get_ipython() is None:
+    if ipython_shell() is None:
         print(shown)  # noqa: T201
     else:
+        from IPython.display import display
+
         display(shown)
 
 
@@ -120,7 +114,7 @@ def show_verdict(
 
     `image` is HTML that shows the moment of the newest evidence. `on_cut` says where to find a long output.
     """
-    title = question.title if isinstance(question, Exercise | Puzzle) else question.question
+    title = title_of(question)
     caller = "The check" if isinstance(question, Exercise) else "Your cell"
     began = verdict.began if verdict.output else None  # so that both count from the same moment
     recorded = [] if verdict.traces else evidence_lines(verdict.evidence, caller, began)
@@ -128,7 +122,7 @@ def show_verdict(
     remarks = list(notes)
     outcome = verdict.label or outcome_word(question, verdict.outcome)
     lines = [f"[{outcome}] {title}", f"  {verdict.message}"]
-    mismatch = _mismatch_rows(verdict.mismatch)
+    mismatch = _mismatch_rows(verdict)
     lines += [f"  {name}: {said}".replace("\n", "\n    ") for name, said in mismatch]
     if verdict.line:
         lines += [f"  {_LINE}", f"    {verdict.line}"]
@@ -143,7 +137,7 @@ def show_verdict(
     in_run = f"Printed in {'the last' if several else 'this'} run ({count(len(verdict.output.splitlines()), 'line')}):"
     if recorded:
         lines += [f"  {heading}", *(f"    {'  '.join(line)}" for line in recorded)]
-    traces = {f"{trace.heading}:": _trace_lines(trace) for trace in verdict.traces if trace.run is None}
+    traces = {f"{one.heading}:": _trace_lines(one.steps) for one in verdict.traces if one.run is None}
     debugged = [trace for trace in verdict.traces if trace.run is not None]
     for trace in debugged:
         lines += [f"  {trace.heading}:", indent(transcript(trace.run.trace), "    ")]
@@ -174,15 +168,15 @@ def show_verdict(
     return Shown("\n".join(lines), _box(colour, f"{badge} <b>{escape(title)}</b>", body), verdict)
 
 
-def _mismatch_rows(found: Mismatch | None) -> list[tuple[str, str]]:
-    if found is None:
+def _mismatch_rows(verdict: Verdict) -> list[tuple[str, str]]:
+    if (found := verdict.mismatch) is None:
         return []
     rows = {"Required": found.requirement, "Expected": found.expected, "Observed": found.observed}
     return [(name, said) for name, said in rows.items() if said]
 
 
-def _trace_lines(trace: Trace) -> list[tuple[str, str, str]]:
-    return [("" if at is None else f"{at:.2f} s", mark, said) for at, mark, said in trace.steps]
+def _trace_lines(steps: Iterable[tuple[float | None, str, str]]) -> list[tuple[str, str, str]]:
+    return [("" if at is None else f"{at:.2f} s", mark, said) for at, mark, said in steps]
 
 
 def still_image(view: Mapping[str, Any]) -> str:
@@ -252,9 +246,8 @@ def _carried(event: Event) -> str:
 
 
 def _asked(call: Operation, caller: str) -> str:
-    got = short(call.value) if call.outcome == "ok" else f"no reply ({str(call.reason).replace('_', ' ')})"
     id = "" if call.request_id is None else f" with request id {call.request_id!r}"
-    return f"{caller} asked {call.subject} {short(call.argument)}{id} and got {got}."
+    return f"{caller} asked {call.subject} {short(call.argument)}{id} and got {reply_text(call)}."
 
 
 def _inline(text: str) -> str:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import difflib
-from functools import partial
 from typing import Any
 
 import ipywidgets
@@ -59,15 +58,15 @@ class PuzzleControls(RunControls):
 
     def act(self, action: str, arguments: list[Any], step: int) -> str:
         """Apply a button; return a remark for the reader."""
-        puzzle, progress, lesson = self._puzzle, self._context.progress, self._context.lesson.name
+        puzzle, progress = self._puzzle, self._context.progress
         offers = self.offers()
         if action not in ("undo", *offers["steps"], *offers["tools"]):
             raise InvalidSpec(f"This puzzle does not allow {action!r}; nothing was done.")
         if action == "hint":
             self._hints += 1
             if self._hints > len(puzzle.hints):
-                return self._context.save(partial(progress.revealed, lesson, puzzle.id)) or ""
-            return self._context.save(partial(progress.hinted, lesson, puzzle.id, self._hints)) or ""
+                return self._context.save(progress.revealed, puzzle.id)
+            return self._context.save(progress.hinted, puzzle.id, self._hints)
         if action == "reset":
             return self.replace(self._network.run())
         if action == "fix":
@@ -78,7 +77,7 @@ class PuzzleControls(RunControls):
         steps = len(self.run.steps)
         self._best = min(steps, self._best or steps)
         self._write_text()
-        return self._context.save(partial(progress.solved, lesson, puzzle.id, steps)) or remark
+        return self._context.save(progress.solved, puzzle.id, steps) or remark
 
     def _banner(self) -> list[tuple[str, str]]:
         """Return the goal or the result, and the latest hint, each with its CSS class."""

@@ -25,6 +25,7 @@ from pathlib import Path
 from typing import Any, Literal
 
 from superlearner._util.paths import state_dir
+from superlearner.cluster.storage.file_format import sync_file, sync_folder
 from superlearner.core.checking.protocol_trace import StepKind, TracedMessage
 from superlearner.core.history import EventLog
 from superlearner.errors import NoProcess, NoSandbox, StartFailed, SuperlearnerError
@@ -84,9 +85,11 @@ class FileDisk:
         temporary = self._path.with_suffix(".new")
         with open(temporary, "wb", opener=partial(os.open, mode=0o600)) as file:
             file.write(data)
-        self._flush(temporary)
+        if self._sync:
+            sync_file(temporary)
         temporary.replace(self._path)
-        self._flush(self._path.parent)
+        if self._sync:
+            sync_folder(self._path.parent)
         if member is not None:
             member.log("write", text_of(value))
 
@@ -94,20 +97,12 @@ class FileDisk:
         """Return the stored value; None if nothing was saved yet."""
         return loads(self._path.read_bytes(), "the value on the disk") if self._path.exists() else None
 
-    def _flush(self, *paths: Path) -> None:
-        for path in paths if self._sync else ():
-            descriptor = os.open(path, os.O_RDONLY)
-            try:
-                os.fsync(descriptor)
-            finally:
-                os.close(descriptor)
-
     def __repr__(self) -> str:
         return f"Disk({text_of(self.load())})"
 
 
 class MemberHost(GenServer):
-    """The process of a member's sandbox. It starts the member when told to, once in each OS process."""
+    """The process of a member's sandbox. It starts the member on command, once in each OS process."""
 
     trap_exit = True
 
@@ -198,8 +193,9 @@ class DeployedMember:
         if number == 0:
             self.folder.parent.mkdir(0o700, parents=True, exist_ok=True)
             self.folder.mkdir(0o700, exist_ok=True)
-            disk._flush(*self.folder.parents[:3])  # noqa: SLF001
             if self._real:
+                for parent in self.folder.parents[:3]:
+                    sync_folder(parent)
                 _remove_abandoned(self.folder.parents[1])
         elif not self.folder.exists():
             self.status = "ended"

@@ -370,14 +370,10 @@ class Deployment:
 
     def _on_event(self, event: Event) -> None:
         detail = event.detail
-        if event.kind == "sandbox_lost" or (event.kind, detail.get("signal")) == (
-            "fault_injected",
-            "SIGKILL",
-        ):
+        killed = event.kind == "fault_injected" and detail.get("signal") == "SIGKILL"
+        if killed or event.kind == "sandbox_lost":
             for member in self._members.values():
-                if event.sandbox == member.sandbox.id or (
-                    event.sandbox is None and event.node == member.node
-                ):
+                if event.sandbox == member.sandbox.id or (not event.sandbox and event.node == member.node):
                     self._note_killed(member)
         match event.kind:
             case "fault_injected" if detail.get("fault") in ("partition", "cut"):

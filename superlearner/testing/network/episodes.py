@@ -32,7 +32,7 @@ class Episodes(Scheduler):
         super().__init__(world, rates, faults)
         rng, has_load = self.rng, self.network.workload is not None
         #: The probabilities that a broadcast gets a new audience, that a message arrives twice, that a challenger has
-        #: heard of the one before it, and that two challengers race.
+        #: seen the previous challenger's message, and that two challengers race.
         self.churn = rng.choice((0.4, 0.8))
         self._duplication = self.pick("duplicate_message", 0, 0, 0, 0, 0.2)
         self._informed = rng.choice((0.3, 0.95, 0.95))

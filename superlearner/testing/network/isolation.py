@@ -144,11 +144,10 @@ class ProcessGlobals:
             pass
         for cls, before in self._classes.items():
             for name in {*vars(cls), *before}:
-                if not name.startswith("__") and vars(cls).get(name, _ABSENT) is not before.get(
-                    name, _ABSENT
-                ):
+                outer = before.get(name, _ABSENT)
+                if not name.startswith("__") and vars(cls).get(name, _ABSENT) is not outer:
                     variable = _Variable(cls, name)
-                    own[variable] = variable.swap(before.get(name, _ABSENT))
+                    own[variable] = variable.swap(outer)
         self.refresh()
 
     def _note(self, holder: Any, name: str, *, assigned: bool = False) -> None:

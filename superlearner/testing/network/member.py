@@ -47,7 +47,7 @@ Ts = TypeVarTuple("Ts")
 _BEGAN = 1_700_000_000.0
 #: Seconds by which timers are late; as in reality, they are never early.
 _TIMER_DELAY = 1e-6
-#: A step that runs more callbacks than this never ends, and nor do so many immediate timers in a row.
+#: A step that runs more callbacks than this is an endless loop, and so are this many immediate timers in a row.
 _MAX_CALLBACKS, _MAX_SPINS = 100_000, 200
 _IMMEDIATE = 1e-4
 
@@ -112,7 +112,7 @@ class Member:
 
 
 class _Loop(VirtualLoop):
-    """An event loop on a member's clock, which runs only when it is told to."""
+    """An event loop on a member's clock, which runs only on demand."""
 
     def __init__(self, member: Member) -> None:
         super().__init__(SimulatedProcess(VirtualTime(), member.name, Clock()), _BEGAN)
@@ -374,12 +374,12 @@ class Instance(_Loop):
         other = self.world.instance_of(to.sandbox)
         if other is None:
             notify(None, "noconnection")
-            return partial(cancelled.append, True)
-        try:
-            other.kernel.watch(to.target, notify)
-            other._watchers[notify] = None  # noqa: SLF001
-        except NoProcess:
-            notify(None, "noproc")
+        else:
+            try:
+                other.kernel.watch(to.target, notify)
+                other._watchers[notify] = None  # noqa: SLF001
+            except NoProcess:
+                notify(None, "noproc")
         return partial(cancelled.append, True)
 
     def whereis(self, to: SandboxAddress) -> asyncio.Future[Pid | None]:

@@ -96,7 +96,7 @@ class TraceRecorder:
             return
         for name, member in world.members.items():
             if name in self.touched:
-                frame.variables[name] = member.instance and variables_of(member.instance.server)
+                frame.variables[name] = variables_of(member.instance.server) if member.instance else None
                 frame.timers[name] = world.next_timer_of(name) < inf
         if frame.kind == "timer":
             frame.clock_jump = round(world.members[frame.member].offset - self._offset, 4)

@@ -292,7 +292,7 @@ class NetworkRun:
 
 
 def replay_note(run: NetworkRun | World, steps: int) -> str:
-    """Say how a replay of so many steps went."""
+    """Describe the result of replaying `steps` steps."""
     skipped = f"{run.skipped} of its {steps} steps no longer applied, and were skipped."
     if run.violation is not None:
         return f"The run still fails. {skipped if run.skipped else ''}".rstrip()

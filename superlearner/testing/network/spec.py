@@ -155,12 +155,8 @@ class Network:
             return ClientServer, self.clients[name], name, list(self.classes)
         cls = self.classes[name]
         code = getattr(cls.init, "__code__", None)
-        if (
-            code is not None
-            and code.co_argcount == 1
-            and not code.co_flags & inspect.CO_VARARGS
-            and not self.disk
-        ):
+        takes_none = code is not None and code.co_argcount == 1 and not code.co_flags & inspect.CO_VARARGS
+        if takes_none and not self.disk:
             return (cls,)
         return cls, name, [peer for peer in self.classes if peer != name], *([disk] if self.disk else [])
 

@@ -21,7 +21,7 @@ from superlearner.testing.network.variables import text_of, variables_of
 if TYPE_CHECKING:
     from superlearner.testing.network.world import World
 
-#: One step fires at most so many timers in search of one that has an effect.
+#: One step fires at most this many timers in search of one that has an effect.
 _MAX_SKIPPED = 60
 
 

@@ -11,7 +11,7 @@ from superlearner.testing.network.message import Message
 from superlearner.testing.network.scheduler import ChangeRates, Scheduler
 from superlearner.testing.network.world import World
 
-#: After so many latencies without a step, a run counts as idle.
+#: After this many latencies without a step, a run counts as idle.
 _IDLE = 5
 
 
@@ -27,7 +27,7 @@ class Timeline(Scheduler):
         self._delay = self.rng.choice((3, 15, 100))
         #: For each step, the probabilities that a partition begins or ends, a timer fires early, or a request is made.
         self._cut = self.pick("partition", 0, 0.003, 0.02)
-        self._hurry = self.pick("clock_jump", 0, 0.02, 0.08)
+        self._early_timer = self.pick("clock_jump", 0, 0.02, 0.08)
         self._load = self.rng.choice((0.02, 0.08, 0.2)) * (self.network.workload is not None)
         #: What is planned: the time, a tie-breaker, and the kind, member and detail of a step.
         self._agenda: list[tuple[float, int, Any, str, Any]] = []
@@ -91,7 +91,7 @@ class Timeline(Scheduler):
             self._plan(0, "crash", step.member)
         if rng.random() < self._cut * (5 if self.is_broadcast() else 1):
             self._partition(step.member if ran else rng.choice(self.members))
-        if rng.random() < self._hurry:
+        if rng.random() < self._early_timer:
             self._plan(0, "timer", rng.choice(self.members + self.clients), "message")
         if rng.random() < self._load:
             self._plan(0, "request", rng.choice(self.clients or self.members))

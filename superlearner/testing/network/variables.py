@@ -39,9 +39,8 @@ class _Text(reprlib.Repr):
             return f"{type(x).__name__}.{x.name}"
         if isinstance(x, dict):
             return self.repr_dict(x, level)
-        plain = all("__repr__" not in vars(cls) for cls in type(x).__mro__[:-1]) or dataclasses.is_dataclass(
-            x
-        )
+        has_repr = any("__repr__" in vars(cls) for cls in type(x).__mro__[:-1])
+        plain = not has_repr or dataclasses.is_dataclass(x)
         if plain and level > 0 and (attributes := fields_of(x)):
             inside = ", ".join(f"{name}={self.repr1(value, level - 1)}" for name, value in attributes.items())
             return f"{type(x).__name__}({inside})"
