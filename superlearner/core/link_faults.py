@@ -164,11 +164,6 @@ def _known(names: Iterable[str], nodes: Sequence[str]) -> None:
             raise UnknownNode(name, (*nodes, *sorted(RESERVED)))
 
 
-def _never() -> float:
-    """Stand in for the random generator before a rule has seeded one."""
-    return 1.0
-
-
 @dataclass(slots=True)
 class Shaper:
     """Decides when each message on one link is delivered; the rule's seed determines the random choices."""
@@ -178,7 +173,7 @@ class Shaper:
     begin: Callable[[str], Callable[[], float]]
     rule: LinkRule = CLEAR
     _free: float = 0.0
-    _random: Callable[[], float] = _never
+    _random: Callable[[], float] = lambda: 1.0  # until a rule seeds it
 
     def set(self, rule: LinkRule) -> None:
         """Follow another rule from now on."""

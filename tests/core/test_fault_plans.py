@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from superlearner.core.checking import fault_plans as plans
-from superlearner.core.checking.fault_plans import Boundary, Moment, PlannedFault, Strike
+from superlearner.core.checking.fault_plans import Boundary, Injection, Moment, PlannedFault
 from superlearner.errors import InvalidSpec
 
 CRASH, KILL, CUT = (
@@ -22,18 +22,18 @@ RUN = [Boundary(moment, (CUT, KILL, CRASH)) for moment in (FIRST, SECOND, THIRD)
 
 faults = st.builds(PlannedFault, st.sampled_from(list(plans.FAULTS)), st.text(min_size=1, max_size=5))
 moments = st.builds(Moment.of, st.text(max_size=5), st.integers(1, 1000))
-strikes = st.builds(Strike, faults, moments)
+strikes = st.builds(Injection, faults, moments)
 boundaries = st.builds(Boundary, moments, st.lists(faults, max_size=3, unique=True).map(tuple))
 runs = st.lists(boundaries, max_size=4, unique_by=lambda boundary: boundary.moment)
 
 
 def every_strike(run):
-    return [Strike(fault, moment) for moment, possible in run for fault in possible]
+    return [Injection(fault, moment) for moment, possible in run for fault in possible]
 
 
 @given(runs, st.integers())
 def test_each_fault_is_tried_once_at_each_boundary_and_kinds_take_turns(run, seed):
-    tried = plans.strikes_at(run, random.Random(seed).random)
+    tried = plans.injections_at(run, random.Random(seed).random)
     assert sorted(tried) == sorted(every_strike(run))
     kinds = {strike.fault.kind for strike in tried}
     assert {strike.fault.kind for strike in tried[: len(kinds)]} == kinds
@@ -51,11 +51,13 @@ def test_failing_plan_is_reduced_to_the_simplest_fault_at_the_earliest_boundary(
     def fails(plan):
         return any(fault in (KILL, CUT) and moment != FIRST for fault, moment in plan)
 
-    assert plans.simplify((Strike(CRASH, FIRST), Strike(CUT, THIRD)), RUN, fails) == (Strike(KILL, SECOND),)
+    assert plans.simplify((Injection(CRASH, FIRST), Injection(CUT, THIRD)), RUN, fails) == (
+        Injection(KILL, SECOND),
+    )
 
 
 def test_fault_during_recovery_stays_where_it_is():
-    plan = (Strike(CUT, Moment.of("a restart", 1)),)
+    plan = (Injection(CUT, Moment.of("a restart", 1)),)
     assert plans.simplify(plan, RUN, bool) == plan
 
 

@@ -17,7 +17,7 @@ import pytest
 
 import superlearner as sl
 from superlearner.core.checking import fault_plans
-from superlearner.core.checking.fault_plans import DEFAULT_FAULTS, Boundary, Moment, PlannedFault, Strike
+from superlearner.core.checking.fault_plans import DEFAULT_FAULTS, Boundary, Injection, Moment, PlannedFault
 from superlearner.examples.hall import Hall
 from superlearner.otp import GenServer, Reply, call, cast, child, supervisor
 from superlearner.testing import VirtualCluster, explore
@@ -468,14 +468,14 @@ print(report.runs, report.coverage, report.counterexample.token)
 
 
 def test_a_token_round_trips_any_target():
-    plan = (Strike(PlannedFault("kill_process", "a/('b', 1),@: é"), Moment.of("x", 12)),)
+    plan = (Injection(PlannedFault("kill_process", "a/('b', 1),@: é"), Moment.of("x", 12)),)
     assert fault_plans.from_token(fault_plans.to_token(-4, plan)) == (-4, plan)
 
 
 def test_pairs_are_enumerated_once_each():
     faults = (PlannedFault("kill_node", "a"), PlannedFault("migrate", "b"))
     boundaries = [Boundary(Moment(0, n), faults) for n in range(1, 4)]
-    singles = fault_plans.strikes_at(boundaries, random.Random(0).random)
+    singles = fault_plans.injections_at(boundaries, random.Random(0).random)
     firsts = [(strike, boundaries[strike.moment.occurrence :]) for strike in singles]
     expected = [(a, b) for a in singles for b in singles if a.moment < b.moment]
     assert sorted(fault_plans.pairs(firsts, random.Random(0).random)) == sorted(expected)
@@ -484,11 +484,11 @@ def test_pairs_are_enumerated_once_each():
 def test_a_plan_is_simplified_to_one_early_simple_fault():
     node, process = PlannedFault("kill_node", "a"), PlannedFault("kill_process", "b/c")
     boundaries = [Boundary(Moment(0, n), (node, process)) for n in range(1, 6)]
-    plan = (Strike(node, Moment(0, 1)), Strike(node, Moment(0, 5)))
+    plan = (Injection(node, Moment(0, 1)), Injection(node, Moment(0, 5)))
     simplest = fault_plans.simplify(
         plan, boundaries, lambda rest: any(s.moment.occurrence >= 3 for s in rest)
     )
-    assert simplest == (Strike(process, Moment(0, 3)),)
+    assert simplest == (Injection(process, Moment(0, 3)),)
 
 
 def test_misspelled_target_is_answered_with_the_valid_ones():

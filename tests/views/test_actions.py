@@ -222,7 +222,7 @@ def test_how_far_a_long_action_is_can_be_seen():
     assert progress(now, [], [moving, SHOP]) == "shop to beta: quiesce (step 1 of 4)"
     assert progress(KILL, [], []) == ""
     desk, _ = ButtonState().press(Press("kill_process", "<a.b.2>", turn=0), [KILL])
-    assert as_dict(desk, [], real=True, progress="half")["status"]["text"] == "Killing process counter … half"
+    assert as_dict(desk, [], real=True, note="half")["status"]["text"] == "Killing process counter … half"
 
 
 def test_a_dangerous_action_asks_first_and_runs_on_yes():

@@ -101,9 +101,8 @@ class AlertMonitor:
         self.manager = AlertManager(waits, setting.get("alerts.keep"), prefix=prefix)  # type: ignore[arg-type]
         self.manager.restore(plane.log)
         self._show_alerts()
-        self._flaps = FlapDetector(
-            setting.get("alerts.flapping-most"), float(setting.get("alerts.flapping-window"))
-        )
+        most, window = setting.get("alerts.flapping-most"), float(setting.get("alerts.flapping-window"))
+        self._flaps = FlapDetector(most, window)
         self._lost, self._delayed = LostStates(), DelayedCheckpoints()
         for event in plane.log:
             plane.snapshots.unsaved.note(event)

@@ -41,8 +41,7 @@ class ApplicationVersions:
 
     def replaced(self, records: Mapping[str, SandboxRecord], event: ApplicationReplaced) -> None:
         """Store a new version; call this before the control machine handles the event."""
-        gone = [id for id in self._histories if id not in records]
-        for id in gone:
+        for id in self._histories.keys() - records.keys():
             del self._histories[id]
         record = records.get(event.sandbox)
         if record is not None and record.epoch == event.epoch:

@@ -205,12 +205,7 @@ class ControlDriver(Effects):
                 self._drop_orphans(fields["address"], fields.pop("replicas", {}))
                 self._end_predecessors(fields)
                 self.failed.pop(node, None)
-                self.node_facts[node] = {
-                    **fields,
-                    "up": True,
-                    "joined_at": now,
-                    "watched": self.watch(fields),
-                }
+                self.node_facts[node] = fields | {"up": True, "joined_at": now, "watched": self.watch(fields)}
                 self.samples.setdefault(fields["node"], deque(maxlen=setting.get("telemetry.samples")))
                 self._announce_rejoined(fields["address"])
                 self.nodes.prepare(fields["address"])
@@ -218,11 +213,9 @@ class ControlDriver(Effects):
                 domain = self.failure_domain(fields["address"])
                 self.handle(control_event(kind, {**fields, "domain": domain}, cause, now))
             case "node_leaving":
-                if (
-                    self._is_up(fields["node"])
-                    and self.node_facts[fields["node"]]["address"] == fields["address"]
-                ):
-                    self.alert_monitor.planned.expect(fields["node"])
+                node = fields["node"]
+                if self._is_up(node) and self.node_facts[node]["address"] == fields["address"]:
+                    self.alert_monitor.planned.expect(node)
             case "node_left":
                 self._node_ended(fields["node"], fields["address"], LEFT)
             case "checkpoint_left":
@@ -277,9 +270,8 @@ class ControlDriver(Effects):
 
         segment = partial(self.nodes.ask, address, "segment", head["sandbox"])
         with suppress(OSError):  # the next checkpoint may succeed
-            self.hold_checkpoint(
-                await hold_copy(head, read, segment, self._held_checkpoints.get(head["sandbox"]))
-            )
+            before = self._held_checkpoints.get(head["sandbox"])
+            self.hold_checkpoint(await hold_copy(head, read, segment, before))
             self.send_to_node(worker, SETTLED_OP, number=number)
 
     def _end_predecessors(self, joined: Mapping[str, Any]) -> None:

@@ -14,8 +14,8 @@ from dataclasses import dataclass
 from typing import Any, Protocol
 
 from superlearner._util.signal_numbers import SIGCONT, SIGSTOP
-from superlearner.cluster.control.link_rules import LinkedCluster, LinkRulePublisher
-from superlearner.cluster.control.protocols import EventSink, NodeLauncher
+from superlearner.cluster.control.link_rules import LinkRulePublisher
+from superlearner.cluster.control.protocols import ClusterView, EventSink, NodeLauncher
 from superlearner.cluster.control.snapshot_publisher import SnapshotPublisher
 from superlearner.cluster.node.commands import InstanceGone, NodeClient
 from superlearner.core.fault_kinds import check_arguments
@@ -27,7 +27,7 @@ from superlearner.errors import InvalidSpec, NoConnection, NoSandbox, UnknownNod
 SIGNAL_TIMEOUT = 10.0
 
 
-class FaultTarget(LinkedCluster, EventSink, Protocol):
+class FaultTarget(ClusterView, EventSink, Protocol):
     """What fault injection needs of the control plane."""
 
     snapshots: SnapshotPublisher

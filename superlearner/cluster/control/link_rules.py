@@ -6,12 +6,12 @@ import asyncio
 import logging
 import time
 from collections.abc import Callable, Collection, Coroutine, Mapping
-from typing import Any, Protocol
+from typing import Any
 
 from superlearner.cluster.control.protocols import ClusterView
 from superlearner.cluster.node.commands import NodeClient
 from superlearner.cluster.wire.addresses import can_break
-from superlearner.cluster.wire.link_faults import Endpoint, plain_rules
+from superlearner.cluster.wire.link_faults import plain_rules
 from superlearner.core.link_faults import SCHEDULER, Link, LinkRule
 from superlearner.errors import Unsupported
 
@@ -20,16 +20,10 @@ logger = logging.getLogger(__name__)
 ACK_TIMEOUT = 3.0
 
 
-class LinkedCluster(ClusterView, Protocol):
-    """A cluster view with the control plane's link endpoint."""
-
-    endpoint: Endpoint
-
-
 class LinkRulePublisher:
     """Publishes the link rules of the active faults; the connections of `nodes` are exempt from them."""
 
-    def __init__(self, plane: LinkedCluster, nodes: NodeClient) -> None:
+    def __init__(self, plane: ClusterView, nodes: NodeClient) -> None:
         self._plane = plane
         self._nodes = nodes
         self._tasks: set[asyncio.Task[Any]] = set()

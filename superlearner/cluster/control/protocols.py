@@ -9,6 +9,7 @@ from collections import deque
 from collections.abc import Callable, Collection, Mapping
 from typing import Any, Protocol
 
+from superlearner.cluster.wire.link_faults import Endpoint
 from superlearner.core.control.machine import ControlState
 from superlearner.core.history import Event, EventLog
 
@@ -21,6 +22,7 @@ class ClusterView(Protocol):
     node_facts: dict[str, dict[str, Any]]
     #: The address at which clients reach the control plane.
     address: str
+    endpoint: Endpoint
     #: The newest samples of each node, oldest first.
     samples: dict[str, deque[dict[str, Any]]]
 

@@ -11,9 +11,10 @@ import asyncio
 import contextlib
 import sqlite3
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, Protocol
+from typing import Any
 
 from superlearner._util.clocks import unix_time
+from superlearner.cluster.control.snapshot_publisher import SnapshotPublisher
 from superlearner.cluster.storage.journal import Journal, is_damage, set_aside
 from superlearner.core.health.samples import compact_sample
 from superlearner.core.history import Event, EventLog
@@ -23,16 +24,6 @@ from superlearner.core.snapshot.rows import Rows, with_rows
 RETRY = 1.0
 #: How many trailing events to search for ``cluster_stopped``: nodes may report shortly after it.
 LAST_EVENTS = 50
-
-
-class ChangeSource(Protocol):
-    """Tracks what has changed: `superlearner.cluster.control.snapshot_publisher.SnapshotPublisher`."""
-
-    def take_changes(self, events: Sequence[Event]) -> Rows:
-        """Return the rows of everything that has changed since the last event, for the last of `events`."""
-
-    def send_full_snapshot(self) -> None:
-        """Attach a full snapshot to the next event."""
 
 
 class Recorder:
@@ -49,7 +40,7 @@ class Recorder:
         publish: Callable[[Event], None],
         *,
         recall: bool = False,
-        changes: ChangeSource | None = None,
+        changes: SnapshotPublisher | None = None,
     ) -> None:
         self._path = path
         self._publish = publish

@@ -237,11 +237,9 @@ class SnapshotPublisher:
             info = replace(info, reason=self._downloads[record.id])
         if self.is_suspended(record):
             info = replace(info, status="suspended", reason="the scheduler cannot write to its object store")
-        return (
-            info
-            if info.checkpoint is not None
-            else replace(info, checkpoint=self._plane.held_checkpoint(record.id))
-        )
+        if info.checkpoint is None:
+            info = replace(info, checkpoint=self._plane.held_checkpoint(record.id))
+        return info
 
 
 def _changed(

@@ -34,7 +34,7 @@ FAULTS = {
 }
 #: The faults that a real cluster can have: it never duplicates a message, and loses none over a working connection.
 DEFAULT_FAULTS = tuple(kind for kind in FAULTS if not kind.endswith("_message"))
-_STRIKE = re.compile(r"(\w+):([^@]+)@([0-9a-f]{8})\.([1-9][0-9]{0,8})")
+_INJECTION = re.compile(r"(\w+):([^@]+)@([0-9a-f]{8})\.([1-9][0-9]{0,8})")
 
 
 class PlannedFault(NamedTuple):
@@ -66,7 +66,7 @@ class Boundary(NamedTuple):
     faults: tuple[PlannedFault, ...]
 
 
-class Strike(NamedTuple):
+class Injection(NamedTuple):
     """A fault at a boundary."""
 
     fault: PlannedFault
@@ -74,7 +74,7 @@ class Strike(NamedTuple):
 
 
 #: The faults of one run.
-Plan = tuple[Strike, ...]
+Plan = tuple[Injection, ...]
 
 
 def select_faults(wanted: Iterable[str]) -> Callable[[PlannedFault], bool]:
@@ -93,27 +93,27 @@ def select_faults(wanted: Iterable[str]) -> Callable[[PlannedFault], bool]:
     return lambda fault: fault.kind in names or f"{fault.kind}:{fault.target}" in names
 
 
-def strikes_at(boundaries: Iterable[Boundary], chance: Chance) -> list[Strike]:
+def injections_at(boundaries: Iterable[Boundary], chance: Chance) -> list[Injection]:
     """Return each fault at each boundary, shuffled, with the kinds taking turns: any prefix is a fair sample."""
-    by_kind: dict[str, list[Strike]] = {kind: [] for kind in FAULTS}
+    by_kind: dict[str, list[Injection]] = {kind: [] for kind in FAULTS}
     for moment, faults in boundaries:
         for fault in faults:
-            by_kind[fault.kind].append(Strike(fault, moment))
-    rounds = zip_longest(*(_shuffled(strikes, chance) for strikes in by_kind.values()))
-    return [strike for round_ in rounds for strike in round_ if strike is not None]
+            by_kind[fault.kind].append(Injection(fault, moment))
+    rounds = zip_longest(*(_shuffled(injections, chance) for injections in by_kind.values()))
+    return [injection for round_ in rounds for injection in round_ if injection is not None]
 
 
-def pairs(firsts: Sequence[tuple[Strike, Sequence[Boundary]]], chance: Chance) -> Iterator[Plan]:
+def pairs(firsts: Sequence[tuple[Injection, Sequence[Boundary]]], chance: Chance) -> Iterator[Plan]:
     """Yield each pair of faults once, in random order.
 
     `firsts` has each single fault with the boundaries that followed it in its own run, including those of the recovery.
     """
-    seconds: dict[Strike, list[Strike]] = {}
+    seconds: dict[Injection, list[Injection]] = {}
     waiting = _shuffled(firsts, chance)
     while waiting:
         for first, later in waiting:
             if first not in seconds:
-                seconds[first] = strikes_at(later, chance)
+                seconds[first] = injections_at(later, chance)
             if left := seconds[first]:
                 yield first, left.pop(int(chance() * min(len(left), len(DEFAULT_FAULTS))))
         waiting = [one for one in waiting if seconds[one[0]]]
@@ -134,39 +134,43 @@ def simplify(plan: Plan, boundaries: Sequence[Boundary], fails: Callable[[Plan],
         (other for other in boundaries[position].faults if kinds.index(other.kind) < kinds.index(fault.kind)),
         key=lambda other: kinds.index(other.kind),
     )
-    fault = next((other for other in simpler if fails((Strike(other, moment), *rest))), fault)
-    earlier = (Strike(fault, one.moment) for one in boundaries[:position] if fault in one.faults)
-    return next((strike for strike in earlier if fails((strike, *rest))), Strike(fault, moment)), *rest
+    fault = next((other for other in simpler if fails((Injection(other, moment), *rest))), fault)
+    earlier = (Injection(fault, one.moment) for one in boundaries[:position] if fault in one.faults)
+    return next(
+        (injection for injection in earlier if fails((injection, *rest))), Injection(fault, moment)
+    ), *rest
 
 
 def to_token(seed: int, plan: Plan) -> str:
     """Return the replay token of a run.
 
-    >>> to_token(7, (Strike(PlannedFault("kill_process", "shop/hall"), Moment(255, 2)),))
+    >>> to_token(7, (Injection(PlannedFault("kill_process", "shop/hall"), Moment(255, 2)),))
     '7,kill_process:shop/hall@000000ff.2'
     """
-    strikes = (
+    injections = (
         f"{fault.kind}:{quote(fault.target)}@{moment.checksum:08x}.{moment.occurrence}"
         for fault, moment in plan
     )
-    return ",".join([str(seed), *strikes])
+    return ",".join([str(seed), *injections])
 
 
 def from_token(token: object) -> tuple[int, Plan]:
     """Return the seed and the plan in a replay token.
 
     >>> from_token("7,kill_node:alpha@000000ff.2")
-    (7, (Strike(fault=PlannedFault(kind='kill_node', target='alpha'), moment=Moment(checksum=255, occurrence=2)),))
+    (7, (Injection(fault=PlannedFault(kind='kill_node', target='alpha'), moment=Moment(checksum=255, occurrence=2)),))
     """
     seed, *parts = token.strip().split(",") if isinstance(token, str) else [""]
-    found = [match for part in parts if (match := _STRIKE.fullmatch(part)) and match[1] in FAULTS]
+    found = [match for part in parts if (match := _INJECTION.fullmatch(part)) and match[1] in FAULTS]
     if not re.fullmatch(r"-?[0-9]+", seed) or len(found) != len(parts):
         raise InvalidSpec(
             f"replay={token!r} is not a replay token; nothing was run. Copy the whole token from a failed "
             "exploration, or pass report.counterexample.token."
         )
-    strikes = (Strike(PlannedFault(m[1], unquote(m[2])), Moment(int(m[3], 16), int(m[4]))) for m in found)
-    return int(seed), tuple(strikes)
+    injections = (
+        Injection(PlannedFault(m[1], unquote(m[2])), Moment(int(m[3], 16), int(m[4]))) for m in found
+    )
+    return int(seed), tuple(injections)
 
 
 def _shuffled(items: Iterable[T], chance: Chance) -> list[T]:

@@ -69,19 +69,15 @@ class Drains:
         for sandbox in here:
             if moving == MAX_CONCURRENT:
                 return
-            if entries[sandbox].phase != "running":
+            if (entry := entries[sandbox]).phase != "running":
                 continue
             drain.attempts[sandbox] = drain.attempts.get(sandbox, 0) + 1
             if drain.attempts[sandbox] <= MAX_ATTEMPTS:
                 cause = f"{drain.cause} {sandbox}#{drain.attempts[sandbox]}"
-                self._lifecycle.apply(
-                    entries[sandbox], MigrateCommand("auto"), ControlEvent(cause=cause, at=event.at)
-                )
+                self._lifecycle.apply(entry, MigrateCommand("auto"), ControlEvent(cause=cause, at=event.at))
                 moving += 1
-            if entries[sandbox].migration is None:
-                reason = (
-                    f"its sandbox {sandbox!r} could not be moved away: {entries[sandbox].migration_failure}"
-                )
+            if entry.migration is None:
+                reason = f"its sandbox {sandbox!r} could not be moved away: {entry.migration_failure}"
                 self._fail(name, event, reason)
                 return
 

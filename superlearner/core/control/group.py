@@ -36,30 +36,8 @@ from superlearner.core.control.transitions import Lifecycle
 from superlearner.core.info import GroupInfo
 from superlearner.core.scheduling.placement import Placement
 from superlearner.core.spec import GroupSpec, SandboxSpec
-from superlearner.core.supervision.events import (
-    Begin,
-    ChildExited,
-    ChildStarted,
-    ChildStartFailed,
-    ChildStopped,
-    DeleteRequested,
-    RestartRequested,
-    Resume,
-    RetryDue,
-    StartRequested,
-    StopRequested,
-    SupervisorEvent,
-)
-from superlearner.core.supervision.instructions import (
-    ExitSupervisor,
-    GiveUp,
-    RecordEvent,
-    Retry,
-    StartChild,
-    StopChild,
-)
-from superlearner.core.supervision.instructions import Instruction as Decision
-from superlearner.core.supervision.instructions import Refuse as RefuseStart
+from superlearner.core.supervision import events
+from superlearner.core.supervision import instructions as decisions
 from superlearner.core.supervision.restart import should_restart
 from superlearner.core.supervision.strategy import SupervisorState
 from superlearner.errors import GroupFailed, NoGroup, StartFailed, SuperlearnerError, is_state_lost
@@ -74,13 +52,13 @@ class Remove(NamedTuple):
 class Pending(NamedTuple):
     """An event that the supervisor has not handled yet."""
 
-    event: SupervisorEvent
+    event: events.SupervisorEvent
     cause: str
     #: For an exit, the number of the start that it belongs to: the member may have restarted since.
     start: int | None = None
 
 
-GroupAction: TypeAlias = Decision | Remove
+GroupAction: TypeAlias = decisions.Instruction | Remove
 
 
 @dataclass(eq=False, repr=False)
@@ -160,7 +138,7 @@ class Group:
         """Schedule `step` before the end of the current event."""
         self._awake[self.spec.id] = None
 
-    def _enqueue(self, queued: SupervisorEvent, event: ControlEvent, start: int | None = None) -> None:
+    def _enqueue(self, queued: events.SupervisorEvent, event: ControlEvent, start: int | None = None) -> None:
         self.inbox.append(Pending(queued, event.cause, start))
         self.wake()
 
@@ -176,14 +154,14 @@ class Group:
         self.cause = event.cause
         children = (child_of(self._registry.entries[id].record.spec) for id in self.members)
         self.sup = supervisor_of(self.spec, tuple(children))
-        self.actions.extend(self.sup.handle(Resume(down)))
+        self.actions.extend(self.sup.handle(events.Resume(down)))
         self.wake()
 
     def restart(self, event: ControlEvent) -> None:
         """Restart all members; a request during a restart waits for that same restart."""
         self.restart_requests.append(event.cause)
         if not self.starting and len(self.restart_requests) == 1:
-            self._enqueue(StopRequested("shutdown"), event)
+            self._enqueue(events.StopRequested("shutdown"), event)
 
     def destroy(self, event: ControlEvent) -> None:
         """Destroy the members in reverse order, then the group."""
@@ -207,7 +185,7 @@ class Group:
         self.members[entry.id] = None
         self.save()
         self._registry.set(entry, "held")
-        self._enqueue(StartRequested(child_of(entry.record.spec)), event)
+        self._enqueue(events.StartRequested(child_of(entry.record.spec)), event)
 
     def restart_requested(self, entry: SandboxEntry, event: ControlEvent, waiter: Waiter) -> None:
         """Start a member that is down in its turn, unless the group has failed or no node can take it."""
@@ -222,7 +200,7 @@ class Group:
         else:
             entry.waiters.append(waiter)
             self._registry.set(entry, "held", reason="it was asked for")
-            self._enqueue(RestartRequested(entry.id), event)
+            self._enqueue(events.RestartRequested(entry.id), event)
 
     def start_due(self, entry: SandboxEntry, event: ControlEvent) -> None:
         """Queue the restart of a member, unless it is lost and still fits on no node."""
@@ -230,14 +208,14 @@ class Group:
         if lost and self._sandboxes.choose_node(entry).node is None:
             return
         self._registry.set(entry, "held")
-        self._enqueue(RetryDue(entry.id, at=event.at, counts=not lost), event)
+        self._enqueue(events.RetryDue(entry.id, at=event.at, counts=not lost), event)
 
     def started(self, entry: SandboxEntry, event: ControlEvent) -> None:
         """Continue with the next member."""
         self.starts.pop(entry.id, None)
         entry.avoid.clear()
         self.serial += 1
-        self.sup.handle(ChildStarted(entry.id, self.serial))
+        self.sup.handle(events.ChildStarted(entry.id, self.serial))
         self.wake()
 
     def exited(self, entry: SandboxEntry, event: ControlEvent, reason: Any) -> None:
@@ -279,14 +257,12 @@ class Group:
         self.starts.pop(id, None)
         if self.awaiting_stop == id:
             self.awaiting_stop = None
-        about_one = (StartChild, StopChild, Retry, Remove)
-        self.actions = deque(
-            step for step in self.actions if not (isinstance(step, about_one) and step.key == id)
-        )
+        about_one = (decisions.StartChild, decisions.StopChild, decisions.Retry, Remove)
+        self.actions = deque(a for a in self.actions if not (isinstance(a, about_one) and a.key == id))
         self.inbox = deque(pending for pending in self.inbox if _member_of(pending) != id)
         if id in self.sup.children:
-            self.sup.handle(ChildStopped(id))
-            self.sup.handle(DeleteRequested(id))
+            self.sup.handle(events.ChildStopped(id))
+            self.sup.handle(events.DeleteRequested(id))
         self.wake()
 
     # -- Steps --
@@ -307,7 +283,7 @@ class Group:
             self._do(self.actions.popleft(), ControlEvent(cause=self.cause, at=event.at))
             return True
         if self.inbox:
-            if self.starts and isinstance(self.inbox[0].event, StopRequested):
+            if self.starts and isinstance(self.inbox[0].event, events.StopRequested):
                 return False  # a restart of the group waits for the starts in progress
             pending = self.inbox.popleft()
             self.cause = pending.cause
@@ -318,25 +294,24 @@ class Group:
     def _do(self, step: GroupAction, event: ControlEvent) -> None:
         entries = self._registry.entries
         match step:
-            case StopChild(key):
-                self._lifecycle.apply(
-                    entries[str(key)], GroupStopCommand(f"group {self.spec.id!r} restarts"), event
-                )
+            case decisions.StopChild(key):
+                stop = GroupStopCommand(f"group {self.spec.id!r} restarts")
+                self._lifecycle.apply(entries[str(key)], stop, event)
                 self.awaiting_stop = str(key)
-            case StartChild(key):
+            case decisions.StartChild(key):
                 self._start(entries[str(key)], event)
-            case Retry(key):
+            case decisions.Retry(key):
                 self._retry(entries[str(key)], event)
-            case RecordEvent("restart_scheduled", key, reason, detail):
+            case decisions.RecordEvent("restart_scheduled", key, reason, detail):
                 self.restarts += 1
                 detail = {"group": self.spec.id, "member": key, **detail}
                 self._outbox.record("group_restarting", event, reason=reason, detail=detail)
-            case RecordEvent("supervisor_gave_up", key, reason):
+            case decisions.RecordEvent("supervisor_gave_up", key, reason):
                 budget = f"{self.spec.max_restarts} restarts in {self.spec.max_seconds:g} s"
                 self.reason = f"{key!r} ended once more than {budget} allow: {reason}"
-            case RefuseStart(error):
+            case decisions.Refuse(error):
                 self._start_refused(error, event)
-            case GiveUp() | ExitSupervisor():
+            case decisions.GiveUp() | decisions.ExitSupervisor():
                 self._end(step, event)
             case Remove(key):
                 self._lifecycle.apply(entries[key], DestroyCommand("its group was destroyed"), event)
@@ -346,15 +321,15 @@ class Group:
 
     def _handle(self, pending: Pending, event: ControlEvent) -> None:
         match pending.event:
-            case StopRequested():
+            case events.StopRequested():
                 self._begin_restart(event)
-            case ChildExited(key, reason):
+            case events.ChildExited(key, reason):
                 child = self.sup.children.get(key)
                 if child is None or child.pid != pending.start:
                     return  # stopped or restarted since
                 self.actions.extend(self.sup.handle(pending.event))
                 self._leave_down(self._registry.entries[str(key)], event, reason)
-            case RetryDue(key) if self._registry.entries[str(key)].phase != "held":
+            case events.RetryDue(key) if self._registry.entries[str(key)].phase != "held":
                 pass  # restarted with a sibling since
             case other:
                 self.actions.extend(self.sup.handle(other))
@@ -378,21 +353,21 @@ class Group:
         if not held or others_come_first:
             return False
         # The members that they waited for have left the group, or have failed.
-        self.sup.handle(ChildStartFailed(held[0], None))
-        self.inbox.append(Pending(RetryDue(held[0], at=event.at, counts=False), event.cause))
+        self.sup.handle(events.ChildStartFailed(held[0], None))
+        self.inbox.append(Pending(events.RetryDue(held[0], at=event.at, counts=False), event.cause))
         return True
 
     # -- Steps about one member --
 
     def _exited(self, entry: SandboxEntry, event: ControlEvent, reason: Any, *, counts: bool) -> None:
         child = self.sup.children[entry.id]
-        self._enqueue(ChildExited(entry.id, reason, event.at, counts), event, child.pid)
+        self._enqueue(events.ChildExited(entry.id, reason, event.at, counts), event, child.pid)
 
     def _stopped(self, key: str, event: ControlEvent) -> None:
         """Continue after the awaited instance is gone."""
         if key not in self.sup.children:
             return
-        self.sup.handle(ChildStopped(key))
+        self.sup.handle(events.ChildStopped(key))
         entry = self._registry.entries[key]
         if key not in self.sup.children and not entry.fresh:  # a temporary member is not restarted
             self._retire(entry)
@@ -431,7 +406,7 @@ class Group:
     def _start_failed(self, entry: SandboxEntry, event: ControlEvent, reason: Any) -> None:
         """Handle the failed start of a member, and cancel the starts that depend on it."""
         self.starts.pop(entry.id, None)
-        out = self.sup.handle(ChildStartFailed(entry.id, reason))
+        out = self.sup.handle(events.ChildStartFailed(entry.id, reason))
         if self.in_order:
             self.actions.clear()
         self.actions.extendleft(reversed(out))
@@ -443,7 +418,7 @@ class Group:
             return  # it is already running
         if self.starting:
             self.reason = f"{error.what_failed!r} could not start: {error.reason}"
-            self.actions.extend(self.sup.handle(StopRequested("shutdown")))
+            self.actions.extend(self.sup.handle(events.StopRequested("shutdown")))
         else:
             entry = self._registry.entries[str(error.what_failed)]
             self._sandboxes.leave_down(entry, event, error.reason, failed=True)
@@ -457,7 +432,7 @@ class Group:
         if delay:
             self._sandboxes.wait(entry, event, delay, intensity)
         else:
-            self.inbox.append(Pending(RetryDue(entry.id, at=event.at), event.cause))
+            self.inbox.append(Pending(events.RetryDue(entry.id, at=event.at), event.cause))
 
     def _leave_down(self, entry: SandboxEntry, event: ControlEvent, reason: Any) -> None:
         """Leave a member down if its restart type says so; a temporary one leaves the group."""
@@ -477,12 +452,12 @@ class Group:
             self._start_all(event)
         else:
             self.stopping = True
-            self.actions.extend(self.sup.handle(StopRequested("shutdown")))
+            self.actions.extend(self.sup.handle(events.StopRequested("shutdown")))
 
     def _start_all(self, event: ControlEvent) -> None:
         """Start all members in their order, with a new supervisor."""
         self.sup = supervisor_of(self.spec)
-        self.sup.handle(Begin())
+        self.sup.handle(events.Begin())
         self.status, self.reason, self.stopping, self.starting = "running", None, False, True
         self.save()
         self.inbox.clear()
@@ -494,7 +469,7 @@ class Group:
             if not entry.fresh:
                 self._outbox.add(SaveSandbox(SavedSandbox(entry.record.spec, entry.highest_epoch)))
             entry.avoid.clear()
-            self.inbox.append(Pending(StartRequested(child_of(entry.record.spec)), event.cause))
+            self.inbox.append(Pending(events.StartRequested(child_of(entry.record.spec)), event.cause))
 
     def _end(self, step: GroupAction, event: ControlEvent) -> None:
         """Restart all members or fail, now that the supervisor has stopped them."""
@@ -515,7 +490,7 @@ class Group:
         """Leave all members down until a client restarts the group."""
         self.status, self.starting = "failed", False
         # Of the queued events, only a restart of the group still applies.
-        self.inbox = deque(pending for pending in self.inbox if isinstance(pending.event, StopRequested))
+        self.inbox = deque(p for p in self.inbox if isinstance(p.event, events.StopRequested))
         error = GroupFailed(self.spec.id, self.reason)
         self._outbox.record("group_failed", event, reason=self.reason, detail={"group": self.spec.id})
         for key in list(self.members):

@@ -6,8 +6,6 @@ order of two failovers would decide whether the rule holds.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-
 from superlearner.core.spec import SandboxSpec
 
 #: A label with its value.
@@ -49,12 +47,12 @@ class Labels:
         """Return a sandbox on `node` that conflicts with `spec`, if any."""
         for pair in spec.anti_affinity.items():
             for id, other in self._having.get((node, pair), {}).items():
-                if id != spec.id and includes(other.labels, spec.anti_affinity):
+                if id != spec.id and spec.anti_affinity.items() <= other.labels.items():
                     return id
             break  # a sandbox with all the labels has the first
         for pair in spec.labels.items():
             for id, other in self._avoiding.get((node, pair), {}).items():
-                if id != spec.id and includes(spec.labels, other.anti_affinity):
+                if id != spec.id and other.anti_affinity.items() <= spec.labels.items():
                     return id
         return None
 
@@ -66,12 +64,3 @@ class Labels:
             for (node, _), ids in index.items()
             for id in ids
         }
-
-
-def includes(labels: Mapping[str, str], wanted: Mapping[str, str]) -> bool:
-    """Return whether `labels` contain all of `wanted`.
-
-    >>> includes({"app": "db", "tier": "back"}, {"app": "db"}), includes({}, {"app": "db"})
-    (True, False)
-    """
-    return wanted.items() <= labels.items()

@@ -199,12 +199,5 @@ def _active(entry: SandboxEntry) -> ActiveMigration:
 
 def _migration(entry: SandboxEntry, active: ActiveMigration, at: float) -> Migration:
     phases = {"quiesce": active.quiesced_at - active.requested_at, "start": at - active.quiesced_at}
-    return Migration(
-        entry.id,
-        active.source,
-        active.target,
-        active.epoch,
-        phases,
-        bytes=active.size,
-        pause=at - active.requested_at,
-    )
+    source, target, pause = active.source, active.target, at - active.requested_at
+    return Migration(entry.id, source, target, active.epoch, phases, bytes=active.size, pause=pause)

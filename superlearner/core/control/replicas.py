@@ -36,9 +36,8 @@ class Replicas:
 
         An owner reports its newest checkpoint again whenever another node gets a replica.
         """
-        current = {entry.record.epoch} | (
-            {entry.migration.epoch} if entry.migration and entry.migration.epoch else set()
-        )
+        current = {entry.record.epoch}
+        current |= {entry.migration.epoch} if entry.migration and entry.migration.epoch else set()
         current |= {entry.seed.epoch} if entry.seed else set()
         if event.epoch not in current or event.epoch <= entry.above:
             detail = {"epoch": event.epoch, "seq": event.seq}

@@ -18,6 +18,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from enum import Enum, auto
 
+from superlearner.core.control import facts
 from superlearner.core.control.events import (
     ApplicationReplaced,
     CheckpointStored,
@@ -28,15 +29,6 @@ from superlearner.core.control.events import (
     InstanceStopped,
     Quiesced,
     QuiesceFailed,
-)
-from superlearner.core.control.facts import (
-    FailedToQuiesce,
-    FailedToStart,
-    HostRestarted,
-    InstanceGone,
-    OwnerExited,
-    OwnerQuiesced,
-    Started,
 )
 from superlearner.core.control.instructions import StopInstance
 from superlearner.core.control.migrations import Migrations
@@ -96,7 +88,7 @@ class Reports:
         role = role_of(entry, event.epoch)
         if entry is not None and role is Role.AWAITED:
             early, entry.early = entry.early, []
-            self._lifecycle.apply(entry, Started(event.pid, event.restored, event.restored_at), event)
+            self._lifecycle.apply(entry, facts.Started(event.pid, event.restored, event.restored_at), event)
             for report in early:
                 if isinstance(report, InstanceExited):
                     self.exited(report)
@@ -122,11 +114,11 @@ class Reports:
         if entry is not None:
             match role_of(entry, event.epoch):
                 case Role.OWNER:  # the node may be the cause
-                    self._lifecycle.apply(entry, OwnerExited(event.reason, gave_up=True), event)
+                    self._lifecycle.apply(entry, facts.OwnerExited(event.reason, gave_up=True), event)
                 case Role.AWAITED:
-                    self._lifecycle.apply(entry, FailedToStart(event.reason), event)
+                    self._lifecycle.apply(entry, facts.FailedToStart(event.reason), event)
                 case Role.STOPPING:
-                    self._lifecycle.apply(entry, InstanceGone(event.epoch), event)
+                    self._lifecycle.apply(entry, facts.InstanceGone(event.epoch), event)
 
     def restarted(self, event: InstanceRestarted) -> None:
         """Handle the restart of an OS process."""
@@ -134,7 +126,7 @@ class Reports:
         if entry is not None:
             match role_of(entry, event.epoch):
                 case Role.OWNER:
-                    fact = HostRestarted(event.pid, event.reason, event.restored, event.restored_at)
+                    fact = facts.HostRestarted(event.pid, event.reason, event.restored, event.restored_at)
                     self._lifecycle.apply(entry, fact, event)
                 case Role.AWAITED:
                     _buffer(entry, event)
@@ -147,7 +139,7 @@ class Reports:
                 case Role.OWNER:
                     # Serialisation turns a tuple into a list.
                     reason = tuple(event.reason) if isinstance(event.reason, list) else event.reason
-                    self._lifecycle.apply(entry, OwnerExited(reason, event.gave_up), event)
+                    self._lifecycle.apply(entry, facts.OwnerExited(reason, event.gave_up), event)
                 case Role.AWAITED:
                     _buffer(entry, event)
 
@@ -159,23 +151,23 @@ class Reports:
         role = role_of(entry, event.epoch)
         if role is Role.OWNER:
             # It was stopped externally, so its restart type applies, as for any child.
-            self._lifecycle.apply(entry, OwnerExited("shutdown", gave_up=False), event)
+            self._lifecycle.apply(entry, facts.OwnerExited("shutdown", gave_up=False), event)
             return
         self._migrations.old_instance_stopped(entry, event)
         if role is Role.STOPPING:
-            self._lifecycle.apply(entry, InstanceGone(event.epoch), event)
+            self._lifecycle.apply(entry, facts.InstanceGone(event.epoch), event)
 
     def quiesced(self, event: Quiesced) -> None:
         """Continue a migration."""
         entry = self._quiescing(event)
         if entry is not None:
-            self._lifecycle.apply(entry, OwnerQuiesced((event.epoch, event.seq), event.size), event)
+            self._lifecycle.apply(entry, facts.OwnerQuiesced((event.epoch, event.seq), event.size), event)
 
     def quiesce_failed(self, event: QuiesceFailed) -> None:
         """Roll back a migration."""
         entry = self._quiescing(event)
         if entry is not None:
-            self._lifecycle.apply(entry, FailedToQuiesce(event.reason), event)
+            self._lifecycle.apply(entry, facts.FailedToQuiesce(event.reason), event)
 
     def _quiescing(self, event: Quiesced | QuiesceFailed) -> SandboxEntry | None:
         """Return the sandbox if the event belongs to its current migration, not to an earlier one."""

@@ -245,30 +245,25 @@ def _of_node(node: NodeFacts, limits: Thresholds) -> Iterator[Condition]:
 
 
 def _of_sandbox(sandbox: SandboxFacts, limits: Thresholds) -> Iterator[Condition]:
-    failure, wait = (
-        Subject("sandbox_failure", sandbox=sandbox.id),
-        REPLACED_WITHIN if sandbox.planned else 0.0,
-    )
+    failure, who = Subject("sandbox_failure", sandbox=sandbox.id), f"Sandbox {sandbox.id}"
+    wait = REPLACED_WITHIN if sandbox.planned else 0.0
     why = "" if sandbox.reason is None else f" ({sandbox.reason.rstrip('.')})"
     if sandbox.status == "failed" and is_state_lost(sandbox.reason):
-        summary = f"Sandbox {sandbox.id} accepts no requests because {sandbox.reason}."
+        summary = f"{who} accepts no requests because {sandbox.reason}."
         yield Condition(failure, "critical", f"{summary} {StateLost.plain_advice}", sandbox.node)
     elif sandbox.status == "failed":
-        yield Condition(
-            failure, "critical", f"Sandbox {sandbox.id} has failed permanently{why}.", sandbox.node
-        )
+        yield Condition(failure, "critical", f"{who} has failed permanently{why}.", sandbox.node)
     elif sandbox.status == "lost":
-        yield Condition(
-            failure, "critical", f"No node can take sandbox {sandbox.id}{why}.", sandbox.node, wait
-        )
+        summary = f"No node can take sandbox {sandbox.id}{why}."
+        yield Condition(failure, "critical", summary, sandbox.node, wait)
     elif sandbox.responsive is False:
-        yield Condition(failure, "warning", f"Sandbox {sandbox.id} is not responding.", sandbox.node, wait)
+        yield Condition(failure, "warning", f"{who} is not responding.", sandbox.node, wait)
     if sandbox.unsaved is not None:
         summary = f"The state of sandbox {sandbox.id} is at risk: {sandbox.unsaved}."
         yield Condition(Subject("unsaved_state", sandbox=sandbox.id), "warning", summary, sandbox.node)
     if sandbox.memory is not None and sandbox.memory > limits.nearly:
         subject = Subject("resource_exhaustion", sandbox=sandbox.id, resource="memory")
-        summary = f"Sandbox {sandbox.id} uses {sandbox.memory:.0%} of its memory limit."
+        summary = f"{who} uses {sandbox.memory:.0%} of its memory limit."
         yield Condition(subject, "warning", summary, sandbox.node)
 
 

@@ -130,25 +130,22 @@ def sandbox_score(sandbox: SandboxFacts, samples: Sequence[Sample], limits: Thre
     >>> sandbox_score(SandboxFacts("shop", "suspended"), [], Thresholds()).score
     0
     """
+    who = f"Sandbox {sandbox.id}"
     if sandbox.status == "suspended":
-        return Score(
-            sandbox.id, 0, advice=(f"Sandbox {sandbox.id} is suspended: check the alerts for the cause.",)
-        )
+        return Score(sandbox.id, 0, advice=(f"{who} is suspended: check the alerts for the cause.",))
     if sandbox.status in {"failed", "lost", "stopped"}:
-        advice = (
-            f"Sandbox {sandbox.id} is {sandbox.status}: check its event log for the cause, then restart it."
-        )
+        advice = f"{who} is {sandbox.status}: check its event log for the cause, then restart it."
         return Score(sandbox.id, 0, advice=(advice,))
     if sandbox.responsive is False:
         why = "a handler is blocking, as its output shows"
-        advice = f"Sandbox {sandbox.id} is not responding: {why}. Make it async, or restart the sandbox."
+        advice = f"{who} is not responding: {why}. Make it async, or restart the sandbox."
         return Score(sandbox.id, 0, advice=(advice,))
     checks = [
         check("memory", sandbox.memory, limits.nearly, 1.0),
         # One event loop serves all of its processes, so one core is all that it can use.
         check("cpu", steady(samples, "cpu"), limits.busy, 1.0),
     ]
-    return _scored(f"Sandbox {sandbox.id}", sandbox.id, checks)
+    return _scored(who, sandbox.id, checks)
 
 
 def _share(percent: float | None) -> float | None:

@@ -17,7 +17,7 @@ from superlearner._util.durations import in_seconds
 from superlearner.cluster.client.observer import current_observer
 from superlearner.cluster.wire.names import NodesWanted
 from superlearner.core.checking import fault_plans, network_steps
-from superlearner.core.checking.fault_plans import Boundary, Plan, PlannedFault, Strike
+from superlearner.core.checking.fault_plans import Boundary, Injection, Plan, PlannedFault
 from superlearner.errors import InvalidSpec
 from superlearner.testing.exploration.network_search import NetworkSearch
 from superlearner.testing.exploration.progress import ProgressLine
@@ -241,9 +241,9 @@ class _Search:
 
     def _faulty_runs(self, selected: Callable[[PlannedFault], bool]) -> Iterator[Run]:
         chance = random.Random(self._scenario.seed).random
-        singles = fault_plans.strikes_at(self._boundaries, chance)
+        singles = fault_plans.injections_at(self._boundaries, chance)
         self._possible.update(strike.fault.kind for strike in singles)
-        firsts: list[tuple[Strike, list[Boundary]]] = []
+        firsts: list[tuple[Injection, list[Boundary]]] = []
         reaches_pairs = self._runs + len(singles) < self._most_runs
         for strike in singles:
             run = self._play((strike,), selected if reaches_pairs else None)

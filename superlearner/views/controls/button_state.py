@@ -118,11 +118,9 @@ class ButtonState:
         return replace(self, running=running, armed=then, turn=self.turn + 1, status=status)
 
 
-def as_dict(
-    state: ButtonState, offered: Sequence[Action], *, real: bool, progress: str = ""
-) -> dict[str, Any]:
-    """Return the buttons as plain data, for a widget's trait; `progress` is the running action's progress."""
-    status = f"{state.status.text} {progress}".rstrip() if state.running else state.status.text
+def as_dict(state: ButtonState, offered: Sequence[Action], *, real: bool, note: str = "") -> dict[str, Any]:
+    """Return the buttons as plain data, for a widget's trait; `note` is the running action's progress."""
+    status = f"{state.status.text} {note}".rstrip() if state.running else state.status.text
     return {
         "real": real,
         "turn": state.turn,

@@ -82,7 +82,7 @@ class ButtonController:
         progress = "".join(
             act.progress(action, snapshot.nodes(), snapshot.sandboxes()) for action in state.running[:1]
         )
-        return button_state.as_dict(state, offered, real=real, progress=progress) | {"for": selected}
+        return button_state.as_dict(state, offered, real=real, note=progress) | {"for": selected}
 
     def _offered(self, snapshot: ClusterSnapshot, note: str) -> tuple[act.Action, ...]:
         infos, (id, _, path) = snapshot.nodes(), self.selected.partition("/")

@@ -18,6 +18,7 @@ from superlearner.views.panels.load import LoadGenerator, Sample
 from superlearner.views.panels.panel import Panel, row
 from superlearner.views.panels.plot import PALETTE, Band, Plot, Series
 from superlearner.views.text.error_text import explain
+from superlearner.views.text.status_marks import origin
 from superlearner.views.threads import live
 from superlearner.views.widgets.audience import Audience
 from superlearner.views.widgets.board import refuse_async
@@ -61,7 +62,7 @@ class ControlPanel(Panel):
         reset.on_click(lambda _: self.reset())
         self._status = ipywidgets.HTML()
         self.chart = Chart(_plots([]))
-        title = f"Calls to {sandbox.id}/{process} ({'real' if cluster.real else 'simulated'} cluster)"
+        title = f"Calls to {sandbox.id}/{process} ({origin(cluster.real)} cluster)"
         super().__init__(title, [row(self.load, self.delay, self.loss, reset), self.chart, self._status])
         cluster.run(self._generator.start())
         self._draw()

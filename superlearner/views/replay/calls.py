@@ -195,9 +195,8 @@ def _lost_reply(call: Call, reply: Observation, name: Callable[[str], str]) -> R
     late = call.outcome is not None and call.outcome.order < reply.order
     did = "repeats its stored reply" if stored else f"handles the call and replies {label}"
     fate = f"{source} is no longer waiting" if late else f"the reply never reaches {source}"
-    mark = DiagramMark(
-        "reply", call.target, label, call.source, bad=True, summary=f"a reply from {target} is lost"
-    )
+    summary = f"a reply from {target} is lost"
+    mark = DiagramMark("reply", call.target, label, call.source, bad=True, summary=summary)
     return ReplayStep(reply.order, reply.order, f"{target} {did}, but {fate}.", (mark,))
 
 
