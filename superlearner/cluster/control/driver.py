@@ -110,7 +110,7 @@ class ControlDriver(Effects):
         self.failed: dict[str, str] = {}
         self.versions = ApplicationVersions()
         self.grants = LeaseGrants(policy.lease, self.send_to_node, self.on_report)
-        self.requests = Requests(self)
+        self.requests: Requests = Requests(self)
         self.actor_collector = ActorCollector(self, self._spawn)
         self.unnamed_actors = UnnamedActors(self.actor_collector.expire, self._spawn)
         self.thresholds = Thresholds(
