@@ -31,7 +31,7 @@ class ClientServer(GenServer):
         return state
 
 
-def operation(client: str, method: str, *arguments: Any) -> Operation:
+def operation(client: str, method: str, *arguments: Any, **fields: Any) -> Operation:
     """Return a client's request as an operation whose outcome is still unknown."""
     argument = arguments if len(arguments) > 1 else next(iter(arguments), None)
-    return Operation(client, method, argument, outcome="unknown")
+    return Operation(client, method, argument, outcome="unknown", **fields)

@@ -251,7 +251,7 @@ class Deployment:
 
     async def _request(self, client: _Member, request: tuple[Any, ...], timeout: float | None) -> Any:
         number = len(self.history)
-        begun = replace(operation(client.name, *request), invoked=self.time, number=number)
+        begun = operation(client.name, *request, invoked=self.time, number=number)
         self.history.append(begun)
         try:
             value, error = await self._handle(client).call(client.name, request, timeout)

@@ -125,9 +125,7 @@ def _request(world: World, step: NetworkStep) -> None:
 def _begin_operation(world: World, instance: Instance, request: tuple[Any, ...]) -> None:
     client = instance.member.name
     index = world.pending[client] = len(world.history)
-    world.history.append(
-        replace(operation(client, *Frozen(request).thaw()), invoked=_instant(world), number=index)
-    )
+    world.history.append(operation(client, *Frozen(request).thaw(), invoked=_instant(world), number=index))
     world.note(client, "request", world.history[index].call)
     reply = instance.kernel.post_call(client, request, instance.kernel.outside)
     reply.add_done_callback(partial(_end_operation, world, client))
