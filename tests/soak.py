@@ -87,7 +87,8 @@ class Memory:
 
 def checkpoints(dask_worker: Worker) -> tuple[int, int]:
     """Return a worker's process id, and the bytes of the checkpoints that it keeps."""
-    return os.getpid(), dask_worker.plugins["superlearner-node"].checkpoints.size
+    store = dask_worker.plugins["superlearner-node"].checkpoints
+    return os.getpid(), sum(version.size for id in store.sandboxes() for version in store.newest(id))
 
 
 def disturb(client: Client, cluster: sl.Cluster, dice: random.Random) -> str:

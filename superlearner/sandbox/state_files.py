@@ -70,7 +70,7 @@ class StateWriter:
         self._finished = False
         # The folder may have been deleted with other temporary files.
         Path(path).parent.mkdir(mode=0o700, exist_ok=True)
-        self._file = open(path, "xb", buffering=0, opener=_private)  # noqa: SIM115 - closed by `__exit__`
+        self._file = open(path, "xb", buffering=0, opener=open_private)  # noqa: SIM115 - closed by `__exit__`
 
     def write(self, data: Any) -> int:
         """Append bytes, or an array that other threads may change meanwhile."""
@@ -162,12 +162,12 @@ def host_file(folder: str, pid: int, number: int) -> str:
 def write_snapshot(path: str, snapshot: dict[str, Any]) -> list[Any]:
     """Write a snapshot to a `host_file`; return what `StateFolder.adopt` needs."""
     from superlearner.otp.lowlevel import parts
-    from superlearner.sandbox.pickling.by_value import SamePython
+    from superlearner.sandbox.pickling.by_value import same_python
     from superlearner.sandbox.pickling.payload import has_local_code
 
     has_code = any(has_local_code(parts(state)[0]) for state in snapshot["states"].values())
     with StateWriter(path) as writer:
-        pickle.dump(SamePython(snapshot) if has_code else snapshot, writer, protocol=5)
+        pickle.dump(same_python(snapshot) if has_code else snapshot, writer, protocol=5)
         return writer.leave()
 
 
@@ -185,7 +185,8 @@ def read_snapshot(path: str, checksum: int) -> Any:
             return loads(content, "the checkpoint")
 
 
-def _private(path: str, flags: int) -> int:
+def open_private(path: str, flags: int) -> int:
+    """Open a file; a new one is accessible to its owner only."""
     return os.open(path, flags, 0o600)
 
 

@@ -14,7 +14,7 @@ from cluster_kit import awaiting, dask_by_hand, run, wait_for_nodes
 
 import superlearner as sl
 from superlearner.cluster.storage.checkpoint_files import CheckpointFiles
-from superlearner.core.durability.replies import NEEDED
+from superlearner.core.durability.replies import REQUIRED_TIMEOUT
 from superlearner.errors import NotDurable
 from superlearner.otp import GenServer, Reply, call, child, supervisor
 
@@ -230,7 +230,10 @@ def test_answers_do_not_wait_for_a_node_that_only_their_own_cannot_reach(cluster
     silent, other = sorted(set(cluster.status().nodes) - {node})
     with cluster.chaos.cut(node, silent):
         for number in range(1, 4):  # each would take as long as this, at the least
-            assert box.call("ledger", ("note", number), NEEDED, request_id=f"{fresh}-{number}") == number
+            assert (
+                box.call("ledger", ("note", number), REQUIRED_TIMEOUT, request_id=f"{fresh}-{number}")
+                == number
+            )
         assert box.checkpoint()["nodes"] == [node, other]
     assert box.call("ledger", "all", idempotent=True) == [0, 1, 2, 3]
     while silent not in box.checkpoint()["nodes"]:  # until the node has heard of it again

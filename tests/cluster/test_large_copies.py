@@ -161,7 +161,7 @@ def test_a_control_plane_on_another_machine_copies_the_state_of_the_only_node(tm
                 return beta.client.ask(alpha.server.address, "read", "shop", (1, 1), offset, None)
 
             held = await hold_copy(elsewhere, read)
-            assert (bytes(held.payload), held.good) == (CONTENT, True)
+            assert (bytes(held.payload), held.intact) == (CONTENT, True)
 
     run(work())
 
@@ -197,7 +197,7 @@ def test_a_control_plane_keeps_a_state_whose_node_and_files_are_gone(tmp_path):
             version = CheckpointVersion.of("shop", 1, 1, state_of(alpha.states))
             held = hold_here(version.head())
             alpha.states.close()
-            assert (bytes(held.payload), held.good) == (CONTENT, True)
+            assert (bytes(held.payload), held.intact) == (CONTENT, True)
 
     run(work())
 
@@ -351,7 +351,7 @@ def test_a_damaged_file_is_refused(tmp_path, place):
     written[place] ^= 1
     file.write_bytes(written)
     (found,) = durable.others("shop", ())
-    assert not found.good
+    assert not found.intact
     directory.close()
 
 
@@ -367,6 +367,6 @@ def test_a_state_is_not_lost_where_there_is_no_room_for_its_file(tmp_path, monke
 
     monkeypatch.setattr(StateWriter, "write", full)
     (found,) = durable.others("shop", ())
-    assert found.good
+    assert found.intact
     assert found.payload == CONTENT
     directory.close()

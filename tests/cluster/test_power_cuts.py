@@ -161,7 +161,7 @@ def test_only_damage_to_an_unsynced_file_counts_as_a_power_cut(disk, files):
     first, second = sorted(disk.state.rglob("*.checkpoint"))
     second.write_bytes(first.read_bytes())  # a reused file with its old content
     first.write_bytes(b"")
-    found = [(type(one), one.good) for one in files.others("shop", ())]
+    found = [(type(one), one.intact) for one in files.others("shop", ())]
     assert found == [(TornCheckpoint, False), (DamagedCheckpoint, False)]
 
 

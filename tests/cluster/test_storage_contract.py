@@ -133,7 +133,7 @@ def place(request, tmp_path):
 
 
 def contents(versions):
-    return [(version.version, bytes(version.payload), version.good) for version in versions]
+    return [(version.version, bytes(version.payload), version.intact) for version in versions]
 
 
 # -- Both
@@ -194,7 +194,7 @@ def test_segments_stay_as_long_as_a_kept_checkpoint_needs_them(place):
         old.put(place.segmented(1, seq, base, bytes(seq)), 2)
     assert tidied(old) == {(1, size), (1, 3), (1, 4)}
     new = place.start(registry, 2)
-    found = [(one.good, [*map(bytes, one.segments)]) for one in new.others("shop", ())]
+    found = [(one.intact, [*map(bytes, one.segments)]) for one in new.others("shop", ())]
     assert found == [(True, [base, bytes(4)]), (True, [base, bytes(3)])]
     new.put(place.segmented(2, 1, base), 2)
     with pytest.raises(StaleEpoch):
@@ -213,11 +213,11 @@ def test_a_checkpoint_without_one_of_its_segments_is_damaged_until_that_is_writt
     files.put(place.segmented(1, 1, b"base", b"layer"), 2)
     place.remove(place.segments()[1, 4])
     (found,) = files.others("shop", ())
-    assert not found.good
+    assert not found.intact
     assert f"1-{identify(b'base').hex()}.segment is missing or damaged" in found.why
     files.sync("shop")
     files.put(place.segmented(1, 2, b"base", b"layer"), 2)
-    assert [one.good for one in files.others("shop", ())] == [True, True]
+    assert [one.intact for one in files.others("shop", ())] == [True, True]
 
 
 def test_a_former_owner_and_a_destroyed_sandbox_cannot_write(place):
@@ -529,7 +529,7 @@ def test_missing_objects_are_reported_and_never_pass_for_an_empty_state(store):
     store.start(first, 1, SandboxSpec("till"))
     files.put(store.version(1, 1, 200_000), 3)
     bucket.delete(key for key in bucket.keys("sandboxes") if key.endswith(".checkpoint") or "till/" in key)
-    assert [version.good for version in files.others("shop", ())] == [False]
+    assert [version.intact for version in files.others("shop", ())] == [False]
     bucket.delete(key for key in bucket.keys("sandboxes") if key.endswith("/head"))
     with pytest.raises(OSError, match="head is missing"):
         files.put(store.version(1, 2), 3)

@@ -12,7 +12,7 @@ from superlearner.core.instance.state import InstanceState
 from superlearner.core.spec import Checkpoint, SandboxSpec
 
 PEERS = (("beta", "tcp://b"), ("gamma", "tcp://c"))
-SAVED = to_do.Saved(b"state", next_serial=5, mark=1)
+SAVED = to_do.HostCheckpoint(b"state", next_serial=5, mark=1)
 DURABLE = Checkpoint(durability="reply")
 
 
@@ -90,25 +90,25 @@ class Node:
         match decision:
             case to_do.RunExclusively(_, steps):
                 return self.run(steps)
-            case to_do.Begin(steps):
+            case to_do.Spawn(steps):
                 self.begun.append(steps)
             case to_do.StartHost():
                 return 7
             case to_do.StopHost(reason):
                 return reason
             case to_do.SaveState():
-                return SAVED, self.run(self.state.keep(SAVED, at=3.0))
+                return SAVED, self.run(self.state.store(SAVED, at=3.0))
             case to_do.StoreVersion(version):
                 self.store.put(version)
             case to_do.ReadVersions():
                 return self.store.newest("shop")
             case to_do.FetchVersions():
                 return sorted([*self.store.newest("shop"), *self.everywhere], reverse=True)
-            case to_do.CopyVersion(_, to):
+            case to_do.ReplicateVersion(_, to):
                 return Replication(tuple(node for node, _ in to))
-            case to_do.Now():
+            case to_do.ReadClock():
                 return self.now
-            case to_do.HostResponds() | to_do.ReportsTaken() | to_do.Pause() | to_do.RequestsEnded():
+            case to_do.CheckHost() | to_do.FlushReports() | to_do.Sleep() | to_do.DrainRequests():
                 return True
         return None
 

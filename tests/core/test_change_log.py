@@ -75,9 +75,9 @@ def test_segments_shrink_with_the_records():
 def test_a_version_is_good_only_with_all_its_segments():
     one, two = identify(b"one"), identify(b"second")
     version = CheckpointVersion.of("shop", 1, 1, b"state", manifest=one + two, segments=(b"one", b"second"))
-    assert (version.good, version.total_size) == (True, 14)
-    assert CheckpointVersion(**version.plain()).good
-    assert not CheckpointVersion(**version.head()).good
+    assert (version.intact, version.total_size) == (True, 14)
+    assert CheckpointVersion(**version.plain()).intact
+    assert not CheckpointVersion(**version.head()).intact
     store = CheckpointStore()
     store.put(version)
     store.put(replace(version, seq=2))

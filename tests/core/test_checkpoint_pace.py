@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from superlearner.core.durability.checkpoint_pace import LONGEST, LONGEST_REST, REST, CheckpointPace
+from superlearner.core.durability.checkpoint_pace import DELAY_FACTOR, MAX_DELAY, MAX_DURATION, CheckpointPace
 
 
 @given(st.lists(st.tuples(st.integers(0, 100), st.booleans()), max_size=20), st.integers(1, 20))
@@ -16,7 +16,9 @@ def test_a_host_rests_in_proportion_to_what_its_last_checkpoint_took(takes, tick
             now += tick
         if taken:
             began, took = taken[-1]
-            assert now >= began + (LONGEST if took is None else took + min(REST * took, LONGEST_REST))
+            assert now >= began + (
+                MAX_DURATION if took is None else took + min(DELAY_FACTOR * took, MAX_DELAY)
+            )
         pace.begin(now)
         taken.append((now, seconds if confirmed else None))
         if confirmed:

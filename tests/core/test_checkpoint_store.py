@@ -19,7 +19,7 @@ def test_the_newest_versions_are_kept_newest_first():
     for epoch, seq in ((1, 2), (1, 1), (2, 1), (2, 2)):
         store.put(version(epoch, seq), keep=3)
     assert [v.version for v in store.newest("shop")] == [(2, 2), (2, 1), (1, 2)]
-    assert (len(store), store.size, store.sandboxes(), store.epoch("shop")) == (3, 15, ["shop"], 2)
+    assert (len(store.newest("shop")), store.sandboxes(), store.epoch("shop")) == (3, ["shop"], 2)
 
 
 def test_an_epoch_below_the_highest_is_refused():
@@ -41,7 +41,7 @@ def test_storing_a_version_twice_changes_nothing():
     store = CheckpointStore()
     store.put(version(1, 1))
     store.put(version(1, 1))
-    assert len(store) == 1
+    assert len(store.newest("shop")) == 1
 
 
 @pytest.mark.parametrize("spoil", [{"payload": b"other"}, {"size": 4}, {"checksum": 0}])

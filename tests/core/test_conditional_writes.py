@@ -13,7 +13,7 @@ import pytest
 from superlearner.core.durability import conditional_writes as rules
 from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.durability.conditional_writes import Head, NotOwner, Read, Root, Swap, Tagged
-from superlearner.core.instance.decisions import Now, Pause
+from superlearner.core.instance.decisions import ReadClock, Sleep
 from superlearner.errors import StaleEpoch
 
 TERM = 4.0
@@ -60,9 +60,9 @@ class World:
                 request = send(value)
             except StopIteration:
                 return
-            if isinstance(request, Now):
+            if isinstance(request, ReadClock):
                 resume(steps.send, self.now * rate + offset)
-            elif isinstance(request, Pause):
+            elif isinstance(request, Sleep):
                 self.at(request.seconds / rate + 1e-9, lambda: resume(steps.send, None))
             elif self.random.random() < 0.07:  # a timeout; the request may still arrive
                 self.at(self.delay(), lambda: resume(steps.throw, OSError()))
@@ -93,7 +93,7 @@ def ownership(seed, **store):
             registry, took_over = known.value.registry, known.value.serial
             for turn in range(world.random.randrange(8)):
                 periods.append((name, world.now, true_time(until)))
-                yield Pause(TERM / 4)
+                yield Sleep(TERM / 4)
                 registry, before, known = (*registry, (name, turn)), known, None
                 try:
                     known, until = yield from rules.renew(before, name, TERM, registry)

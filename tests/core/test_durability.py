@@ -137,20 +137,20 @@ def test_no_answer_is_left_without_a_checkpoint_and_no_two_are_under_way(steps):
     def take():
         nonlocal asked, under_way, waiting
         assert not under_way
-        commit.taken()
+        commit.begin()
         asked, under_way, waiting = False, True, 0
 
     for step in [*steps, "turn", "stored", "turn", "stored"]:
         if step == "answer":
             waiting += 1
-            if commit.answered():
+            if commit.add_reply():
                 assert not asked
                 asked = True
         elif step == "turn" and asked:
             take()
         elif step == "stored":
             was, under_way = under_way, False
-            if commit.ended():
+            if commit.end():
                 assert was
                 take()
     assert waiting == 0
@@ -163,7 +163,7 @@ def test_no_answer_is_left_without_a_checkpoint_and_no_two_are_under_way(steps):
         (["beta", "gamma"], Replication(("beta", "gamma")), True),
         (["beta", "gamma"], Replication(("gamma",)), True),
         (["beta", "gamma"], Replication(), False),
-        (["beta", "gamma"], Replication(left=True), True),
+        (["beta", "gamma"], Replication(on_control_plane=True), True),
         (["beta", "gamma"], Replication(in_directory=True), True),
         (["beta"], Replication(("beta",), in_directory=False, trouble="the disk is full"), False),
         ([], Replication(in_directory=False, trouble="the disk is full"), False),
@@ -217,5 +217,5 @@ def test_a_silent_peer_gets_no_checkpoints_until_it_is_heard_of():
     silent.add("tcp://c")
     assert silent.choose(peers, needed=False) == ()
     assert silent.choose(peers, needed=True) == peers, "they are all there is"
-    silent.heard("tcp://b")
+    silent.discard("tcp://b")
     assert silent.choose(peers, needed=False) == peers[:1]

@@ -8,16 +8,16 @@ from instance_kit import DURABLE, PEERS, SAVED, Node, running, version
 from superlearner.core.durability.replies import Replication
 from superlearner.core.instance import decisions as to_do
 from superlearner.core.instance import quiescing
-from superlearner.core.instance.decisions import Saved
+from superlearner.core.instance.decisions import HostCheckpoint
 from superlearner.errors import CheckpointFailed
 
-MISSING = Saved(b"state", skipped=(("till", "it holds a socket"),), mark=4)
+MISSING = HostCheckpoint(b"state", skipped=(("till", "it holds a socket"),), mark=4)
 NOBODY = Replication(trouble="")
 
 
 def save(node, saved=None):
     """Have the host take a checkpoint by its policy."""
-    node.run(node.state.saved(saved or Saved(b"state", mark=1), at=3.0))
+    node.run(node.state.host_saved(saved or HostCheckpoint(b"state", mark=1), at=3.0))
     node.run_begun()
 
 
@@ -27,7 +27,7 @@ def save(node, saved=None):
 def test_a_checkpoint_by_the_policy_is_copied_to_all_peers_and_reported():
     node = running()
     save(node)
-    assert [copy.to for copy in node.of(to_do.CopyVersion)] == [PEERS]
+    assert [copy.to for copy in node.of(to_do.ReplicateVersion)] == [PEERS]
     assert node.of(to_do.Report) == [
         to_do.Report(
             "checkpoint_stored",
@@ -40,9 +40,9 @@ def test_a_checkpoint_by_the_policy_is_copied_to_all_peers_and_reported():
 def test_only_the_newest_of_several_checkpoints_is_copied():
     node = running()
     for _ in range(3):
-        node.run(node.state.saved(Saved(b"state"), at=3.0))
+        node.run(node.state.host_saved(HostCheckpoint(b"state"), at=3.0))
     node.run_begun()
-    assert [copy.version.seq for copy in node.of(to_do.CopyVersion)] == [3]
+    assert [copy.version.seq for copy in node.of(to_do.ReplicateVersion)] == [3]
 
 
 def test_a_checkpoint_that_misses_a_state_is_kept_and_the_event_names_it():
@@ -56,17 +56,17 @@ def test_a_checkpoint_that_misses_a_state_is_kept_and_the_event_names_it():
 
 def test_a_copy_that_waits_for_its_turn_goes_to_the_peers_of_then():
     node = running()
-    copying = node.state.checkpoints.copy(version(2, 1))
+    copying = node.state.checkpoints.replicate(version(2, 1))
     turn = next(copying)
     node.state.checkpoints.peers = PEERS[1:]
     node.run(turn.steps)
-    assert [copy.to for copy in node.of(to_do.CopyVersion)] == [PEERS[1:]]
+    assert [copy.to for copy in node.of(to_do.ReplicateVersion)] == [PEERS[1:]]
     copying.close()
 
 
 def test_who_asks_for_a_checkpoint_learns_where_it_is_missing():
     node = running()
-    node.outcomes[to_do.CopyVersion] = [
+    node.outcomes[to_do.ReplicateVersion] = [
         Replication(("beta",), in_directory=False, trouble="the disk is full")
     ]
     assert node.run(node.state.checkpoint())["trouble"] == "the disk is full"
@@ -88,7 +88,7 @@ def test_a_checkpoint_that_the_node_refuses_is_not_copied():
     node.store.put(version(3, 1))
     save(node)
     assert node.events() == ["checkpoint_failed"]
-    assert node.of(to_do.CopyVersion) == []
+    assert node.of(to_do.ReplicateVersion) == []
 
 
 # -- Durable answers
@@ -98,8 +98,8 @@ def test_durable_answers_leave_when_their_checkpoint_is_stored():
     node = running(checkpoint=DURABLE)
     save(node)
     settled = node.done.index(to_do.SettleReplies(1, None))
-    assert node.done.index(node.of(to_do.CopyVersion)[0]) < settled
-    assert node.done.index(node.of(to_do.ReportsTaken)[-1]) < settled, (
+    assert node.done.index(node.of(to_do.ReplicateVersion)[0]) < settled
+    assert node.done.index(node.of(to_do.FlushReports)[-1]) < settled, (
         "the registry has to know the first one"
     )
     assert node.done[settled + 1] == to_do.AllowCheckpoint()
@@ -110,44 +110,44 @@ def test_the_control_plane_hears_of_durable_checkpoints_once_in_a_while():
     save(node)
     node.done.clear()
     for _ in range(3):
-        node.run(node.state.saved(Saved(b"state"), at=3.0))
+        node.run(node.state.host_saved(HostCheckpoint(b"state"), at=3.0))
         node.run(node.begun.pop())
     assert (node.reports(), len(node.begun)) == ([], 1)
     node.now += 1.0
     node.run_begun()
-    assert node.of(to_do.Pause) == [to_do.Pause(1.0)]
+    assert node.of(to_do.Sleep) == [to_do.Sleep(1.0)]
     assert [report.fields["seq"] for report in node.of(to_do.Report)] == [4]
     save(node)
     node.now += 1.0
-    node.run(node.state.saved(Saved(b"state"), at=3.0))
+    node.run(node.state.host_saved(HostCheckpoint(b"state"), at=3.0))
     node.run(node.begun.pop())
     assert [report.fields["seq"] for report in node.of(to_do.Report)] == [4, 5, 6]
 
 
 def test_the_control_plane_hears_first_of_what_is_newer_than_the_state_that_it_keeps():
     node = running(checkpoint=DURABLE)
-    node.outcomes[to_do.CopyVersion] = [
-        Replication(left=True),
-        Replication(left=False, trouble="no answer"),
+    node.outcomes[to_do.ReplicateVersion] = [
+        Replication(on_control_plane=True),
+        Replication(on_control_plane=False, trouble="no answer"),
         *[Replication(("beta", "gamma"))] * 2,
     ]
     for number, reports in enumerate((1, 1, 2, 2), 1):
-        save(node, Saved(b"state", mark=number))
-        assert len(node.of(to_do.ReportsTaken)) == reports
+        save(node, HostCheckpoint(b"state", mark=number))
+        assert len(node.of(to_do.FlushReports)) == reports
 
 
 def test_a_report_that_is_due_is_dropped_when_a_later_one_has_left_or_the_instance_stops():
     node = running(checkpoint=DURABLE)
     save(node)
-    node.run(node.state.saved(Saved(b"state"), at=3.0))
+    node.run(node.state.host_saved(HostCheckpoint(b"state"), at=3.0))
     node.run(node.begun.pop())
     node.run(node.state.checkpoint())
     node.done.clear()
     node.run_begun()
     assert node.reports() == []
-    node.run(node.state.saved(Saved(b"state"), at=3.0))
+    node.run(node.state.host_saved(HostCheckpoint(b"state"), at=3.0))
     node.run(node.begun.pop())
-    node.outcomes[to_do.Pause] = lambda _: False
+    node.outcomes[to_do.Sleep] = lambda _: False
     node.run_begun()
     assert node.reports() == []
 
@@ -155,9 +155,12 @@ def test_a_report_that_is_due_is_dropped_when_a_later_one_has_left_or_the_instan
 @pytest.mark.parametrize(
     ("outcomes", "trouble"),
     [
-        ({to_do.CopyVersion: Replication()}, "none of the nodes for its copies could take it (beta, gamma)"),
-        ({to_do.ReportsTaken: lambda _: False}, "the control plane does not answer"),
-        ({to_do.CopyVersion: OSError("broken")}, "OSError: broken"),
+        (
+            {to_do.ReplicateVersion: Replication()},
+            "none of the nodes for its copies could take it (beta, gamma)",
+        ),
+        ({to_do.FlushReports: lambda _: False}, "the control plane does not answer"),
+        ({to_do.ReplicateVersion: OSError("broken")}, "OSError: broken"),
     ],
 )
 def test_durable_answers_are_refused_when_their_checkpoint_is_not_stored(outcomes, trouble):
@@ -175,10 +178,10 @@ def test_durable_answers_wait_for_a_blocked_scheduler_unless_the_instance_is_sto
     stopping, waits, trouble
 ):
     node = running(checkpoint=DURABLE)
-    before, taken = len(node.of(to_do.ReportsTaken)), iter([False] * 6 + [True])
-    node.outcomes |= {to_do.ReportsTaken: lambda _: next(taken), to_do.Pause: lambda _: not stopping}
+    before, taken = len(node.of(to_do.FlushReports)), iter([False] * 6 + [True])
+    node.outcomes |= {to_do.FlushReports: lambda _: next(taken), to_do.Sleep: lambda _: not stopping}
     save(node)
-    assert len(node.of(to_do.ReportsTaken)) - before == waits
+    assert len(node.of(to_do.FlushReports)) - before == waits
     assert node.of(to_do.SettleReplies) == [to_do.SettleReplies(1, trouble)]
 
 
@@ -193,9 +196,9 @@ def test_durable_answers_are_refused_when_the_node_refuses_the_checkpoint():
 def test_an_older_checkpoint_is_as_good_as_stored_when_a_newer_one_is():
     node = running(checkpoint=DURABLE)
     for _ in range(2):
-        node.run(node.state.saved(Saved(b"state", mark=1), at=3.0))
+        node.run(node.state.host_saved(HostCheckpoint(b"state", mark=1), at=3.0))
     node.run_begun()
-    assert len(node.of(to_do.CopyVersion)) == 1
+    assert len(node.of(to_do.ReplicateVersion)) == 1
     assert node.of(to_do.SettleReplies) == [to_do.SettleReplies(1, None)] * 2
 
 
@@ -208,9 +211,9 @@ def test_a_checkpoint_that_was_asked_for_lets_durable_answers_leave():
 
 def test_a_late_copy_of_an_older_checkpoint_changes_nothing():
     node = running()
-    first = node.run(node.state.keep(Saved(b"one"), at=3.0))
+    first = node.run(node.state.store(HostCheckpoint(b"one"), at=3.0))
     node.run(node.state.checkpoint())
-    node.run(node.state.checkpoints.copy(first))
+    node.run(node.state.checkpoints.replicate(first))
     assert node.state.checkpoints.stored["seq"] == 2
     assert len(node.reports()) == 1
 
@@ -225,28 +228,28 @@ def test_an_instance_on_trial_stores_nothing_before_it_is_the_owner():
     assert node.of(to_do.SettleReplies)[0].trouble == "this instance is not the owner yet"
     node.run(node.state.checkpoints.set_peers([["beta", "tcp://b"]]))
     assert [held.seq for held in node.store.newest("shop")] == [1]
-    assert node.of(to_do.CopyVersion)[0].to == (("beta", "tcp://b"),)
+    assert node.of(to_do.ReplicateVersion)[0].to == (("beta", "tcp://b"),)
     node.done.clear()
-    node.run(node.state.checkpoints.end_trial())
+    node.run(node.state.checkpoints.confirm_owner())
     assert node.done == []
 
 
 def test_the_end_of_a_trial_without_any_checkpoint_stores_nothing():
     node = running(tentative=True)
-    node.run(node.state.checkpoints.end_trial())
+    node.run(node.state.checkpoints.confirm_owner())
     assert node.done == []
 
 
 def test_a_new_peer_gets_the_newest_checkpoint():
     node = running()
     node.run(node.state.checkpoints.set_peers([("delta", "tcp://d")]))
-    assert node.of(to_do.CopyVersion) == [], "there is none yet"
+    assert node.of(to_do.ReplicateVersion) == [], "there is none yet"
     node.run(node.state.checkpoint())
     node.done.clear()
     node.run(node.state.checkpoints.set_peers([("delta", "tcp://d")]))
-    assert node.of(to_do.CopyVersion) == []
+    assert node.of(to_do.ReplicateVersion) == []
     node.run(node.state.checkpoints.set_peers(PEERS))
-    assert [copy.to for copy in node.of(to_do.CopyVersion)] == [PEERS]
+    assert [copy.to for copy in node.of(to_do.ReplicateVersion)] == [PEERS]
 
 
 # -- Moves
@@ -257,7 +260,7 @@ def test_an_instance_at_rest_has_its_checkpoint_on_the_node_that_it_moves_to_fir
     stored = node.run(quiescing.quiesce(node.state, "gamma"))
     assert stored["nodes"] == ["alpha", "gamma"]
     names = [type(decision) for decision in node.done]
-    order = [to_do.RefuseRequests, to_do.RequestsEnded, to_do.FreezeReplies, to_do.SaveState]
+    order = [to_do.RefuseRequests, to_do.DrainRequests, to_do.FreezeReplies, to_do.SaveState]
     assert [names.index(name) for name in order] == sorted(names.index(name) for name in order)
     assert node.state.status == "migrating"
 
@@ -267,7 +270,7 @@ def test_the_other_peers_get_their_copies_when_the_old_instance_stops():
     node.run(quiescing.quiesce(node.state, "gamma"))
     node.done.clear()
     node.run(node.state.stop("it has moved"))
-    assert [copy.to for copy in node.of(to_do.CopyVersion)] == [(("beta", "tcp://b"),)]
+    assert [copy.to for copy in node.of(to_do.ReplicateVersion)] == [(("beta", "tcp://b"),)]
     assert node.reports() == [], "the next instance is the owner"
 
 
@@ -279,20 +282,20 @@ def in_the_directory(copy):
 @pytest.mark.parametrize("then", ["it has moved", "it is rolled back"])
 def test_the_state_directory_gets_the_checkpoint_of_a_move_when_callers_wait_no_longer(then):
     node = running(peers=PEERS[1:])
-    node.outcomes[to_do.CopyVersion] = in_the_directory
+    node.outcomes[to_do.ReplicateVersion] = in_the_directory
     node.run(quiescing.quiesce(node.state, "gamma"))
-    assert [copy.written for copy in node.of(to_do.CopyVersion)] == [False]
+    assert [copy.written for copy in node.of(to_do.ReplicateVersion)] == [False]
     node.run(node.state.stop(then) if then == "it has moved" else quiescing.resume(node.state))
     node.run_begun()
-    assert [(copy.to, copy.written) for copy in node.of(to_do.CopyVersion)[1:]] == [((), True)]
+    assert [(copy.to, copy.written) for copy in node.of(to_do.ReplicateVersion)[1:]] == [((), True)]
 
 
 @pytest.mark.parametrize("options", [{"checkpoint": DURABLE}, {"peers": PEERS[:1]}])
 def test_it_gets_that_at_once_where_answers_or_another_node_than_the_target_rely_on_it(options):
     node = running(**options)
-    node.outcomes[to_do.CopyVersion] = in_the_directory
+    node.outcomes[to_do.ReplicateVersion] = in_the_directory
     node.run(quiescing.quiesce(node.state, "gamma"))
-    assert all(copy.written for copy in node.of(to_do.CopyVersion))
+    assert all(copy.written for copy in node.of(to_do.ReplicateVersion))
 
 
 def test_a_move_that_is_rolled_back_lets_the_instance_serve_and_completes_the_copies():
@@ -300,51 +303,51 @@ def test_a_move_that_is_rolled_back_lets_the_instance_serve_and_completes_the_co
     node.run(quiescing.quiesce(node.state, "gamma"))
     node.done.clear()
     node.run(quiescing.resume(node.state))
-    assert node.done[:2] == [to_do.ThawReplies(), to_do.PassRequests()]
+    assert node.done[:2] == [to_do.ThawReplies(), to_do.ForwardRequests()]
     node.run_begun()
     assert node.state.checkpoints.stored["nodes"] == ["alpha", "gamma", "beta"]
     node.run(node.state.checkpoints.complete())
-    assert len(node.of(to_do.CopyVersion)) == 1, "all have it"
+    assert len(node.of(to_do.ReplicateVersion)) == 1, "all have it"
 
 
 def test_a_move_that_ends_before_its_checkpoint_has_nothing_to_complete():
     node = running()
     node.run(node.state.checkpoints.complete())
-    assert node.of(to_do.CopyVersion) == []
+    assert node.of(to_do.ReplicateVersion) == []
 
 
 def test_an_instance_that_has_lost_its_host_during_a_move_serves_when_the_next_host_runs():
     node = running()
     node.run(quiescing.quiesce(node.state, "gamma"))
-    node.run(node.state.host_ended("killed"))
+    node.run(node.state.host_exited("killed"))
     assert node.state.status == "migrating"
     node.done.clear()
     node.run(quiescing.resume(node.state))
-    assert node.of(to_do.PassRequests) == [], "there is no host to pass them to"
+    assert node.of(to_do.ForwardRequests) == [], "there is no host to pass them to"
     node.run_begun()
-    assert (node.state.status, len(node.of(to_do.PassRequests))) == ("running", 1)
+    assert (node.state.status, len(node.of(to_do.ForwardRequests))) == ("running", 1)
 
 
 def test_a_host_that_is_restarted_during_a_move_gets_no_requests():
     node = running()
     node.run(quiescing.quiesce(node.state, "gamma"))
-    node.run(node.state.host_ended("killed"))
+    node.run(node.state.host_exited("killed"))
     node.run_begun()
-    assert node.of(to_do.PassRequests) == []
+    assert node.of(to_do.ForwardRequests) == []
     assert node.state.status == "migrating"
 
 
 def test_a_move_without_a_complete_checkpoint_is_refused_and_the_instance_serves():
     node = running()
-    node.outcomes[to_do.SaveState] = lambda _: (MISSING, node.run(node.state.keep(MISSING, at=3.0)))
+    node.outcomes[to_do.SaveState] = lambda _: (MISSING, node.run(node.state.store(MISSING, at=3.0)))
     with pytest.raises(CheckpointFailed, match="the state of 'till' cannot be saved: it holds a socket"):
         node.run(quiescing.quiesce(node.state))
-    assert (node.state.status, node.state.moving) == ("running", False)
+    assert (node.state.status, node.state.migrating) == ("running", False)
 
 
 def test_a_move_that_is_given_up_while_requests_end_freezes_nothing():
     node = running()
-    node.outcomes[to_do.RequestsEnded] = lambda _: node.run(quiescing.resume(node.state))
+    node.outcomes[to_do.DrainRequests] = lambda _: node.run(quiescing.resume(node.state))
     with pytest.raises(CheckpointFailed, match="the move was given up meanwhile"):
         node.run(quiescing.quiesce(node.state))
     assert node.of(to_do.FreezeReplies) == []
@@ -352,7 +355,7 @@ def test_a_move_that_is_given_up_while_requests_end_freezes_nothing():
 
 def test_a_move_waits_for_long_calls_before_it_holds_answers_back():
     node = running()
-    node.outcomes[to_do.RequestsEnded] = lambda _: False
+    node.outcomes[to_do.DrainRequests] = lambda _: False
     node.run(quiescing.quiesce(node.state))
     order = [type(one) for one in node.done if isinstance(one, to_do.SaveState | to_do.FreezeReplies)]
     assert order == [to_do.SaveState, to_do.FreezeReplies, to_do.SaveState]
@@ -375,17 +378,17 @@ def test_a_move_whose_node_has_ended_decides_nothing_more():
 
 def test_an_instance_whose_node_leaves_answers_what_it_has_and_takes_a_last_checkpoint():
     node = running()
-    node.run(quiescing.leave(node.state, uncopied=0))
+    node.run(quiescing.leave(node.state, unreplicated=0))
     names = [type(decision) for decision in node.done]
     order = [
         to_do.RefuseRequests,
-        to_do.RequestsEnded,
+        to_do.DrainRequests,
         to_do.FreezeReplies,
         to_do.SaveState,
-        to_do.CopyVersion,
+        to_do.ReplicateVersion,
     ]
     assert [names.index(name) for name in order] == sorted(names.index(name) for name in order)
-    assert [copy.to for copy in node.of(to_do.CopyVersion)] == [PEERS]
+    assert [copy.to for copy in node.of(to_do.ReplicateVersion)] == [PEERS]
     node.done.clear()
     node.run(quiescing.resume(node.state))
     assert node.done == [], "it does not serve again"
@@ -393,13 +396,13 @@ def test_an_instance_whose_node_leaves_answers_what_it_has_and_takes_a_last_chec
 
 def test_a_small_last_checkpoint_needs_no_copies():
     node = running()
-    node.run(quiescing.leave(node.state, uncopied=len(SAVED.payload)))
-    assert (len(node.of(to_do.SaveState)), node.of(to_do.CopyVersion)) == (1, [])
+    node.run(quiescing.leave(node.state, unreplicated=len(SAVED.payload)))
+    assert (len(node.of(to_do.SaveState)), node.of(to_do.ReplicateVersion)) == (1, [])
 
 
 def test_an_instance_that_does_not_run_yet_leaves_without_a_checkpoint():
     node = Node()
-    node.run(quiescing.leave(node.state, uncopied=0))
+    node.run(quiescing.leave(node.state, unreplicated=0))
     assert (len(node.of(to_do.RefuseRequests)), node.of(to_do.SaveState)) == (1, [])
 
 
@@ -417,7 +420,7 @@ class InFile:
 
 def test_the_host_hears_when_the_copies_of_a_large_state_are_stored_and_two_versions_are_kept():
     node = running()
-    save(node, Saved(InFile()))
+    save(node, HostCheckpoint(InFile()))
     assert node.of(to_do.EndCheckpoint) == [to_do.EndCheckpoint()]
     (large,) = node.store.newest("shop")
     assert (large.kept(3), large.kept(1), version(1, 1).kept(3)) == (2, 1, 3)
@@ -425,6 +428,6 @@ def test_the_host_hears_when_the_copies_of_a_large_state_are_stored_and_two_vers
 
 def test_an_instance_that_has_ended_holds_no_state():
     node = running()
-    save(node, Saved(InFile()))
+    save(node, HostCheckpoint(InFile()))
     node.state.checkpoints.release()
     assert node.state.checkpoints._newest is None

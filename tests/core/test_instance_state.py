@@ -28,7 +28,7 @@ def test_the_first_host_starts_from_the_newest_checkpoint_that_any_node_holds():
     )
     assert node.of(to_do.StartHost)[0].dirty, "it takes a checkpoint of its own at once"
     assert node.state.status == "running"
-    assert node.done[-2:] == [to_do.PassRequests(), to_do.WatchHost()]
+    assert node.done[-2:] == [to_do.ForwardRequests(), to_do.WatchHost()]
 
 
 def test_a_node_that_has_the_expected_checkpoint_asks_no_other_node():
@@ -109,14 +109,14 @@ def test_an_instance_that_is_being_stopped_starts_nothing():
 
 def test_a_host_that_ends_is_started_again_and_the_registry_learns_of_it_before_clients_do():
     node = running()
-    node.run(node.state.host_ended("killed", {"os_pid": 7}))
+    node.run(node.state.host_exited("killed", {"os_pid": 7}))
     assert node.done[:2] == [to_do.HoldRequests(), to_do.FailRequests("killed")]
     assert node.of(to_do.RecordEvent) == [to_do.RecordEvent("host_exited", "killed", {"os_pid": 7})]
     assert node.state.status == "restarting"
     node.run_begun()
-    assert node.of(to_do.Pause) == [to_do.Pause(0.0)]
+    assert node.of(to_do.Sleep) == [to_do.Sleep(0.0)]
     assert node.reports() == ["instance_restarted"]
-    told, passed = node.of(to_do.Report)[0], node.done.index(to_do.PassRequests())
+    told, passed = node.of(to_do.Report)[0], node.done.index(to_do.ForwardRequests())
     assert node.done.index(told) < passed
     assert (node.state.status, node.state.restarts) == ("running", 1)
 
@@ -124,9 +124,9 @@ def test_a_host_that_ends_is_started_again_and_the_registry_learns_of_it_before_
 def test_the_restarts_within_the_intensity_come_after_growing_waits_then_the_instance_gives_up():
     node = running(max_restarts=2)
     node.outcomes[to_do.StartHost] = StartFailed("no port is free")
-    node.run(node.state.host_ended("killed"))
+    node.run(node.state.host_exited("killed"))
     node.run_begun()
-    assert [pause.seconds for pause in node.of(to_do.Pause)] == [0.0, 0.05]
+    assert [pause.seconds for pause in node.of(to_do.Sleep)] == [0.0, 0.05]
     assert node.of(to_do.Report) == [
         to_do.Report("instance_exited", {"reason": "no port is free", "gave_up": True})
     ]
@@ -136,7 +136,7 @@ def test_the_restarts_within_the_intensity_come_after_growing_waits_then_the_ins
 @pytest.mark.parametrize(("restart", "reason"), [("temporary", "killed"), ("transient", "normal")])
 def test_a_host_is_not_started_again_against_its_restart_type(restart, reason):
     node = running(restart=restart)
-    node.run(node.state.host_ended(reason))
+    node.run(node.state.host_exited(reason))
     node.run_begun()
     assert node.of(to_do.Report) == [to_do.Report("instance_exited", {"reason": reason, "gave_up": False})]
     assert node.state.status == "stopped"
@@ -146,7 +146,7 @@ def test_a_host_is_not_started_again_against_its_restart_type(restart, reason):
 def test_the_reason_names_the_supervisor_that_gave_up_unless_a_group_decides_by_it(group, reason):
     node = running(max_restarts=0, group=group)
     node.state.gave_up = "the root gave up"
-    node.run(node.state.host_ended("shutdown"))
+    node.run(node.state.host_exited("shutdown"))
     assert node.of(to_do.RecordEvent)[0].detail == {"because": "the root gave up"}
     node.run_begun()
     assert node.of(to_do.Report)[0].fields["reason"] == reason
@@ -155,7 +155,7 @@ def test_the_reason_names_the_supervisor_that_gave_up_unless_a_group_decides_by_
 def test_an_instance_gives_up_when_processes_of_its_host_survive():
     node = running()
     node.outcomes[to_do.KillHost] = SuperlearnerError("two processes are left")
-    node.run(node.state.host_ended("killed"))
+    node.run(node.state.host_exited("killed"))
     node.run_begun()
     assert node.of(to_do.Report)[0].fields == {"reason": "two processes are left", "gave_up": True}
     assert node.of(to_do.StartHost) == []
@@ -165,13 +165,13 @@ def test_the_end_of_a_host_that_was_ended_on_purpose_decides_nothing():
     node = running()
     node.run(node.state.stop("shutdown"))
     node.done.clear()
-    node.run(node.state.host_ended("shutdown"))
+    node.run(node.state.host_exited("shutdown"))
     assert (node.done, node.begun) == ([], [])
 
 
 def test_a_stop_ends_the_restarts():
     node = running()
-    node.run(node.state.host_ended("killed"))
+    node.run(node.state.host_exited("killed"))
     node.run(node.state.stop("shutdown"))
     node.done.clear()
     node.run_begun()
@@ -185,12 +185,12 @@ def test_a_restart_takes_a_checkpoint_and_starts_from_it():
     node = running()
     assert node.run(node.state.restart("restart"))["restored"] == [2, 1]
     names = [type(decision) for decision in node.done]
-    order = [to_do.RecoveryEnded, to_do.HoldRequests, to_do.SaveState, to_do.StopHost, to_do.StartHost]
+    order = [to_do.AwaitRecovery, to_do.HoldRequests, to_do.SaveState, to_do.StopHost, to_do.StartHost]
     assert [names.index(name) for name in order] == sorted(names.index(name) for name in order)
 
 
 @pytest.mark.parametrize(
-    "outcomes", [{to_do.HostResponds: lambda _: False}, {to_do.SaveState: CheckpointFailed("shop", "full")}]
+    "outcomes", [{to_do.CheckHost: lambda _: False}, {to_do.SaveState: CheckpointFailed("shop", "full")}]
 )
 def test_a_host_that_cannot_save_its_state_is_restarted_all_the_same(outcomes):
     node = running()
@@ -269,7 +269,7 @@ def test_a_fenced_instance_is_killed_before_anything_else():
     node = running()
     node.run(node.state.fence("the lease has run out"))
     assert node.done[:3] == [
-        to_do.EndPauses(),
+        to_do.CancelSleeps(),
         to_do.RefuseRequests("fenced"),
         to_do.KillHost("the lease has run out"),
     ]
@@ -288,14 +288,14 @@ def test_a_checkpoint_that_the_node_refuses_has_failed():
 
 def test_a_rule_runs_in_a_coroutine_that_waits_for_what_takes_time():
     def rule():
-        at = yield to_do.Now()
+        at = yield to_do.ReadClock()
         try:
-            yield to_do.Pause(at)
+            yield to_do.Sleep(at)
         except OSError as error:
             return str(error)
 
     async def wait(decision):
-        assert decision == to_do.Pause(3.0)
+        assert decision == to_do.Sleep(3.0)
         raise OSError("broken")
 
     with pytest.raises(StopIteration) as ended:

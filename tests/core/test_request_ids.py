@@ -9,7 +9,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
-from superlearner.core.durability.request_ids import Kept, RequestMemory, validate_request_id
+from superlearner.core.durability.request_ids import RequestMemory, RequestRecord, validate_request_id
 from superlearner.errors import InvalidSpec
 
 IDS = st.sampled_from(("a", "b", "c", "d"))
@@ -30,13 +30,13 @@ class Server(RuleBasedStateMachine):
 
     @rule(id=IDS)
     def ask(self, id):
-        match self.memory.ask(id, id.encode(), self.now):
+        match self.memory.classify(id, id.encode(), self.now):
             case "new":
                 assert id not in self.state, "it would be carried out twice"
                 self.running.add(id)
             case "running":
                 assert id in self.running | self.owed
-            case Kept(body=body):
+            case RequestRecord(body=body):
                 assert body == id.encode()
                 assert self.state.count(id) == 1
             case verdict:
@@ -47,7 +47,7 @@ class Server(RuleBasedStateMachine):
         if id in self.running:
             self.running.remove(id)
             self.state.append(id)
-            self.memory.answered(id, 0, id.encode(), self.now)
+            self.memory.complete(id, 0, id.encode(), self.now)
 
     @rule(id=IDS)
     def take_over(self, id):
@@ -55,19 +55,19 @@ class Server(RuleBasedStateMachine):
             self.running.remove(id)
             self.state.append(id)
             self.owed.add(id)
-            self.memory.owed(id, self.now)
+            self.memory.defer(id, self.now)
 
     @rule(id=IDS)
     def answer_later(self, id):
         if id in self.owed:
             self.owed.remove(id)
-            self.memory.answered(id, 0, id.encode(), self.now)
+            self.memory.complete(id, 0, id.encode(), self.now)
 
     @rule(id=IDS)
     def give_up(self, id):
         if id in self.running:
             self.running.remove(id)
-            self.memory.undone(id)
+            self.memory.withdraw(id)
 
     @rule()
     def save(self):
@@ -81,7 +81,7 @@ class Server(RuleBasedStateMachine):
         self.memory.restore(kept, self.now)
         kept = kept[1]
         self.running = set()
-        self.owed = {id for id, one in kept.items() if Kept(*one).status is None}
+        self.owed = {id for id, one in kept.items() if RequestRecord(*one).status is None}
 
     @invariant()
     def each_has_its_effect_at_most_once(self):
@@ -94,24 +94,24 @@ TestServer.settings = settings(stateful_step_count=40)
 
 def answered(memory, *ids, now=0.0):
     for id in ids:
-        memory.ask(id, b"", now)
-        memory.answered(id, 0, b"", now)
+        memory.classify(id, b"", now)
+        memory.complete(id, 0, b"", now)
 
 
 def test_the_oldest_are_forgotten_first():
     memory = RequestMemory(limit=2, age=60.0)
     answered(memory, "a", "b", "c")
     assert (list(memory.snapshot(0.0)[1]), len(memory)) == (["b", "c"], 2)
-    assert memory.ask("a", b"", 0.0) == "new"
+    assert memory.classify("a", b"", 0.0) == "new"
 
 
 def test_none_is_remembered_for_longer_than_its_time():
     memory = RequestMemory(limit=9, age=60.0)
     answered(memory, "a", now=0.0)
     answered(memory, "b", now=50.0)
-    assert isinstance(memory.ask("a", b"", 60.0), Kept)
-    assert memory.ask("a", b"", 61.0) == "new"
-    assert isinstance(memory.ask("b", b"", 61.0), Kept)
+    assert isinstance(memory.classify("a", b"", 60.0), RequestRecord)
+    assert memory.classify("a", b"", 61.0) == "new"
+    assert isinstance(memory.classify("b", b"", 61.0), RequestRecord)
 
 
 def test_another_clock_makes_nothing_older():
@@ -119,55 +119,55 @@ def test_another_clock_makes_nothing_older():
     answered(memory, "a", now=1000.0)
     later = RequestMemory(limit=9, age=60.0)
     later.restore(memory.snapshot(1010.0), 77_000.0)
-    assert isinstance(later.ask("a", b"", 77_050.0), Kept)
-    assert later.ask("a", b"", 77_051.0) == "new"
+    assert isinstance(later.classify("a", b"", 77_050.0), RequestRecord)
+    assert later.classify("a", b"", 77_051.0) == "new"
 
 
 def test_what_is_owed_is_forgotten_by_the_same_bounds():
     memory = RequestMemory(limit=1, age=60.0)
-    memory.ask("a", b"", 0.0)
-    memory.owed("a", 0.0)
+    memory.classify("a", b"", 0.0)
+    memory.defer("a", 0.0)
     answered(memory, "b")
     assert list(memory.snapshot(0.0)[1]) == ["b"]
-    memory.answered("a", 0, b"late", 0.0)
+    memory.complete("a", 0, b"late", 0.0)
     assert list(memory.snapshot(0.0)[1]) == ["b"]
 
 
 def test_what_is_owed_counts_from_its_answer_and_the_first_one_counts():
     memory = RequestMemory(limit=9, age=60.0)
-    memory.ask("a", b"x", 0.0)
-    memory.owed("a", 1.0)
+    memory.classify("a", b"x", 0.0)
+    memory.defer("a", 1.0)
     answered(memory, "b", now=2.0)
-    assert memory.ask("a", b"x", 2.0) == "running"
-    memory.answered("a", 0, b"first", 3.0)
-    memory.answered("a", 0, b"second", 4.0)
-    assert memory.ask("a", b"x", 4.0) == Kept(b"x", 3.0, 0, b"first")
+    assert memory.classify("a", b"x", 2.0) == "running"
+    memory.complete("a", 0, b"first", 3.0)
+    memory.complete("a", 0, b"second", 4.0)
+    assert memory.classify("a", b"x", 4.0) == RequestRecord(b"x", 3.0, 0, b"first")
     assert list(memory.snapshot(4.0)[1]) == ["b", "a"]
 
 
 def test_one_under_way_is_not_forgotten_and_the_first_answer_counts():
     memory = RequestMemory(limit=1, age=1.0)
-    assert memory.ask("a", b"x", 0.0) == "new"
+    assert memory.classify("a", b"x", 0.0) == "new"
     answered(memory, "b", "c", now=5.0)
-    assert memory.ask("a", b"x", 9.0) == "running"
-    assert memory.ask("a", b"y", 9.0) == "another"
-    memory.answered("a", 0, b"first", 9.0)
-    memory.answered("a", 0, b"second", 9.0)
-    memory.owed("a", 9.0)
-    assert memory.ask("a", b"x", 9.0) == Kept(b"x", 9.0, 0, b"first")
-    assert memory.ask("a", b"y", 9.0) == "another"
+    assert memory.classify("a", b"x", 9.0) == "running"
+    assert memory.classify("a", b"y", 9.0) == "another"
+    memory.complete("a", 0, b"first", 9.0)
+    memory.complete("a", 0, b"second", 9.0)
+    memory.defer("a", 9.0)
+    assert memory.classify("a", b"x", 9.0) == RequestRecord(b"x", 9.0, 0, b"first")
+    assert memory.classify("a", b"y", 9.0) == "another"
 
 
 def test_the_budget_evicts_the_oldest_large_replies_and_keeps_their_ids():
     memory = RequestMemory(limit=4, age=60.0, budget=100)
     for id, size in {"small": 5, "old": 60, "new": 70}.items():
-        memory.ask(id, b"x", 0.0)
-        memory.answered(id, 0, bytes(size), 0.0)
-    assert (memory.ask("old", b"x", 1.0), memory.ask("old", b"y", 1.0)) == ("evicted", "another")
-    assert (memory.size, len(memory.ask("small", b"x", 1.0).body)) == (75, 5)
-    memory.answered("old", 0, b"late", 1.0)
-    assert memory.ask("old", b"x", 1.0) == "evicted"
-    memory.ask("later", b"x", 100.0)
+        memory.classify(id, b"x", 0.0)
+        memory.complete(id, 0, bytes(size), 0.0)
+    assert (memory.classify("old", b"x", 1.0), memory.classify("old", b"y", 1.0)) == ("evicted", "another")
+    assert (memory.size, len(memory.classify("small", b"x", 1.0).body)) == (75, 5)
+    memory.complete("old", 0, b"late", 1.0)
+    assert memory.classify("old", b"x", 1.0) == "evicted"
+    memory.classify("later", b"x", 100.0)
     assert memory.size == 0
 
 
@@ -179,33 +179,33 @@ def test_an_acknowledged_request_is_forgotten_but_never_executed_again(steps):
             memory.acknowledge("ann", number, 0.0)
             watermark = max(watermark, number)
         elif step == "restore":
-            remembered, memory = pickle.dumps(memory.snapshot(0.0)), RequestMemory(limit=20, age=60.0)
-            memory.restore(pickle.loads(remembered), 0.0)
+            saved, memory = pickle.dumps(memory.snapshot(0.0)), RequestMemory(limit=20, age=60.0)
+            memory.restore(pickle.loads(saved), 0.0)
         elif number < watermark:
-            assert memory.ask(f"ann.{number}", b"x", 0.0) == "evicted"
+            assert memory.classify(f"ann.{number}", b"x", 0.0) == "evicted"
         elif number in executed:
-            assert memory.ask(f"ann.{number}", b"x", 0.0).body == b"r"
+            assert memory.classify(f"ann.{number}", b"x", 0.0).body == b"r"
         else:
-            assert memory.ask(f"ann.{number}", b"x", 0.0) == "new"
-            memory.answered(f"ann.{number}", 0, b"r", 0.0)
+            assert memory.classify(f"ann.{number}", b"x", 0.0) == "new"
+            memory.complete(f"ann.{number}", 0, b"r", 0.0)
             executed.add(number)
         kept = sum(number >= watermark for number in executed)
         assert (len(memory), memory.size) == (kept + bool(watermark), kept)
-    assert [memory.ask(id, b"x", 0.0) for id in ("bob.0", "ann.first", "0")] == ["new"] * 3
+    assert [memory.classify(id, b"x", 0.0) for id in ("bob.0", "ann.first", "0")] == ["new"] * 3
 
 
 def test_only_a_stored_reply_is_evicted():
     memory = RequestMemory(limit=4, age=60.0)
-    memory.ask("owed", b"x", 0.0)
-    memory.owed("owed", 0.0)
+    memory.classify("owed", b"x", 0.0)
+    memory.defer("owed", 0.0)
     memory.evict("owed"), memory.evict("unknown")
-    assert (memory.ask("owed", b"x", 0.0), memory.ask("unknown", b"x", 0.0)) == ("running", "new")
+    assert (memory.classify("owed", b"x", 0.0), memory.classify("unknown", b"x", 0.0)) == ("running", "new")
 
 
 def test_a_checkpoint_from_before_the_budget_is_restored_within_it():
     memory = RequestMemory(limit=1, age=60.0, budget=10)
     memory.restore((0.0, {"a": (b"x", 0.0, 0, bytes(8)), "b": (b"x", 0.0, 0, bytes(8))}), 0.0)
-    assert (memory.size, memory.ask("b", b"x", 0.0).body) == (8, bytes(8))
+    assert (memory.size, memory.classify("b", b"x", 0.0).body) == (8, bytes(8))
 
 
 @pytest.mark.parametrize("id", ["", "x" * 201, 7, None, b"bytes"])

@@ -135,9 +135,13 @@ def test_state_is_never_lost_silently(fates, durable):
 
 def test_incomplete_checkpoint_does_not_replace_durable_state():
     node = running(checkpoint=DURABLE)
-    node.run(node.state.keep(SAVED, at=1.0))
+    node.run(node.state.store(SAVED, at=1.0))
     for mark in (2, 3):
-        node.run(node.state.saved(decisions.Saved(b"", skipped=(("shop", "a lock"),), mark=mark), at=2.0))
+        node.run(
+            node.state.host_saved(
+                decisions.HostCheckpoint(b"", skipped=(("shop", "a lock"),), mark=mark), at=2.0
+            )
+        )
     assert [kept.payload for kept in node.store.newest("shop")] == [SAVED.payload]
     assert [settled.mark for settled in node.of(decisions.SettleReplies) if settled.trouble] == [2, 3]
     assert len(node.of(decisions.AllowCheckpoint)) == 2

@@ -192,7 +192,7 @@ def test_a_checkpoint_is_taken_whole_or_not_at_all(tmp_path_factory, edits):
     whole = file.read_bytes()
     file.write_bytes(damaged(whole, edits))
     (version,) = CheckpointFiles(folder).others("shop", ())
-    assert not version.good or version.payload == state
+    assert not version.intact or version.payload == state
 
 
 @given(edits)

@@ -16,7 +16,8 @@ from superlearner.core.durability.replies import Replication
 from superlearner.core.spec import SandboxSpec
 from superlearner.errors import NoSandbox, SuperlearnerError
 from superlearner.otp import GenServer, Reply, Stop, child, supervisor
-from superlearner.sandbox.instance.lifecycle import Instance, ResponseCallback
+from superlearner.sandbox.instance.lifecycle import Instance
+from superlearner.sandbox.instance.services import NodeServices, ResponseCallback
 from superlearner.sandbox.pickling.payload import dumps, dumps_error, loads
 from superlearner.sandbox.spawn.forkserver import ForkServer
 from superlearner.sandbox.state_files import StateFolder
@@ -138,7 +139,7 @@ def descriptors() -> set[str]:
     return {entry.name for entry in Path("/proc/self/fd").iterdir()}
 
 
-class Node:
+class Node(NodeServices):
     def __init__(self, name: str = "alpha", shared: ForkServer | None = None) -> None:
         self.node = name
         self._shared = shared
@@ -172,9 +173,6 @@ class Node:
     ) -> Replication:
         self.copies += [(node, version) for node, _ in peers]
         return Replication(tuple(node for node, _ in peers))
-
-    def own_checkpoints(self, sandbox: str) -> list[CheckpointVersion]:
-        return self.checkpoints.newest(sandbox)
 
     async def fetch(self, sandbox: str, sources: Sequence[tuple[str, str]]) -> list[CheckpointVersion]:
         self.fetched += 1

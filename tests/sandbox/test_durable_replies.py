@@ -289,15 +289,15 @@ async def answers_late(node):
     late = ask(box, "slow")
     await box.instance.quiesce()
     stored = asyncio.Event()
-    secure = box.instance._checkpoints.secure
+    make_durable = box.instance._checkpoints.make_durable
 
     def secured(version):
         try:
-            return (yield from secure(version))
+            return (yield from make_durable(version))
         finally:
             stored.set()
 
-    box.instance._checkpoints.secure = secured
+    box.instance._checkpoints.make_durable = secured
     await asyncio.wait_for(stored.wait(), 10)
     await asyncio.sleep(0)
     assert not late.done(), "another instance has begun from a checkpoint that does not have it"

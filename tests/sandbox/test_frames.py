@@ -83,22 +83,20 @@ def test_a_peer_that_does_not_read_makes_the_writer_wait(run):
         while not sender.blocked:
             sender.write([b"x" * HIGH_WATER])
             await asyncio.sleep(0)
-        waiting = asyncio.ensure_future(sender.drained())
-        await asyncio.sleep(0)
-        assert not waiting.done()
         sender.write(["later"])
+        await asyncio.sleep(0)
         assert sender.queued > 0
         receiver.resume_reading()
-        await waiting
         while await inbox.get() != ["later"]:
             pass
+        assert not sender.blocked
         sender.close()
         receiver.close()
 
     run(check)
 
 
-def test_a_closed_stream_drops_what_is_written_and_lets_go_of_who_waits(run):
+def test_a_closed_stream_drops_what_is_written(run):
     async def check():
         sender, receiver, _, closed = await pair()
         receiver.close()
@@ -106,7 +104,7 @@ def test_a_closed_stream_drops_what_is_written_and_lets_go_of_who_waits(run):
         while not sender.closed:  # noqa: ASYNC110 - the loop's own turns
             await asyncio.sleep(0)
         sender.write(["nobody reads this"])
-        await sender.drained()
+        assert sender.queued == 0
 
     run(check)
 

@@ -532,13 +532,13 @@ def test_nothing_is_answered_that_the_last_checkpoint_lacks(moves_away, tmp_path
     @on_a_node
     async def check(node):
         box = await node.start(supervisor([child(Late, pipe, name="late")]), checkpoint=BY_HAND)
-        answered, pass_on = asyncio.Event(), box.instance.on_response
+        answered, pass_on = asyncio.Event(), box.instance._requests.reply
 
         def on_response(*response):
             pass_on(*response)
             answered.set()
 
-        box.instance.on_response = on_response
+        box.instance._requests.reply = on_response
         late = box.ask("call", "late", "increment")
         await (box.instance.quiesce() if moves_away else box.instance.leave(2**20))
         pipe.write_text("")

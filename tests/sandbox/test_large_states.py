@@ -70,13 +70,13 @@ async def test_a_large_state_is_a_file_and_survives_its_host(node):
     box = await node.start(checkpoint=BY_HAND, peers=[("beta", "")])
     frames = []
     link = box.instance._host
-    link._stream._on_frame = lambda frame: (frames.append(frame), link._on_frame(frame))
+    link.stream._on_frame = lambda frame: (frames.append(frame), link._on_frame(frame))
     await box.call(("set", {"seats": b"x" * 2 * LARGE}))
     assert (await box.instance.checkpoint())["size"] > 2 * LARGE
     (saved,) = (frame for frame in frames if frame[0] == "saved")
     assert len(str(saved)) < 1000  # not in the frames, which the node's event loop reads in one piece
     (version,) = node.checkpoints.newest("shop")
-    assert version.good
+    assert version.intact
     assert [(name, copy) for name, copy in node.copies] == [("beta", version)]
     await kill(node, box)
     assert await box.call("value") == {"seats": b"x" * 2 * LARGE}
@@ -119,11 +119,11 @@ async def test_what_is_missing_here_is_taken_from_elsewhere(node):
     (version,) = node.checkpoints.newest("shop")
     node.elsewhere.append(replace(version, payload=bytes(version.payload)))
     shutil.rmtree(node.states.path)  # as by a job that deletes old temporary files
-    assert not version.good
+    assert not version.intact
     await kill(node, box)
     assert await box.call("value") == b"x" * LARGE
     await box.instance.checkpoint()
-    assert node.checkpoints.newest("shop")[0].good
+    assert node.checkpoints.newest("shop")[0].intact
     node.elsewhere.clear()
 
 
@@ -186,7 +186,7 @@ def forking(timeout=60.0):
     """Return a function that has its host fork for each large checkpoint, without a pause."""
 
     def change():
-        checkpoint_pace.REST = 0
+        checkpoint_pace.DELAY_FACTOR = 0
         checkpointer._FORK_FROM, checkpointer._FORK_TIMEOUT = 0, timeout
 
     return change
@@ -226,7 +226,7 @@ class Slow:
 
 def resting():
     """Have this host wait without end after each checkpoint that the next one has to wait for."""
-    checkpoint_pace.REST = checkpoint_pace.LONGEST_REST = math.inf
+    checkpoint_pace.DELAY_FACTOR = checkpoint_pace.MAX_DELAY = math.inf
 
 
 @with_files

@@ -12,7 +12,7 @@ from superlearner.core.durability.checkpoints import CheckpointStore
 from superlearner.core.durability.replies import Holders, ReplyGate
 from superlearner.core.durability.request_ids import RequestMemory
 from superlearner.core.instance import checkpoints
-from superlearner.core.instance.restore_candidates import Candidates
+from superlearner.core.instance.restore_candidates import RestoreCandidates
 from superlearner.core.instance.state import InstanceState
 from superlearner.core.scheduling import lease
 from superlearner.core.scheduling.lease import HeldLease
@@ -68,7 +68,7 @@ class HastyGate(ReplyGate):
 class ForgetfulMemory(RequestMemory):
     """Is not restored with the state."""
 
-    def restore(self, remembered, now):
+    def restore(self, saved, now):
         pass
 
 
@@ -136,7 +136,7 @@ def what_has_ended_is_restarted(monkeypatch):
     restart = InstanceState._restart
 
     def anyway(state, *words):
-        if state.ended:
+        if state.exited:
             state.status = "running"
         return (yield from restart(state, *words))
 
@@ -173,16 +173,16 @@ def lost_replicas_are_forgotten(monkeypatch):
 
 
 def durable_sandboxes_fall_back(monkeypatch):
-    init = Candidates.__init__
+    init = RestoreCandidates.__init__
 
     def lenient(self, *args, **kwargs):
         init(self, *args, **kwargs)
         self.strict = self._exact is not None
 
-    newest = Candidates._acknowledged
-    monkeypatch.setattr(Candidates, "__init__", lenient)
+    newest = RestoreCandidates._acknowledged
+    monkeypatch.setattr(RestoreCandidates, "__init__", lenient)
     monkeypatch.setattr(
-        Candidates, "_acknowledged", lambda self: self._next_older() if self._refused else newest(self)
+        RestoreCandidates, "_acknowledged", lambda self: self._next_older() if self._refused else newest(self)
     )
 
 

@@ -100,7 +100,9 @@ class LocalNode(Node):
         written: bool = True,
     ) -> Replication:
         """Write a checkpoint to the state directory, if there is one; there are no peers."""
-        return await self._write_to_state_dir(version, self.policy_of(version))
+        if self.writer is None:
+            return Replication()
+        return await self.writer.write(version, self.policy_of(version))
 
     async def fetch(self, sandbox: str, sources: Sequence[Peer]) -> list[CheckpointVersion]:
         """Return the stored checkpoints of a sandbox, newest first."""
@@ -110,7 +112,7 @@ class LocalNode(Node):
         """Load the intact checkpoints of an earlier run, so that they are listed with the new ones."""
         assert self.writer is not None
         for version in sorted(self.writer.files.others(spec.id, ())):
-            if version.good:
+            if version.intact:
                 self.checkpoints.put(version, spec.checkpoint.keep)
 
 

@@ -46,7 +46,7 @@ if TYPE_CHECKING:
     from superlearner.cluster.storage.bucket import Bucket
 
 #: Timeout in seconds for requests to a peer, other than copying checkpoints:
-#: `superlearner.core.durability.replies.patience` limits that.
+#: `superlearner.core.durability.replies.replica_timeout` limits that.
 PEER_TIMEOUT = 5.0
 REPORT_OP = "superlearner_report"
 START_OP = "superlearner_start"
@@ -225,7 +225,7 @@ class NodeAgent(Node):
 
     async def expect(self, spec: SandboxSpec, peers: Iterable[str]) -> None:
         """Also pre-open the channels for its checkpoints."""
-        opening = [self._peers.client.open(address) for address in peers if address not in self._peers.lost]
+        opening = [self._peers.client.get(address) for address in peers if address not in self._peers.lost]
         await asyncio.gather(super().expect(spec, peers), *opening)
 
     def on_lease(self, verb: str, number: int) -> None:
@@ -244,9 +244,8 @@ class NodeAgent(Node):
         """Send a report to the control plane; reports of one node arrive in order."""
         # Serialised here: Dask would otherwise measure every object in the report.
         message = {"op": REPORT_OP, "kind": kind, "fields": pickle.dumps(fields)}
-        servers.send_to_scheduler(
-            self.worker, message, now=kind == "instance_started"
-        )  # callers may wait for it
+        # Callers may be waiting for a start.
+        servers.send_to_scheduler(self.worker, message, now=kind == "instance_started")
 
     async def settled(self, patience: float) -> bool:
         """Wait until the control plane has handled all reports so far; return False after `patience` seconds."""

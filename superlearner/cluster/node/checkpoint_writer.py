@@ -18,7 +18,8 @@ from superlearner.core.durability.retention import SYNC_INTERVAL, Version
 from superlearner.core.history import Event
 from superlearner.core.spec import Checkpoint
 from superlearner.errors import StaleEpoch, SuperlearnerError
-from superlearner.sandbox.instance.lifecycle import Instance, NodeServices
+from superlearner.sandbox.instance.lifecycle import Instance
+from superlearner.sandbox.instance.services import NodeServices
 
 #: Up to this size in bytes a checkpoint is written on the event loop, which is faster than using a thread.
 INLINE_WRITE_LIMIT = 256 * 1024

@@ -1,12 +1,11 @@
 """Commands that the control plane and other nodes send to a node, over one channel per pair.
 
-A command is a method of `Commands`, listed in `_COMMANDS`. Arguments and results are sent as payloads.
+A command is a method of `Commands`. Arguments and results are sent as payloads.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine
 from typing import TYPE_CHECKING, Any, Protocol
 
 from superlearner.cluster.node.state_copies import changed_block, segment_of, state_of
@@ -52,33 +51,33 @@ class NodeClient(Protocol):
         """Close all connections."""
 
 
-class ChannelNodeClient:
+class ChannelNodeClient(ChannelPool):
     """Sends commands over one channel per node, opened on first use."""
 
     def __init__(self, connection_args: dict[str, Any]) -> None:
-        self._pool = ChannelPool(NODE_OP, connection_args)
+        super().__init__(NODE_OP, connection_args)
 
     async def ask(self, address: str, command: str, *args: Any) -> Any:
         """Run a command on a node; return its result or raise its error.
 
         Raises `OSError` if the node is unreachable or lost, and `InstanceGone` if it does not have the instance.
         """
-        channel = await self._pool.get(address)
+        channel = await self.get(address)
         return self.result(await channel.request(command, payload.dumps(args)))
 
     def start_request(
         self, address: str, command: str, args: bytes, *, limit: float
     ) -> asyncio.Future[Response]:
         """Send a command with serialised arguments; decode the response with `result`. Fails after `limit` seconds."""
-        channel = self._pool.ready(address)
+        channel = self.ready(address)
         if channel is not None:
             return channel.start_request(command, args, limit=limit)
         # Not in the task: `abandon` may be called before that runs.
-        opening = self._pool.start_opening(address)
+        opening = self.start_opening(address)
 
         async def ask() -> Response:
             async with asyncio.timeout(limit):
-                channel = await self._pool.wait_open(address, opening)
+                channel = await self.wait_open(address, opening)
                 return await channel.request(command, args)
 
         return asyncio.create_task(ask())
@@ -95,22 +94,6 @@ class ChannelNodeClient:
                 del value  # break the reference cycle through its traceback
         return value
 
-    def prepare(self, address: str) -> None:
-        """Open the channel to a node in advance, while the pool is small."""
-        self._pool.prepare(address)
-
-    async def open(self, address: str) -> None:
-        """Open the channel to a node; raise OSError if it cannot be reached."""
-        await self._pool.get(address)
-
-    def abandon(self, address: str) -> None:
-        """Fail all requests to a lost node immediately."""
-        self._pool.abandon(address)
-
-    async def close(self) -> None:
-        """Close every channel."""
-        await self._pool.close()
-
 
 class Commands:
     """Runs the commands that a node receives."""
@@ -120,7 +103,7 @@ class Commands:
 
     async def run(self, command: str, *args: Any) -> Any:
         """Run one command."""
-        return await _COMMANDS[command](self, *args)
+        return await getattr(self, command)(*args)
 
     async def serve(self, comm: Comm) -> None:
         """Serve one client until it disconnects; commands start in order and run concurrently."""
@@ -254,27 +237,4 @@ class Commands:
     async def held(self, sandbox: str) -> list[tuple[int, int, int, float]]:
         """Return (epoch, seq, size, time) of a sandbox's valid checkpoints on this node, newest first."""
         found = self._agent.checkpoints.newest(sandbox)
-        return [(v.epoch, v.seq, v.size, v.at) for v in found if v.good]
-
-
-_COMMANDS: dict[str, Callable[..., Coroutine[Any, Any, Any]]] = {
-    method.__name__: method
-    for method in (
-        Commands.instance,
-        Commands.request,
-        Commands.signal,
-        Commands.follow,
-        Commands.store,
-        Commands.copy,
-        Commands.read,
-        Commands.segment,
-        Commands.fetch,
-        Commands.expect,
-        Commands.leave,
-        Commands.lease,
-        Commands.drop,
-        Commands.inventory,
-        Commands.running,
-        Commands.held,
-    )
-}
+        return [(v.epoch, v.seq, v.size, v.at) for v in found if v.intact]

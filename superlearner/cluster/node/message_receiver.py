@@ -138,9 +138,8 @@ class MessageReceiver:
             return  # answered meanwhile
         if which in self._watches:
             # The host has the monitor too; it responds when that is removed.
-            instance.request(
-                ["unwatch", None, instance.epoch, self._watches[which], b"", None], _nobody_waits
-            )
+            unwatch = ["unwatch", None, instance.epoch, self._watches[which], b"", None]
+            instance.request(unwatch, lambda _response: None)
         else:
             del self._open[which]
             instance.forget(answer)
@@ -149,7 +148,3 @@ class MessageReceiver:
         """Cancel the requests and monitors of a node that has disconnected."""
         for which in list(self._open):
             self._forget(which)
-
-
-def _nobody_waits(answer: list[Any]) -> None:
-    """Ignore a response."""

@@ -18,6 +18,8 @@ import asyncio
 import itertools
 from collections import deque
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from dataclasses import dataclass
 from typing import Any, Protocol
 
 from superlearner.cluster.client.transport import InstanceAddress
@@ -50,38 +52,25 @@ class PeerChannel(Protocol):
 Locate = Callable[[str, InstanceAddress | None, float | None], Awaitable[tuple[InstanceAddress, PeerChannel]]]
 
 
+@dataclass(slots=True, eq=False)
 class Message:
     """One message to another sandbox."""
 
-    __slots__ = (
-        "body",
-        "deadline",
-        "deaths",
-        "generation",
-        "may_have_run",
-        "number",
-        "route",
-        "seq",
-        "target",
-        "verb",
-    )
-
-    def __init__(self, verb: str, number: int, target: Any, body: bytes, deadline: float | None) -> None:
-        self.verb = verb
-        #: The host's number for it; 0 if it gets no response.
-        self.number = number
-        self.target = target
-        self.body = body
-        self.deadline = deadline
-        #: Its sequence number in the sender.
-        self.seq = 0
-        #: The channel on which it was sent, and the generation.
-        self.route: PeerChannel | None = None
-        self.generation = 0
-        #: Whether an earlier attempt may have had an effect, so that no later refusal is definite.
-        self.may_have_run = False
-        #: How often the OS process has died during this request.
-        self.deaths = 0
+    verb: str
+    #: The host's number for it; 0 if it gets no response.
+    number: int
+    target: Any
+    body: bytes
+    deadline: float | None
+    #: Its sequence number in the sender.
+    seq: int = 0
+    #: The channel on which it was sent, and the generation.
+    route: PeerChannel | None = None
+    generation: int = 0
+    #: Whether an earlier attempt may have had an effect, so that no later refusal is definite.
+    may_have_run: bool = False
+    #: How often the OS process has died during this request.
+    deaths: int = 0
 
     def time_left(self, now: float) -> float | None:
         """Return the seconds until its deadline; None: no deadline."""
@@ -219,10 +208,8 @@ class MessageSender:
 
     def _post(self, route: PeerChannel | None, verb: str, *fields: Any) -> None:
         if route is not None:
-            try:
+            with suppress(ChannelClosed):  # the receiver cancels a closed channel's requests
                 route.post(verb, self.stream, *fields)
-            except ChannelClosed:
-                return  # the receiver cancels a closed channel's requests
 
     # -- Locating and sending
 
@@ -246,7 +233,7 @@ class MessageSender:
                     if self._channel is None:
                         self._queue[message.seq] = message
                     else:
-                        self._send(message, finding=True)
+                        self._send(message)
         except Exception as error:  # passed on as the response
             self._stale = None
             body = dumps_error(error)
@@ -259,28 +246,17 @@ class MessageSender:
         self._locating = None
         self._end_if_done()
 
-    def _send(self, message: Message, *, finding: bool = False) -> None:
+    def _send(self, message: Message) -> None:
         assert self._channel is not None
         assert self._place is not None
-        time_left = message.time_left(self._loop.time())
-        fields = (
-            message.seq,
-            self._source,
-            self.sandbox,
-            self._place.epoch,
-            message.target,
-            message.body,
-            time_left,
-        )
+        sender = self.stream, self._generation, message.seq, self._source
+        request = self._place.epoch, message.target, message.body, message.time_left(self._loop.time())
         try:
-            self._channel.post(message.verb, self.stream, self._generation, *fields)
+            self._channel.post(message.verb, *sender, self.sandbox, *request)
         except ChannelClosed:
             # This message was not sent. `channel_closed` will handle the earlier ones.
             self._channel, self._stale = None, self._place
-            if finding:
-                self._queue[message.seq] = message
-            else:
-                self._wait(message)
+            self._wait(message)
             return
         message.route, message.generation = self._channel, self._generation
         if message.number:

@@ -15,8 +15,7 @@ from superlearner.cluster.storage.bucket_checkpoints import BucketCheckpoints
 from superlearner.cluster.storage.checkpoint_files import CheckpointFiles
 from superlearner.cluster.wire.link_faults import LOCAL_ENDPOINT, Endpoint
 from superlearner.core.control.instructions import StartInstance
-from superlearner.core.durability.checkpoints import CheckpointStore, CheckpointVersion, TornCheckpoint
-from superlearner.core.durability.replies import Replication
+from superlearner.core.durability.checkpoints import CheckpointVersion, TornCheckpoint
 from superlearner.core.instance.decisions import Interrupted
 from superlearner.core.spec import Checkpoint, SandboxSpec
 from superlearner.errors import StaleEpoch, StartFailed
@@ -25,7 +24,6 @@ from superlearner.sandbox.instance.lifecycle import Instance
 from superlearner.sandbox.instance.services import NodeServices, OutgoingMessages, ResponseCallback
 from superlearner.sandbox.pickling import payload
 from superlearner.sandbox.protocol.statuses import ERROR, OK, REFUSED, stale_epoch
-from superlearner.sandbox.spawn.forkserver import ForkServer
 
 if TYPE_CHECKING:
     from superlearner.cluster.node.sandbox_actor import SandboxActor
@@ -42,7 +40,6 @@ class Node(NodeServices):
     Subclasses implement `report` and the rest of `superlearner.sandbox.instance.services.NodeServices`.
     """
 
-    node: str
     #: Incremented each time the node rejoins after its lease expired.
     incarnation = 1
     #: In bytes, including any container limit that Dask detects.
@@ -52,14 +49,9 @@ class Node(NodeServices):
     pid: int | None = None
     #: Its endpoint for link faults.
     endpoint: Endpoint = LOCAL_ENDPOINT
-    checkpoints: CheckpointStore
     #: Writes checkpoints to the state directory; None if there is none.
     writer: CheckpointWriter | None = None
-    fork_server: ForkServer
     message_router: MessageRouter
-
-    #: The pickled function with which hosts open a Dask client; None without a scheduler.
-    dask_client: bytes | None = None
 
     def prepare(self) -> None:
         """Initialise the node's state; call it on the event loop that the node will use."""
@@ -71,10 +63,6 @@ class Node(NodeServices):
         self._starts: set[asyncio.Task[None]] = set()
         self._tasks: set[asyncio.Task[None]] = set()
         self._loop = asyncio.get_running_loop()
-
-    def report(self, kind: str, **fields: Any) -> None:
-        """Send a report to the control plane; reports of one node arrive in order."""
-        raise NotImplementedError
 
     def ready(
         self,
@@ -158,9 +146,6 @@ class Node(NodeServices):
         instance = self.instances.get((version.sandbox, version.epoch))
         return Checkpoint() if instance is None else instance.spec.checkpoint
 
-    async def _write_to_state_dir(self, version: CheckpointVersion, policy: Checkpoint) -> Replication:
-        return Replication() if self.writer is None else await self.writer.write(version, policy)
-
     def own_checkpoints(self, sandbox: str) -> list[CheckpointVersion]:
         """Return the checkpoints on this node, newest first; none if the state directory has a newer one.
 
@@ -176,9 +161,9 @@ class Node(NodeServices):
         """Merge these versions with the state directory's, newest first, preferring intact replicas."""
         found = {version.version: version for version in versions}
         if self.writer is not None:
-            good = {key for key, version in found.items() if version.good}
+            intact = {key for key, version in found.items() if version.intact}
             try:
-                stored = await self.writer.read(sandbox, good)
+                stored = await self.writer.read(sandbox, intact)
             except OSError as error:  # do not mistake an older checkpoint for the newest
                 reason = f"its checkpoints could not be read from {self.writer.files.path}: {error}"
                 raise Interrupted(reason, sandbox) from None
@@ -291,12 +276,8 @@ class Node(NodeServices):
         from superlearner.cluster.node.telemetry import NodeMeter
 
         meter = NodeMeter(self.memory_limit)
-
-        async def measure(own: Iterable[int], hosts: Mapping[str, int]) -> dict[str, Any]:
-            # In a thread: summing a process's pages takes the kernel 1 ms, which would delay responses.
-            return await asyncio.to_thread(meter.sample, own, hosts)
-
-        return measure
+        # In a thread: summing a process's pages takes the kernel 1 ms, which would delay responses.
+        return lambda own, hosts: asyncio.to_thread(meter.sample, own, hosts)
 
     async def _measure(self, measure: Measure, own: Iterable[int]) -> dict[str, Any]:
         hosts = {id: instance for (id, _), instance in self.instances.items() if instance.pid}

@@ -54,4 +54,4 @@ class Peers:
             with suppress(OSError):  # the next request reconnects, or reports that the node is gone
                 await self.client.ask(address, "running")
         finally:
-            self.silent.heard(address)
+            self.silent.discard(address)

@@ -38,14 +38,13 @@ from superlearner.core.supervision.restart import Backoff
 from superlearner.errors import Unsupported
 
 logger = logging.getLogger(__name__)
-PLUGIN_NAME = NODE_PLUGIN
 _STORE_BACKOFF = Backoff(first=1.0, longest=15.0)
 
 
 class NodePlugin(NodeAgent, WorkerPlugin):
     """The node agent of a Dask worker; it is created in the scheduler, and sent to each worker."""
 
-    name = PLUGIN_NAME
+    name = NODE_PLUGIN
     idempotent = True
     cpus = CPU_COUNT
 
@@ -170,5 +169,5 @@ def _report_failure(worker: Worker, reason: str) -> None:
 
 async def find_instance(sandbox: str, epoch: int) -> SandboxActor | None:
     """Return an instance on this worker; None if it has stopped. Async so that Dask runs it on the event loop."""
-    agent: NodeAgent = get_worker().plugins[PLUGIN_NAME]
+    agent: NodeAgent = get_worker().plugins[NODE_PLUGIN]
     return agent.instances.get((sandbox, epoch))

@@ -15,9 +15,8 @@ from superlearner.cluster.node.node import Node
 from superlearner.cluster.node.peers import Peers
 from superlearner.cluster.node.state_copies import copy_blocks, gather_segments, state_of
 from superlearner.cluster.storage.file_format import damaged
-from superlearner.cluster.wire.channel import Response
 from superlearner.core.durability.checkpoints import CheckpointVersion, Content
-from superlearner.core.durability.replies import Replication, patience
+from superlearner.core.durability.replies import Replication, replica_timeout
 from superlearner.core.durability.segments import SegmentId, checksum_of, size_of, verified
 from superlearner.sandbox.state_files import StateFile, StateFolder
 
@@ -61,7 +60,7 @@ class Replicator:
         reachable = tuple((node, address) for node, address in peers if address not in self._peers.lost)
         if pulled:
             self._node.copying[version.sandbox, *version.version] = version
-        limit = patience(size, needed=True)
+        limit = replica_timeout(size, needed=True)
         asked = [
             (node, address, client.start_request(address, command, body, limit=limit))
             for node, address in self._peers.silent.choose(reachable, needed=writer is None or not written)
@@ -74,31 +73,30 @@ class Replicator:
             else:
                 copies = await writer.write(version, policy) if written else Replication(in_directory=False)
             if late := [answer for _, _, answer in asked if not answer.done()]:
-                await asyncio.wait(late, timeout=patience(size, needed=not replies_wait))
-            for node, address, answer in sorted(asked, key=_pending):
-                if not answer.done() and not copies.none:
+                await asyncio.wait(late, timeout=replica_timeout(size, needed=not replies_wait))
+            # Those that have responded come first.
+            for node, address, answer in sorted(asked, key=lambda request: not request[2].done()):
+                if not answer.done() and not copies.is_empty:
                     self._peers.mark_silent(address)
                     continue
                 # Do not raise its error: the traceback would keep the state file alive until garbage collection.
                 if not answer.done():
                     await asyncio.wait((answer,))
-                error = answer.exception()
-                if isinstance(error, TimeoutError):
+                if isinstance(error := answer.exception(), TimeoutError):
                     self._peers.mark_silent(address)
-                    continue
                 if isinstance(error, OSError):
                     continue
                 try:
                     refused = client.result(answer.result())
                 except OSError:
                     continue
-                copies = copies.answered(node, stored=not refused)
-            if copies.none and not copies.stale and writer is not None and not written:
+                copies = copies.with_response(node, stored=not refused)
+            if copies.is_empty and not copies.stale and writer is not None and not written:
                 copies = await writer.write(version, policy)
-            elif copies.none and not copies.stale and writer is None and size <= MAX_LEFT_SIZE:
+            elif copies.is_empty and not copies.stale and writer is None and size <= MAX_LEFT_SIZE:
                 left = await self._leave_copy(version, limit)
                 copies = replace(
-                    copies, left=left, trouble="" if left else "the control plane does not answer"
+                    copies, on_control_plane=left, trouble="" if left else "the control plane does not answer"
                 )
         finally:
             for _, _, answer in asked:
@@ -120,12 +118,12 @@ class Replicator:
         """Return the checkpoints of a sandbox on this node and on `sources`, without duplicates."""
         # Another place may have what is damaged or missing here.
         found = {version.version: version for version in self._node.checkpoints.newest(sandbox)}
-        known = frozenset(key for key, version in found.items() if version.good)
+        known = frozenset(key for key, version in found.items() if version.intact)
 
         async def ask(address: str) -> list[dict[str, Any]]:
             try:
                 return list(await self._peers.ask(address, "fetch", sandbox, known))
-            except (OSError, TimeoutError):
+            except OSError:
                 return []
 
         addresses = [address for _, address in sources if address != self._address]
@@ -133,7 +131,7 @@ class Replicator:
         for address, answer in zip(addresses, answers, strict=True):
             for plain in answer:
                 key = plain["epoch"], plain["seq"]
-                if key in found and found[key].good:
+                if key in found and found[key].intact:
                     continue
                 try:
                     found[key] = CheckpointVersion(**await self.copy_contents(plain, address, found.values()))
@@ -150,9 +148,8 @@ class Replicator:
         """
         fields, sandbox = dict(head), head["sandbox"]
         if "manifest" in head:
-            held = (
-                self._node.checkpoints.newest(sandbox) if fetched is None else [v for v in fetched if v.good]
-            )
+            own = self._node.checkpoints.newest(sandbox)
+            held = own if fetched is None else [version for version in fetched if version.intact]
             copy = partial(self._copy_segment, sandbox, address)
             fields["segments"] = await gather_segments(head["manifest"], held, copy)
         if not isinstance(head["payload"], bytes):
@@ -200,8 +197,3 @@ class Replicator:
         with states.new() as writer:
             await copy_blocks(head["size"], read, writer)
             return writer.finish(head["size"], head["checksum"])
-
-
-def _pending(request: tuple[str, str, asyncio.Future[Response]]) -> bool:
-    _node, _address, response = request
-    return not response.done()

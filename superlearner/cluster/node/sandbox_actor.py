@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -25,8 +24,7 @@ class SandboxActor(Instance):
 
     def __init__(self, order: StartInstance, agent: Node) -> None:
         super().__init__(order, agent)
-        self._agent, self._cluster_id = agent, agent.cluster_id
-        self._dask_client = agent.dask_client
+        self._agent = agent
         agent.begin(self, order)
 
     @property
@@ -87,9 +85,6 @@ class SandboxActor(Instance):
             self._agent.report(
                 "application_replaced", sandbox=self.spec.id, epoch=self.epoch, application=application
             )
-
-    def _output_log(self) -> Callable[[bytes], None] | None:
-        return self._agent.output_log(self.spec.id)
 
     def _unregister(self) -> None:
         self._agent.instances.pop((self.spec.id, self.epoch), None)

@@ -35,7 +35,7 @@ from superlearner.cluster.storage.s3_errors import (
     os_errors,
 )
 from superlearner.core.durability.conditional_writes import Read, Requests, Swap, Tagged
-from superlearner.core.instance.decisions import Now, Pause
+from superlearner.core.instance.decisions import ReadClock, Sleep
 from superlearner.core.supervision.restart import Backoff
 from superlearner.errors import InvalidSpec, Unsupported
 
@@ -216,9 +216,9 @@ class Bucket:
                         result = Tagged(None if found.value is None else unpack(found.value), found.tag)
                     case Swap(value, tag):
                         result = self.swap(key, pack(value), tag, retries=retries)
-                    case Now():
+                    case ReadClock():
                         result = monotonic()
-                    case Pause(seconds):
+                    case Sleep(seconds):
                         time.sleep(seconds)
         except StopIteration as finished:
             outcome: T = finished.value
@@ -241,9 +241,8 @@ class Bucket:
         def request(store: S3Store) -> tuple[int, Iterator[Any]]:
             found = _get(store, key, received)
             total, blocks = found.meta["size"], found.stream(min_chunk_size=2**16)
-            return total, itertools.chain(
-                [next(blocks, b"")], blocks
-            )  # an attempt without progress has failed
+            first = next(blocks, b"")  # an attempt without progress has failed
+            return total, itertools.chain([first], blocks)
 
         while received < size:
             size, blocks = self._send(request, retries=math.inf if received else _RETRIES)

@@ -153,13 +153,7 @@ class BucketCheckpoints:
 
         try:
             stored = names()
-            delete(
-                [
-                    checkpoint_name(version)
-                    for version in versions_in(stored)
-                    if rules.is_garbage(head, version)
-                ]
-            )
+            delete([checkpoint_name(one) for one in versions_in(stored) if rules.is_garbage(head, one)])
             if known.segments is not None and any(name.endswith(".segment") for name in stored):
                 known.segments.collect([version.version for version in head.versions], names, delete)
         except OSError:  # the next sync deletes them

@@ -363,9 +363,8 @@ class BucketRegistry:
                 self._garbage += garbage
 
     def _on_root(self, requests: Requests[T]) -> T:
-        retry = (
-            self.failure is None or self._closing
-        )  # else the committer retries, and sees the ownership expire
+        # After a failure the committer retries instead, so that it sees the ownership expire.
+        retry = self.failure is None or self._closing
         return self._bucket.run(
             requests, ROOT, lambda root: sealed(msgpack.packb(root)), _unpack, retry=retry
         )

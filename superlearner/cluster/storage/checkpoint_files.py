@@ -25,7 +25,7 @@ from superlearner.cluster.storage.file_format import (
 from superlearner.cluster.storage.segment_files import DamagedSegment, SegmentReader, SegmentWriter
 from superlearner.cluster.storage.staged_files import stages
 from superlearner.cluster.storage.state_dir import SANDBOXES, SPEC, STORED
-from superlearner.core.durability.checkpoints import CheckpointVersion
+from superlearner.core.durability.checkpoints import CheckpointVersion, Content
 from superlearner.core.durability.retention import Retention, Version
 from superlearner.core.durability.segments import segment_name
 from superlearner.errors import StaleEpoch
@@ -99,14 +99,11 @@ class CheckpointFiles:
             if not version.manifest and not (first and any(folder.glob("*.segment"))):
                 return
             self._segments[key] = SegmentWriter(version.epoch)
-        if (
-            self._segments[key].put(
-                version,
-                lambda name, content: write_segment(f"{folder}/{name}", content, sync=sync),
-                synced=sync,
-            )
-            and sync
-        ):
+
+        def write(name: str, content: Content) -> None:
+            write_segment(f"{folder}/{name}", content, sync=sync)
+
+        if self._segments[key].put(version, write, synced=sync) and sync:
             sync_folder(folder)
 
     def is_quick(self, version: CheckpointVersion) -> bool:
@@ -123,16 +120,10 @@ class CheckpointFiles:
     def _delete_segments(self, sandbox: str) -> None:
         folder = f"{self._sandboxes}/{sandbox}"
         with suppress(OSError):  # retried next time
-            if (
-                self._segments
-                and (stored := stored_versions(folder))
-                and (segments := self._segments.get((sandbox, stored[0][0])))
-            ):
-                segments.collect(
-                    stored,
-                    partial(os.listdir, folder),
-                    lambda names: _delete([f"{folder}/{name}" for name in names]),
-                )
+            stored = stored_versions(folder) if self._segments else []
+            if stored and (segments := self._segments.get((sandbox, stored[0][0]))):
+                names = partial(os.listdir, folder)
+                segments.collect(stored, names, lambda names: _delete([f"{folder}/{name}" for name in names]))
 
     def _sync_spec(self, sandbox: str) -> None:
         """Sync the spec in case the control plane has not yet: a checkpoint is useless without it."""

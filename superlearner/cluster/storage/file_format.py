@@ -26,7 +26,7 @@ from superlearner.core.durability.checkpoints import (
 )
 from superlearner.core.durability.retention import Version
 from superlearner.errors import SuperlearnerError
-from superlearner.sandbox.state_files import BLOCK, FILED, StateFolder
+from superlearner.sandbox.state_files import BLOCK, FILED, StateFolder, open_private
 
 #: The prefix of files that are being written.
 TEMPORARY = ".new-"
@@ -163,11 +163,6 @@ def read_version(path: str) -> Version:
         return _VERSION.unpack(read_file(Path(path)))
     except (FileNotFoundError, SuperlearnerError):
         return 0, 0
-
-
-def open_private(path: str, flags: int) -> int:
-    """Open a file; a new one is accessible to its owner only."""
-    return os.open(path, flags, 0o600)
 
 
 def write_all(handle: int, data: bytes) -> None:

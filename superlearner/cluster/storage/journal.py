@@ -47,8 +47,6 @@ class Journal:
         try:
             self._database.execute("PRAGMA journal_mode=WAL")
             self._database.execute("PRAGMA synchronous=NORMAL")
-            # Two control planes writing into one journal would interleave two histories.
-            self._database.execute("PRAGMA locking_mode=NORMAL")
             self._database.execute(_SCHEMA)
             self._database.execute(_SAMPLES)
         except sqlite3.Error:
@@ -133,24 +131,18 @@ def _identity(path: str | Path) -> tuple[int, int]:
 
 def read_journal(path: str | Path, *, sandbox: str | None = None, since: int = 0) -> Iterator[Event]:
     """Yield the events after `since`, oldest first; raise `SuperlearnerError` if there is no journal."""
-    with _opened(path) as database:
-        rows = database.execute(
-            "SELECT event FROM events WHERE seq > ? AND (? IS NULL OR sandbox = ?) ORDER BY seq",
-            (since, sandbox, sandbox),
-        )
-        for (text,) in rows:
-            yield Event.from_dict(json.loads(text))
+    return _read_events(path, "seq > ? AND (? IS NULL OR sandbox = ?)", (since, sandbox, sandbox))
 
 
 def read_newest_run(path: str | Path, kinds: Collection[str]) -> Iterator[Event]:
     """Yield the events of these kinds since a cluster was last started, oldest first."""
+    start = "SELECT coalesce(max(seq), 0) FROM events WHERE kind = 'cluster_started'"
+    return _read_events(path, f"kind IN ({', '.join('?' * len(kinds))}) AND seq > ({start})", tuple(kinds))
+
+
+def _read_events(path: str | Path, condition: str, values: tuple[object, ...]) -> Iterator[Event]:
     with _opened(path) as database:
-        rows = database.execute(
-            f"SELECT event FROM events WHERE kind IN ({', '.join('?' * len(kinds))}) AND seq > "  # noqa: S608
-            "(SELECT coalesce(max(seq), 0) FROM events WHERE kind = 'cluster_started') ORDER BY seq",
-            tuple(kinds),
-        )
-        for (text,) in rows:
+        for (text,) in database.execute(f"SELECT event FROM events WHERE {condition} ORDER BY seq", values):  # noqa: S608
             yield Event.from_dict(json.loads(text))
 
 

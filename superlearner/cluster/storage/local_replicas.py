@@ -21,11 +21,11 @@ from pathlib import Path
 
 import msgpack
 
-from superlearner.cluster.storage.file_format import open_private, write_all, write_segment
+from superlearner.cluster.storage.file_format import write_all, write_segment
 from superlearner.cluster.storage.segment_files import SegmentReader
 from superlearner.core.durability.checkpoints import CheckpointStore, CheckpointVersion
 from superlearner.core.durability.segments import SegmentId, ids_in
-from superlearner.sandbox.state_files import StateFolder, delete
+from superlearner.sandbox.state_files import StateFolder, delete, open_private
 
 logger = logging.getLogger(__name__)
 #: The size and CRC-32 of what follows. Size 0 marks a slot that is being written.

@@ -29,13 +29,14 @@ from pathlib import Path
 from typing import IO, Literal
 
 from superlearner._util.paths import local_path
-from superlearner.cluster.storage.file_format import checkpoint_name, open_private, stored_versions
+from superlearner.cluster.storage.file_format import checkpoint_name, stored_versions
 from superlearner.cluster.storage.staged_files import StagedFiles, read_newest, recover
 from superlearner.cluster.wire.processes import machine_id
 from superlearner.core.control.saved_registry import SavedGroup, SavedSandbox
 from superlearner.core.info import CheckpointInfo
 from superlearner.core.spec import validate_id
 from superlearner.errors import InvalidSpec, SuperlearnerError
+from superlearner.sandbox.state_files import open_private
 
 SANDBOXES, SPEC, STORED = "sandboxes", "spec", "stored"
 _OLD_SPEC, _MOVING, _RUNNING, _CLUSTER_ID = "spec.old", "moving", "running", "cluster-id"

@@ -36,7 +36,8 @@ class FaultyTCP(tcp.TCP):
         self._endpoint = endpoint
         #: The peer's handshake, if it was read before Dask asked for it.
         self._early_handshake: dict[str, Any] | None = None
-        self._peer_known = False
+        #: The peer's name, from its handshake.
+        self._peer = ""
         # The queues; None if no fault can affect this connection.
         self._outgoing: FaultQueue | None = None
         self._incoming: FaultQueue | None = None
@@ -72,25 +73,16 @@ class FaultyTCP(tcp.TCP):
         self._identify_peer(self._early_handshake)
         if self._outgoing is None:
             return
-        me, peer = self._endpoint.name, self._peer_of(self._early_handshake)
-        for queue in (
-            self._endpoint.queue(me, peer, shaped=True),
-            self._endpoint.queue(peer, me, shaped=True),
-        ):
+        link = self._endpoint.name, self._peer
+        for queue in [self._endpoint.queue(*ends, shaped=True) for ends in (link, link[::-1])]:
             if not queue.passes_at_once and not await queue.wait_passed():
                 raise CommClosedError(f"in {self}: dropped by an injected fault while connecting")
 
-    @staticmethod
-    def _peer_of(handshake: Any) -> str:
-        return (
-            str(handshake.get(HANDSHAKE, {}).get("name", CLIENT)) if isinstance(handshake, dict) else CLIENT
-        )
-
     def _identify_peer(self, handshake: Any) -> None:
         """Set the queues of this connection, now that the peer's name is known."""
-        self._peer_known = True
-        me, peer = self._endpoint.name, self._peer_of(handshake)
         theirs = handshake.get(HANDSHAKE, {}) if isinstance(handshake, dict) else {}
+        self._peer = str(theirs.get("name", CLIENT))
+        me, peer = self._endpoint.name, self._peer
         self.exempt = self.exempt or bool(theirs.get("exempt"))
         if me in {CLIENT, peer} or self.exempt:
             return
@@ -155,7 +147,7 @@ class FaultyTCP(tcp.TCP):
                     raise
                 self._hold_end(str(end))
             else:
-                if not self._peer_known:
+                if not self._peer:
                     self._identify_peer(message)
                 if self._incoming is None or self._incoming.passes_at_once:
                     return message

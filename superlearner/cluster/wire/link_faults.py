@@ -154,19 +154,13 @@ class Endpoint:
         self._link_states: dict[tuple[Link, bool], LinkState] = {}
         self._lock = threading.Lock()  # connections may run on several event loops
 
-    def link_state(self, source: str, target: str, *, shaped: bool) -> LinkState:
-        """Return the state of the link from `source` to `target`; `shaped`: this end applies delay, slow and drop."""
+    def queue(self, source: str, target: str, *, shaped: bool) -> FaultQueue:
+        """Return a queue for a new connection on a link; `shaped`: this end applies delay, slow and drop."""
         link = (source, target)
         with self._lock:
             if (link_state := self._link_states.get((link, shaped))) is None:
                 link_state = self._link_states[link, shaped] = LinkState(link, shaped=shaped)
                 link_state.set(self._rules.get(link, CLEAR))
-            return link_state
-
-    def queue(self, source: str, target: str, *, shaped: bool) -> FaultQueue:
-        """Return a queue for a new connection on a link."""
-        link_state = self.link_state(source, target, shaped=shaped)
-        with self._lock:
             queue = FaultQueue(link_state)
             link_state.queues.add(queue)
         return queue

@@ -77,10 +77,8 @@ async def _join(client: Comm, node: Comm) -> None:
         await client.write(None)
         tasks += (asyncio.create_task(_forward(*ends)) for ends in ((client, node), (node, client)))
         await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
-        if not client.closed():  # the node has closed: its last responses may still be unread
-            await asyncio.wait(tasks[1:], timeout=_LINGER)
-        else:
-            await asyncio.wait(tasks[:1], timeout=_LINGER)
+        # The last messages of the side that has closed may still be unread.
+        await asyncio.wait(tasks[:1] if client.closed() else tasks[1:], timeout=_LINGER)
     finally:
         for task in tasks:
             task.cancel()

@@ -6,9 +6,9 @@ import math
 
 #: The next large checkpoint waits this multiple of the last one's duration, up to this many seconds: on a busy machine,
 #: a longer duration does not mean a higher cost.
-REST, LONGEST_REST = 10, 60.0
+DELAY_FACTOR, MAX_DELAY = 10, 60.0
 #: Seconds after which an unconfirmed checkpoint counts as finished.
-LONGEST = 120.0
+MAX_DURATION = 120.0
 
 
 class CheckpointPace:
@@ -18,7 +18,7 @@ class CheckpointPace:
 
     >>> pace = CheckpointPace()
     >>> pace.begin(at=100.0)
-    >>> pace.allows(at=101.0)                       # its copies are not stored yet
+    >>> pace.allows(at=101.0)                       # its replicas are not stored yet
     False
     >>> pace.end(at=102.0)
     >>> pace.allows(at=121.0), pace.allows(at=122.0)
@@ -36,9 +36,9 @@ class CheckpointPace:
     def end(self, at: float) -> None:
         """Note that the last one is stored, or has failed."""
         if self._began is not None:
-            self._next = at + min(REST * (at - self._began), LONGEST_REST)
+            self._next = at + min(DELAY_FACTOR * (at - self._began), MAX_DELAY)
             self._began = None
 
     def allows(self, at: float) -> bool:
         """Return whether the next one may be taken."""
-        return at >= (self._next if self._began is None else self._began + LONGEST)
+        return at >= (self._next if self._began is None else self._began + MAX_DURATION)

@@ -46,7 +46,7 @@ class CheckpointVersion:
 
     >>> old = CheckpointVersion.of("shop", 1, 7, b"state")
     >>> new = CheckpointVersion.of("shop", 2, 1, b"state")
-    >>> old < new, old.good, old.size
+    >>> old < new, old.intact, old.size
     (True, True, 5)
     """
 
@@ -129,12 +129,12 @@ class CheckpointVersion:
         return self.epoch, self.seq
 
     @property
-    def good(self) -> bool:
+    def intact(self) -> bool:
         """Whether it is intact: its size and checksum are right, and it has all its segments."""
-        return self.good_payload and (not self.manifest or b"".join(self.contents()) == self.manifest)
+        return self.payload_intact and (not self.manifest or b"".join(self.contents()) == self.manifest)
 
     @property
-    def good_payload(self) -> bool:
+    def payload_intact(self) -> bool:
         """Whether the size and the checksum of the payload are right."""
         return self.size == len(self.payload) and self.checksum == _checksum(self.payload)
 
@@ -175,16 +175,15 @@ def choose(candidates: Iterable[CheckpointVersion]) -> CheckpointVersion | None:
     >>> choose([bad, good]).seq
     1
     """
-    # The newest is nearly always good, so checksums are computed one by one, newest first.
-    return next((version for version in sorted(candidates, reverse=True) if version.good), None)
+    # The newest is nearly always intact, so checksums are computed one by one, newest first.
+    return next((version for version in sorted(candidates, reverse=True) if version.intact), None)
 
 
 class CheckpointStore:
     """The newest checkpoints of each sandbox, in memory, bounded by ``keep`` versions each.
 
-    A version of an epoch below the highest one seen is refused: whoever wrote it is no longer the owner.
-    `drop` remembers, for the last `fences` dropped sandboxes, which epochs are over, so that a late write
-    of a destroyed sandbox does not bring it back.
+    A version with a stale epoch is refused: its writer is no longer the owner. The last `fences` dropped sandboxes
+    stay fenced, so that a late write cannot recreate one.
 
     >>> store = CheckpointStore()
     >>> store.put(CheckpointVersion.of("shop", 2, 1, b"state"), keep=3)
@@ -207,7 +206,7 @@ class CheckpointStore:
         Raises
         ------
         StaleEpoch
-            Its epoch is over; nothing was stored.
+            Its epoch is stale; nothing was stored.
         CheckpointFailed
             Its checksum is wrong; nothing was stored.
         """
@@ -219,9 +218,9 @@ class CheckpointStore:
         held = self._versions.get(version.sandbox, ())
         # Segments are checked only when they change.
         checked = not version.manifest or (held and version.segments and held[0].segments is version.segments)
-        if not (version.good_payload if checked else version.good):
+        if not (version.payload_intact if checked else version.intact):
             why = f"version {version.version} does not match its checksum"
-            raise CheckpointFailed(version.sandbox, SEGMENT_LOST if version.good_payload else why)
+            raise CheckpointFailed(version.sandbox, SEGMENT_LOST if version.payload_intact else why)
         versions = [version, *held]
         if held and not held[0] < version:
             versions = sorted([version, *(v for v in held if v.version != version.version)], reverse=True)
@@ -229,11 +228,11 @@ class CheckpointStore:
         self._fences.pop(version.sandbox, None)
 
     def newest(self, sandbox: str) -> list[CheckpointVersion]:
-        """Return the versions that are held of a sandbox, newest first."""
+        """Return a sandbox's versions, newest first."""
         return list(self._versions.get(sandbox, ()))
 
     def epoch(self, sandbox: str) -> int:
-        """Return the lowest epoch that is accepted of a sandbox, 0 when none is known."""
+        """Return the lowest epoch that is accepted for a sandbox; 0 if none is known."""
         versions = self._versions.get(sandbox)
         return versions[0].epoch if versions else self._fences.get(sandbox, 0)
 
@@ -256,14 +255,6 @@ class CheckpointStore:
         self._versions.pop(sandbox, None)
         self._fences.pop(sandbox, None)
 
-    @property
-    def size(self) -> int:
-        """Bytes of all payloads that are held."""
-        return sum(version.size for versions in self._versions.values() for version in versions)
-
     def sandboxes(self) -> list[str]:
-        """Return the ids of the sandboxes of which a version is held."""
+        """Return the ids of the sandboxes that have a version here."""
         return list(self._versions)
-
-    def __len__(self) -> int:
-        return sum(map(len, self._versions.values()))

@@ -22,7 +22,7 @@ from typing import Any, Generic, NamedTuple, TypeVar
 
 from superlearner._util.immutable import immutable
 from superlearner.core.durability.checkpoints import CheckpointVersion
-from superlearner.core.instance.decisions import Now, Pause
+from superlearner.core.instance.decisions import ReadClock, Sleep
 from superlearner.core.scheduling.lease import safe_expiry
 from superlearner.errors import StaleEpoch
 
@@ -56,7 +56,7 @@ class Tagged(Generic[T]):
     tag: str | None
 
 
-Requests = Generator[Read | Swap | Now | Pause, Any, T]
+Requests = Generator[Read | Swap | ReadClock | Sleep, Any, T]
 
 
 def update(known: Tagged[T] | None, change: Callable[[T | None], T]) -> Requests[Tagged[T]]:
@@ -115,7 +115,7 @@ def acquire(owner: str, term: float, empty: Any) -> Requests[tuple[Tagged[Root],
             Root(owner, term, 1, empty) if root is None else Root(owner, term, root.serial + 1, root.registry)
         )
 
-    sent: float = yield Now()
+    sent: float = yield ReadClock()
     return (yield from update(seen, take)), sent + term
 
 
@@ -123,9 +123,9 @@ def _watch(seen: Tagged[Root]) -> Requests[Tagged[Root]]:
     """Return the root object as soon as it changes, or once the term of its owner has surely ended."""
     if seen.value is None or not seen.value.term:
         return seen
-    over: float = (yield Now()) + safe_expiry(seen.value.term)
-    while (left := over - (yield Now())) > 0:
-        yield Pause(min(left, POLL))
+    over: float = (yield ReadClock()) + safe_expiry(seen.value.term)
+    while (left := over - (yield ReadClock())) > 0:
+        yield Sleep(min(left, POLL))
         latest: Tagged[Root] = yield Read()
         if latest != seen:
             return latest
@@ -142,7 +142,7 @@ def renew(
             raise NotOwner
         return Root(owner, term, root.serial + 1, registry)
 
-    sent: float = yield Now()
+    sent: float = yield ReadClock()
     return (yield from update(known, extend)), sent + term
 
 

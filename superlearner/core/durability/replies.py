@@ -26,13 +26,13 @@ class GroupCommit:
     """Decides when to take the next checkpoint; only one is in flight at a time.
 
     >>> commit = GroupCommit()
-    >>> commit.answered(), commit.answered()          # the first of a group asks for a checkpoint
+    >>> commit.add_reply(), commit.add_reply()  # the first of a group triggers a checkpoint
     (True, False)
-    >>> commit.taken()
-    >>> commit.answered(), commit.ended()             # one that came meanwhile asks for the next
+    >>> commit.begin()
+    >>> commit.add_reply(), commit.end()        # one that arrives meanwhile waits for the next
     (False, True)
-    >>> commit.taken()
-    >>> commit.ended()
+    >>> commit.begin()
+    >>> commit.end()
     False
     """
 
@@ -44,17 +44,17 @@ class GroupCommit:
         """Return whether the outcome of every reply so far is known."""
         return not (self._due or self._in_flight)
 
-    def answered(self) -> bool:
+    def add_reply(self) -> bool:
         """Record a waiting reply; return whether to take a checkpoint now."""
         now = self.idle()
         self._due = True
         return now
 
-    def taken(self) -> None:
+    def begin(self) -> None:
         """Record that a checkpoint was taken, which covers all replies so far."""
         self._due, self._in_flight = False, True
 
-    def ended(self) -> bool:
+    def end(self) -> bool:
         """Record that it was stored or has failed; return whether to take the next one now."""
         was_in_flight, self._in_flight = self._in_flight, False
         return was_in_flight and self._due
@@ -153,28 +153,29 @@ class Replication:
     #: Whether it is in the state directory; None where there is none.
     in_directory: bool | None = None
     #: Whether the control plane has accepted it; None if it was not asked, because others have it.
-    left: bool | None = None
+    on_control_plane: bool | None = None
     #: Why the directory, a peer or the control plane does not have it, where that is known.
     trouble: str = ""
     #: Whether a recipient knows a newer epoch.
     stale: bool = False
 
     @property
-    def none(self) -> bool:
+    def is_empty(self) -> bool:
         """Whether no replica exists; then a late peer is awaited, instead of counting as silent."""
         return not self.nodes and not self.in_directory
 
-    def answered(self, node: str, *, stored: bool) -> Replication:
+    def with_response(self, node: str, *, stored: bool) -> Replication:
         """Add a peer's response; a peer that has not stored the checkpoint knows a newer epoch.
 
-        >>> Replication().answered("beta", stored=True).answered("gamma", stored=False)
-        Replication(nodes=('beta',), in_directory=None, left=None, trouble='', stale=True)
+        >>> Replication().with_response("beta", stored=True).with_response("gamma", stored=False)
+        Replication(nodes=('beta',), in_directory=None, on_control_plane=None, trouble='', stale=True)
         """
         nodes = (*self.nodes, node) if stored else self.nodes
-        return Replication(nodes, self.in_directory, self.left, self.trouble, self.stale or not stored)
+        stale = self.stale or not stored
+        return Replication(nodes, self.in_directory, self.on_control_plane, self.trouble, stale)
 
 
-def why_not_durable(peers: Collection[str], copies: Replication) -> str | None:
+def why_not_durable(peers: Collection[str], replication: Replication) -> str | None:
     """Return why a checkpoint is not durable, or None.
 
     It must be in the state directory if there is one; otherwise on at least one peer, or with the control plane.
@@ -187,34 +188,34 @@ def why_not_durable(peers: Collection[str], copies: Replication) -> str | None:
     >>> why_not_durable([], Replication(trouble="the control plane does not answer"))
     'the control plane does not answer'
     """
-    if copies.stale:
-        return copies.trouble or "another instance has taken over"
-    if copies.in_directory is False:
-        return copies.trouble
-    if copies.nodes or copies.left or copies.in_directory:
+    if replication.stale:
+        return replication.trouble or "another instance has taken over"
+    if replication.in_directory is False:
+        return replication.trouble
+    if replication.nodes or replication.on_control_plane or replication.in_directory:
         return None
-    if copies.trouble:
-        return copies.trouble
+    if replication.trouble:
+        return replication.trouble
     if peers:
         return f"none of the nodes for its copies could take it ({', '.join(sorted(peers))})"
     return None
 
 
 #: Seconds that a peer may take to store a checkpoint: if another replica can release the replies, and if not.
-WELCOME, NEEDED = 0.5, 5.0
+OPTIONAL_TIMEOUT, REQUIRED_TIMEOUT = 0.5, 5.0
 #: The bandwidth of a slow network in bytes per second, which extends these timeouts.
 _SLOW = 10 * 2**20
 
 
-def patience(size: int, *, needed: bool) -> float:
+def replica_timeout(size: int, *, needed: bool) -> float:
     """Return the seconds to wait for a peer to confirm a checkpoint of `size` bytes.
 
     A silent peer, such as one behind a cut link, must not delay replies whose effects are stored elsewhere.
 
-    >>> patience(1000, needed=False), patience(1000, needed=True), patience(100 * 2**20, needed=False)
-    (0.5, 5.0, 10.5)
+    >>> replica_timeout(1000, needed=True), replica_timeout(100 * 2**20, needed=False)
+    (5.0, 10.5)
     """
-    return (NEEDED if needed else WELCOME) + size // _SLOW
+    return (REQUIRED_TIMEOUT if needed else OPTIONAL_TIMEOUT) + size // _SLOW
 
 
 class SilentPeers:
@@ -239,7 +240,7 @@ class SilentPeers:
         self._addresses.add(address)
         return new
 
-    def heard(self, address: str) -> None:
+    def discard(self, address: str) -> None:
         """Record that a peer has responded, or that its connection has closed."""
         self._addresses.discard(address)
 
@@ -258,7 +259,7 @@ class Holders:
     control plane counts as a node when it holds one.
 
     >>> holders = Holders()
-    >>> holders.must_report(1, asked={"alpha", "beta"}, confirmed={"alpha", "beta"})   # of an earlier epoch, perhaps
+    >>> holders.must_report(1, asked={"alpha", "beta"}, confirmed={"alpha", "beta"})   # the first report
     True
     >>> holders.reported(1)
     >>> holders.must_report(2, asked={"alpha", "beta"}, confirmed={"alpha", "beta"})

@@ -43,7 +43,7 @@ def validate_request_id(id: Any) -> str:
     )
 
 
-class Kept(NamedTuple):
+class RequestRecord(NamedTuple):
     """A request that has taken effect."""
 
     #: A hash of its content.
@@ -56,10 +56,10 @@ class Kept(NamedTuple):
     body: bytes = b""
 
 
-#: The fields of a `Kept` as a plain tuple, which a checkpoint carries in a sixth of the time.
-Plain = tuple[bytes, float, int | None, bytes]
+#: The fields of a `RequestRecord` as a plain tuple, which a checkpoint carries in a sixth of the time.
+PlainRecord = tuple[bytes, float, int | None, bytes]
 #: The time of a checkpoint by its own clock, and the requests that had taken effect by then.
-Remembered = tuple[float, Mapping[str, Plain]]
+SavedRequests = tuple[float, Mapping[str, PlainRecord]]
 
 
 class RequestMemory:
@@ -69,15 +69,15 @@ class RequestMemory:
     evicted, except for small ones.
 
     >>> memory = RequestMemory(limit=2, age=60.0)
-    >>> memory.ask("a", b"increment", now=0.0)
+    >>> memory.classify("a", b"increment", now=0.0)
     'new'
-    >>> memory.ask("a", b"increment", now=1.0), memory.ask("a", b"reset", now=1.0)
+    >>> memory.classify("a", b"increment", now=1.0), memory.classify("a", b"reset", now=1.0)
     ('running', 'another')
-    >>> memory.answered("a", 0, b"1", now=2.0)
-    >>> memory.ask("a", b"increment", now=3.0).body
+    >>> memory.complete("a", 0, b"1", now=2.0)
+    >>> memory.classify("a", b"increment", now=3.0).body
     b'1'
     >>> memory.evict("a")
-    >>> memory.ask("a", b"increment", now=4.0)
+    >>> memory.classify("a", b"increment", now=4.0)
     'evicted'
     """
 
@@ -88,17 +88,17 @@ class RequestMemory:
         #: In flight, without an effect yet: id -> digest.
         self._running: dict[str, bytes] = {}
         #: In the order of their effects.
-        self._kept: dict[str, Plain] = {}
+        self._records: dict[str, PlainRecord] = {}
 
     def __len__(self) -> int:
-        return len(self._kept)
+        return len(self._records)
 
-    def ask(self, id: str, digest: bytes, now: float) -> Verdict | Kept:
-        """Classify a request; a `Kept` has its stored reply."""
-        self._forget_old(now)
-        plain = self._kept.get(id)
-        kept = None if plain is None else Kept(*plain)
-        known = self._running.get(id) if kept is None else kept.digest
+    def classify(self, id: str, digest: bytes, now: float) -> Verdict | RequestRecord:
+        """Classify a request; a `RequestRecord` has its stored reply."""
+        self._expire(now)
+        plain = self._records.get(id)
+        record = None if plain is None else RequestRecord(*plain)
+        known = self._running.get(id) if record is None else record.digest
         if known is None:
             caller, _, number = id.rpartition(".")
             if (watermark := self._watermark(caller)) and number.isdecimal() and int(number) < watermark:
@@ -107,85 +107,85 @@ class RequestMemory:
             return "new"
         if known != digest:
             return "another"
-        if kept is None or kept.status is None:
+        if record is None or record.status is None:
             return "running"
-        return "evicted" if kept.status == EVICTED else kept
+        return "evicted" if record.status == EVICTED else record
 
-    def owed(self, id: str, now: float) -> None:
+    def defer(self, id: str, now: float) -> None:
         """Record that a request has taken effect, and will get its reply later."""
         digest = self._running.pop(id, None)
         if digest is not None:
-            self._kept[id] = (digest, now, None, b"")
-            self._forget_old(now)
+            self._records[id] = (digest, now, None, b"")
+            self._expire(now)
 
-    def answered(self, id: str, status: int, body: bytes, now: float) -> None:
+    def complete(self, id: str, status: int, body: bytes, now: float) -> None:
         """Record the reply to a request, which has now taken effect; only the first reply counts."""
         digest = self._running.pop(id, None)
         if digest is None:
-            owed = self._kept.get(id)
-            if owed is None or owed[2] is not None:
+            deferred = self._records.get(id)
+            if deferred is None or deferred[2] is not None:
                 return
-            del self._kept[id]  # entries are ordered by reply
-            digest = owed[0]
-        self._kept[id] = (digest, now, status, body)
+            del self._records[id]  # entries are ordered by reply
+            digest = deferred[0]
+        self._records[id] = (digest, now, status, body)
         self.size += len(body)
-        self._forget_old(now)
-        self._keep_budget()
+        self._expire(now)
+        self._enforce_budget()
 
     def evict(self, id: str) -> None:
         """Drop the reply to a request, if there is one."""
-        kept = self._kept.get(id)
-        if kept is not None and kept[2] is not None:
-            self._kept[id] = (kept[0], kept[1], EVICTED, b"")
-            self.size -= len(kept[3])
+        record = self._records.get(id)
+        if record is not None and record[2] is not None:
+            self._records[id] = (record[0], record[1], EVICTED, b"")
+            self.size -= len(record[3])
 
     def acknowledge(self, caller: str, below: int, now: float) -> None:
         """Forget the requests of a caller whose numbers are less than `below`, and refuse them from now on."""
         if below <= (watermark := self._watermark(caller)):
             return
         for number in range(max(watermark, below - self._limit), below):
-            if (kept := self._kept.pop(f"{caller}.{number}", None)) is not None:
-                self.size -= len(kept[3])
-        self._kept.pop(f"{caller}.", None)  # entries are ordered by time
-        self._kept[f"{caller}."] = (b"%d" % below, now, _WATERMARK, b"")
-        self._forget_old(now)
+            if (record := self._records.pop(f"{caller}.{number}", None)) is not None:
+                self.size -= len(record[3])
+        self._records.pop(f"{caller}.", None)  # entries are ordered by time
+        self._records[f"{caller}."] = (b"%d" % below, now, _WATERMARK, b"")
+        self._expire(now)
 
     def _watermark(self, caller: str) -> int:
-        kept = self._kept.get(f"{caller}.")
-        return int(kept[0]) if kept is not None and kept[2] == _WATERMARK else 0
+        record = self._records.get(f"{caller}.")
+        return int(record[0]) if record is not None and record[2] == _WATERMARK else 0
 
-    def _keep_budget(self) -> None:
+    def _enforce_budget(self) -> None:
         while self.size > self.budget:
-            share = self.budget / max(self._limit, len(self._kept))
-            self.evict(next(id for id, (*_, body) in self._kept.items() if len(body) > share))
+            share = self.budget / max(self._limit, len(self._records))
+            self.evict(next(id for id, (*_, body) in self._records.items() if len(body) > share))
 
-    def undone(self, id: str) -> None:
+    def withdraw(self, id: str) -> None:
         """Record that a request in flight certainly had no effect, so that its id counts as new again."""
         self._running.pop(id, None)
 
-    def _forget_old(self, now: float) -> None:
-        while self._kept:
-            id, (_, at, _, body) = next(iter(self._kept.items()))
-            if len(self._kept) <= self._limit and at >= now - self._age:
+    def _expire(self, now: float) -> None:
+        while self._records:
+            id, (_, at, _, body) = next(iter(self._records.items()))
+            if len(self._records) <= self._limit and at >= now - self._age:
                 return
-            del self._kept[id]
+            del self._records[id]
             self.size -= len(body)
 
     # -- In a checkpoint
 
-    def snapshot(self, now: float) -> Remembered:
+    def snapshot(self, now: float) -> SavedRequests:
         """Return what a checkpoint stores; requests in flight have no effect yet, and are omitted."""
-        return now, dict(self._kept)
+        return now, dict(self._records)
 
-    def restore(self, remembered: Remembered, now: float) -> None:
+    def restore(self, saved: SavedRequests, now: float) -> None:
         """Load the requests of a checkpoint.
 
         Its clock may be another machine's, so the time in between does not count, and nothing is forgotten early.
         """
-        then, kept = remembered
+        then, records = saved
         later = now - then
-        self._kept = {
-            id: (digest, at + later, status, body) for id, (digest, at, status, body) in kept.items()
+        self._records = {
+            id: (digest, at + later, status, body) for id, (digest, at, status, body) in records.items()
         }
-        self.size = sum(len(body) for *_, body in kept.values())
-        self._keep_budget()
+        self.size = sum(len(body) for *_, body in records.values())
+        self._enforce_budget()

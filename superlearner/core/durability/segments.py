@@ -114,5 +114,5 @@ class SegmentLedger:
         self._retired = {name: self._retired.get(name, unknown[name]) for name in unused}
         released = sorted(name for name, last in self._retired.items() if last < stored[-1])
         left = epochs.keys() - released
-        self.written = {id: is_ for id, is_ in self.written.items() if segment_name(self.epoch, id) in left}
+        self.written = {id: s for id, s in self.written.items() if segment_name(self.epoch, id) in left}
         return released

@@ -22,7 +22,7 @@ class UnusedSandboxes:
     >>> unused.note_tree("shop", TreeRows((replace(root, handled=1),)))
     >>> unused.annotate(again).detail
     {'restored': None}
-    >>> unused.note_tree("shop", TreeRows((root,)))  # it has handled one all the same
+    >>> unused.note_tree("shop", TreeRows((root,)))  # the message was still handled
     >>> unused.annotate(again).detail
     {'restored': None}
     """

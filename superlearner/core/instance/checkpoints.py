@@ -9,15 +9,15 @@ from superlearner.core.control.instructions import Addresses, StartInstance
 from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.durability.replies import Holders, Replication, why_not_durable
 from superlearner.core.instance.decisions import (
-    Begin,
-    CopyVersion,
     EndCheckpoint,
-    Now,
-    Pause,
+    FlushReports,
+    HostCheckpoint,
+    ReadClock,
+    ReplicateVersion,
     Report,
-    ReportsTaken,
     RunExclusively,
-    Saved,
+    Sleep,
+    Spawn,
     Steps,
     StoreVersion,
 )
@@ -28,12 +28,12 @@ REPORT_INTERVAL = 1.0
 REPORT_TIMEOUT = 5.0
 #: Retries of such a report before replies fail: a large graph can block a scheduler for minutes.
 REPORT_RETRIES = 24
-_COPIES = "copies"
+_REPLICATION = "replication"
 #: Stands for the control plane among the nodes that may have a checkpoint.
 _CONTROL_PLANE = ""
 
 
-class Checkpoints:
+class InstanceCheckpoints:
     """Numbers and stores the checkpoints of an instance; only the newest is replicated."""
 
     def __init__(self, order: StartInstance) -> None:
@@ -65,7 +65,7 @@ class Checkpoints:
         """Whether this instance has stored a checkpoint on its node."""
         return self.seq > 0 and not self.tentative
 
-    def keep(self, saved: Saved, at: float) -> Steps[CheckpointVersion]:
+    def store(self, saved: HostCheckpoint, at: float) -> Steps[CheckpointVersion]:
         """Number a checkpoint taken at Unix time `at`, and store it here; raise `StaleEpoch` if no longer the owner."""
         self.seq += 1
         version = CheckpointVersion.of(
@@ -89,23 +89,22 @@ class Checkpoints:
 
     # -- Replication
 
-    def copy(self, version: CheckpointVersion, first: str | None = None) -> Steps[dict[str, Any]]:
+    def replicate(self, version: CheckpointVersion, first: str | None = None) -> Steps[dict[str, Any]]:
         """Replicate a version and report it; return its ``epoch seq size nodes``, and ``trouble`` if any.
 
         If `first` is a peer, only it gets a replica now; `complete` does the others, and the state directory.
         """
         chosen = tuple(peer for peer in self.peers if peer[0] == first)
-        copying = self._copy(version, chosen or None, reports=True, written=not chosen)
-        nodes, trouble = yield RunExclusively(_COPIES, copying)
-        stored = {"epoch": version.epoch, "seq": version.seq, "size": version.size, "nodes": nodes}
-        return stored | {"trouble": trouble} if trouble else stored
+        replicating = self._replicate(version, chosen or None, reports=True, written=not chosen)
+        nodes, trouble = yield RunExclusively(_REPLICATION, replicating)
+        return _describe(version, trouble, nodes=nodes)
 
     def complete(self, *, reports: bool = True) -> Steps[None]:
-        """Replicate the newest version to wherever `copy` has not.
+        """Replicate the newest version to wherever `replicate` has not.
 
         An instance that is no longer the owner must not report it: that would look as if it were still running.
         """
-        yield RunExclusively(_COPIES, self._complete(reports))
+        yield RunExclusively(_REPLICATION, self._complete(reports))
 
     def _complete(self, reports: bool) -> Steps[None]:
         newest, held = self._newest, self.stored
@@ -115,33 +114,33 @@ class Checkpoints:
         if not others and not self._unwritten:
             return
         if reports:
-            yield from self._copy(newest, others, held["nodes"], reports=True)
+            yield from self._replicate(newest, others, held["nodes"], reports=True)
         else:
-            yield CopyVersion(newest, others)
+            yield ReplicateVersion(newest, others)
 
-    def copy_newest(self) -> Steps[None]:
+    def replicate_newest(self) -> Steps[None]:
         """Replicate the newest version, unless that is done."""
-        yield RunExclusively(_COPIES, self._copy_newest())
+        yield RunExclusively(_REPLICATION, self._replicate_newest())
 
-    def _copy_newest(self) -> Steps[None]:
+    def _replicate_newest(self) -> Steps[None]:
         # Several versions may have been taken while one was being copied.
         newest = self._newest
         if newest is not None and (self.stored is None or self.stored["seq"] < newest.seq):
-            yield from self._copy(newest, reports=True)
+            yield from self._replicate(newest, reports=True)
 
-    def secure(self, version: CheckpointVersion) -> Steps[str | None]:
+    def make_durable(self, version: CheckpointVersion) -> Steps[str | None]:
         """Replicate this or a newer version for durable replies; return why it is not durable, or None."""
-        trouble: str | None = yield RunExclusively(_COPIES, self._secure(version))
+        trouble: str | None = yield RunExclusively(_REPLICATION, self._make_durable(version))
         return trouble
 
-    def _secure(self, version: CheckpointVersion) -> Steps[str | None]:
+    def _make_durable(self, version: CheckpointVersion) -> Steps[str | None]:
         if version.seq <= self._relied_on:
             return None
         assert self._newest is not None
-        _, trouble = yield from self._copy(self._newest, reports=False)
+        _, trouble = yield from self._replicate(self._newest, reports=False)
         return trouble
 
-    def _copy(
+    def _replicate(
         self,
         version: CheckpointVersion,
         to: Addresses | None = None,
@@ -157,29 +156,21 @@ class Checkpoints:
         replies_wait = self.durable and not reports
         if to is None:  # the peers may have changed while this was queued
             to = self.peers
-        copies: Replication = yield CopyVersion(version, to, replies_wait=replies_wait, written=written)
+        replication: Replication = yield ReplicateVersion(version, to, replies_wait, written)
         if version.large:
             yield EndCheckpoint()
-        nodes = [*(holders or [self._node]), *copies.nodes]
-        trouble = why_not_durable(peers, copies)
+        nodes = [*(holders or [self._node]), *replication.nodes]
+        trouble = why_not_durable(peers, replication)
         if self.stored is not None and version.seq < self.stored["seq"]:
             return nodes, trouble
-        self._unwritten = copies.in_directory is False
-        self.stored = {
-            "epoch": version.epoch,
-            "seq": version.seq,
-            "size": version.size,
-            "nodes": nodes,
-            "at": version.at,
-        }
-        if trouble:
-            self.stored["trouble"] = trouble
-        asked = [self._node, *peers, *([] if copies.left is None else [_CONTROL_PLANE])]
-        confirmed = [*nodes, *([_CONTROL_PLANE] if copies.left else [])]
-        comes_first = self.durable and self._holders.must_report(version.seq, asked, confirmed)
-        yield from self._report(now=reports or comes_first)
-        if trouble is None and comes_first:
-            if not (yield from self._report_taken(REPORT_RETRIES if replies_wait else 0)):
+        self._unwritten = replication.in_directory is False
+        self.stored = _describe(version, trouble, nodes=nodes, at=version.at)
+        asked = [self._node, *peers, *([] if replication.on_control_plane is None else [_CONTROL_PLANE])]
+        confirmed = [*nodes, *([_CONTROL_PLANE] if replication.on_control_plane else [])]
+        report_first = self.durable and self._holders.must_report(version.seq, asked, confirmed)
+        yield from self._report(now=reports or report_first)
+        if trouble is None and report_first:
+            if not (yield from self._flush_reports(REPORT_RETRIES if replies_wait else 0)):
                 return nodes, "the control plane does not answer"
             self._holders.reported(version.seq)
         if trouble is None:
@@ -189,42 +180,47 @@ class Checkpoints:
     # -- Reports
 
     def _report(self, *, now: bool) -> Steps[None]:
-        at: float = yield Now()
+        at: float = yield ReadClock()
         if now or self._reported_at is None or at >= self._reported_at + REPORT_INTERVAL:
             self._reported_at, self._report_due = at, False
             assert self.stored is not None
             yield Report("checkpoint_stored", self.stored)
         elif not self._report_due:
             self._report_due = True
-            yield Begin(self._report_later(self._reported_at + REPORT_INTERVAL - at))
+            yield Spawn(self._report_later(self._reported_at + REPORT_INTERVAL - at))
 
-    def _report_taken(self, retries: int) -> Steps[bool]:
+    def _flush_reports(self, retries: int) -> Steps[bool]:
         """Return whether the control plane has handled the last report. An instance that is stopping does not retry."""
-        while not (yield ReportsTaken(REPORT_TIMEOUT)):
-            if not retries or not (yield Pause(0.0)):
+        while not (yield FlushReports(REPORT_TIMEOUT)):
+            if not retries or not (yield Sleep(0.0)):
                 return False
             retries -= 1
             yield from self._report(now=True)  # the last one may have been lost
         return True
 
     def _report_later(self, wait: float) -> Steps[None]:
-        if (yield Pause(wait)) and self._report_due:
+        if (yield Sleep(wait)) and self._report_due:
             yield from self._report(now=True)
 
     # -- Its owner
 
-    def end_trial(self) -> Steps[None]:
+    def confirm_owner(self) -> Steps[None]:
         """Store the newest version and all later ones: this instance has become the owner."""
         if self.tentative:
             self.tentative = False
             if self._newest is not None:
                 yield StoreVersion(self._newest)
-                yield from self.copy(self._newest)
+                yield from self.replicate(self._newest)
 
     def set_peers(self, peers: Sequence[tuple[str, str]]) -> Steps[None]:
         """Replicate to these nodes from now on, starting with the newest version. Only the owner is sent its peers."""
         before, self.peers = set(self.peers), tuple((node, address) for node, address in peers)
         if self.tentative:
-            yield from self.end_trial()
+            yield from self.confirm_owner()
         elif set(self.peers) - before and self._newest is not None:
-            yield from self.copy(self._newest)
+            yield from self.replicate(self._newest)
+
+
+def _describe(version: CheckpointVersion, trouble: str | None, **more: Any) -> dict[str, Any]:
+    stored = {"epoch": version.epoch, "seq": version.seq, "size": version.size, **more}
+    return stored | {"trouble": trouble} if trouble else stored

@@ -4,9 +4,9 @@ A rule is a generator: it yields a decision, receives its outcome, and continues
 the ``yield``. So a rule needs neither a clock nor an event loop, and a real node and the simulator run the same one:
 
 >>> def wait_for_work() -> Steps[str]:
-...     at = yield Now()
+...     at = yield ReadClock()
 ...     return f"ready at {at}"
->>> run_now(wait_for_work(), {Now(): 3.0}.get)
+>>> run_now(wait_for_work(), {ReadClock(): 3.0}.get)
 'ready at 3.0'
 """
 
@@ -29,7 +29,7 @@ class Interrupted(StartFailed):
 
 
 @immutable
-class Saved:
+class HostCheckpoint:
     """A checkpoint as the host took it."""
 
     payload: Content
@@ -46,7 +46,7 @@ class Saved:
     def incomplete(self) -> str | None:
         """Which state is missing, and why; None when it is complete.
 
-        >>> Saved(b"", skipped=(("shop", "it holds a lock"),)).incomplete
+        >>> HostCheckpoint(b"", skipped=(("shop", "it holds a lock"),)).incomplete
         "the state of 'shop' cannot be saved: it holds a lock"
         """
         if not self.skipped:
@@ -107,13 +107,13 @@ class Immediate(Decision):
 
 
 @immutable
-class Now(Immediate):
+class ReadClock(Immediate):
     """Return the monotonic time in seconds."""
 
 
 @immutable
-class HostResponds(Immediate):
-    """Return whether there is a responsive host."""
+class CheckHost(Immediate):
+    """Return whether the host is running and responsive."""
 
 
 @immutable
@@ -122,7 +122,7 @@ class HoldRequests(Immediate):
 
 
 @immutable
-class PassRequests(Immediate):
+class ForwardRequests(Immediate):
     """Send the queued requests to the host, in order, and each new one."""
 
 
@@ -200,21 +200,21 @@ class RecordEvent(Immediate):
 
 
 @immutable
-class EndPauses(Immediate):
-    """End each `Pause` now."""
+class CancelSleeps(Immediate):
+    """End every `Sleep`, including later ones."""
 
 
 @immutable
 class WatchHost(Immediate):
-    """Call `InstanceState.host_ended` when the current host exits, or now if it has exited."""
+    """Call `InstanceState.host_exited` when the current host exits, or now if it has exited."""
 
 
 @immutable
-class Begin(Immediate):
+class Spawn(Immediate):
     """Run a rule in the background."""
 
     steps: Steps[None]
-    #: Whether it restarts an exited host; see `RecoveryEnded`.
+    #: Whether it restarts an exited host; see `AwaitRecovery`.
     recovers: bool = False
 
 
@@ -222,8 +222,8 @@ class Begin(Immediate):
 
 
 @immutable
-class Pause(Decision):
-    """Wait some seconds; return False if `EndPauses` came first."""
+class Sleep(Decision):
+    """Wait for `seconds`; return False if `CancelSleeps` ends the wait."""
 
     seconds: float
 
@@ -237,7 +237,7 @@ class RunExclusively(Decision):
 
 
 @immutable
-class RecoveryEnded(Decision):
+class AwaitRecovery(Decision):
     """Wait until no background rule restarts a host."""
 
 
@@ -269,7 +269,7 @@ class KillHost(Decision):
 
 @immutable
 class SaveState(Decision):
-    """Have the host take a checkpoint, pass it to `InstanceState.keep`, and return the `Saved` and its version.
+    """Have the host take a checkpoint and pass it to `InstanceState.store`; return it and its version.
 
     It fails with `CheckpointFailed` or `StaleEpoch`.
     """
@@ -279,8 +279,8 @@ class SaveState(Decision):
 
 
 @immutable
-class RequestsEnded(Decision):
-    """Wait until no request is in flight, at most some seconds; return whether none is."""
+class DrainRequests(Decision):
+    """Wait until no request is in flight; return False after `seconds`."""
 
     seconds: float
 
@@ -293,7 +293,7 @@ class FetchVersions(Decision):
 
 
 @immutable
-class CopyVersion(Decision):
+class ReplicateVersion(Decision):
     """Store a checkpoint on other nodes, and in the state directory; return the `Replication`."""
 
     version: CheckpointVersion
@@ -305,7 +305,7 @@ class CopyVersion(Decision):
 
 
 @immutable
-class ReportsTaken(Decision):
-    """Wait until the control plane has handled all reports so far; return False if it takes longer than this."""
+class FlushReports(Decision):
+    """Wait until the control plane has handled all reports so far; return False after `seconds`."""
 
     seconds: float

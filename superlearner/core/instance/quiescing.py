@@ -5,12 +5,12 @@ from __future__ import annotations
 from typing import Any
 
 from superlearner.core.instance.decisions import (
-    Begin,
+    DrainRequests,
+    ForwardRequests,
     FreezeReplies,
-    PassRequests,
     RefuseRequests,
-    RequestsEnded,
     SaveState,
+    Spawn,
     Steps,
     ThawReplies,
 )
@@ -32,14 +32,14 @@ def quiesce(state: InstanceState, target: str | None = None) -> Steps[dict[str, 
     """
     if state.status != "running":
         raise CheckpointFailed(state.spec.id, f"the sandbox is {state.status}")
-    state.status, state.moving = "migrating", True
+    state.status, state.migrating = "migrating", True
     yield RefuseRequests("moving")
     try:
-        if not (yield RequestsEnded(QUIESCE_TIMEOUT)):
+        if not (yield DrainRequests(QUIESCE_TIMEOUT)):
             # A checkpoint waits for a running handler. A deferred reply may depend on a request that is rejected here:
             # its call fails when the old host stops.
             yield SaveState(LONG_REQUESTS)
-        if not state.moving:
+        if not state.migrating:
             # After a `resume`, nothing would thaw the replies.
             raise CheckpointFailed(state.spec.id, "the move was given up meanwhile")  # noqa: TRY301
         yield FreezeReplies()
@@ -55,30 +55,30 @@ def quiesce(state: InstanceState, target: str | None = None) -> Steps[dict[str, 
     return stored
 
 
-def leave(state: InstanceState, uncopied: int) -> Steps[None]:
+def leave(state: InstanceState, unreplicated: int) -> Steps[None]:
     """Take a final checkpoint, which covers every reply that is ever sent.
 
-    Up to `uncopied` bytes it is not replicated, since the other nodes may be shutting down too. On `CheckpointFailed`
-    or `StaleEpoch`, the previous checkpoint remains the last.
+    Up to `unreplicated` bytes it is not replicated, since the other nodes may be shutting down too. On
+    `CheckpointFailed` or `StaleEpoch`, the previous checkpoint remains the last.
     """
     serving = state.status in ("running", "migrating")
     yield from state.refuse_all("moving")
     if serving:
-        yield RequestsEnded(LAST_REQUESTS)
+        yield DrainRequests(LAST_REQUESTS)
         yield FreezeReplies()
         _, version = yield SaveState(LAST_MESSAGES)
-        if version.total_size > uncopied:
-            yield from state.checkpoints.copy_newest()
+        if version.total_size > unreplicated:
+            yield from state.checkpoints.replicate_newest()
 
 
 def resume(state: InstanceState) -> Steps[None]:
     """Serve again after a rolled-back migration."""
-    state.moving = False
+    state.migrating = False
     if state.stopping:
         return  # its replies may not have been saved
     yield ThawReplies()
     # Without a host it serves again when the next one has been started.
     if state.status == "migrating" and state.host_up:
         state.status = "running"
-        yield PassRequests()
-        yield Begin(state.checkpoints.complete())
+        yield ForwardRequests()
+        yield Spawn(state.checkpoints.complete())

@@ -15,7 +15,7 @@ from collections import deque
 from collections.abc import Sequence
 from typing import Any
 
-from superlearner.core.control.instructions import Addresses, StartInstance
+from superlearner.core.control.instructions import StartInstance
 from superlearner.core.durability.checkpoints import (
     ANY_VERSION,
     CheckpointVersion,
@@ -24,19 +24,21 @@ from superlearner.core.durability.checkpoints import (
     choose,
 )
 from superlearner.core.durability.segments import SEGMENT_LOST
-from superlearner.core.instance.checkpoints import Checkpoints
+from superlearner.core.instance.checkpoints import InstanceCheckpoints
 from superlearner.core.instance.decisions import FetchVersions, ReadVersions, RecordEvent, Steps
 from superlearner.errors import NOT_RESTORED, STATE_LOST, StartFailed, in_words
 
 
-class Candidates:
+class RestoreCandidates:
     """The checkpoints that a host may be restored from, newest first: the node's own, then those of other nodes.
 
     For the `first` host of an instance, other nodes may have a newer one unless the order names the newest, and the
     instance continues the numbering of those that it finds.
     """
 
-    def __init__(self, order: StartInstance, checkpoints: Checkpoints, *, first: bool = False) -> None:
+    def __init__(
+        self, order: StartInstance, checkpoints: InstanceCheckpoints, *, first: bool = False
+    ) -> None:
         self._order = order
         self._checkpoints = checkpoints
         self._first = first
@@ -72,7 +74,7 @@ class Candidates:
     def refuse(self, version: CheckpointVersion, reason: Any) -> Steps[None]:
         """Record that a version cannot be used."""
         self._refused[version.version] = reason
-        self.found_damage |= not version.good and (type(version) is not TornCheckpoint or bool(version.why))
+        self.found_damage |= not version.intact and (type(version) is not TornCheckpoint or bool(version.why))
         yield RecordEvent(
             "checkpoint_refused", reason, {"seq": version.seq, "checkpoint_epoch": version.epoch}
         )
@@ -101,18 +103,14 @@ class Candidates:
 
     def _acknowledged(self) -> Steps[CheckpointVersion | None]:
         own = yield from self._own()
-        if own and own[0].good:
+        if own and own[0].intact:
             return own[0]
         versions = yield from self._everywhere()
         if not versions and self._order.floor is None:
             return None
         # Without fsync, durability does not cover what a power cut tears. Any other damage counts.
-        needed = max(
-            [
-                self._order.floor or ANY_VERSION,
-                *(v.version for v in versions if not isinstance(v, TornCheckpoint)),
-            ]
-        )
+        counted = (v.version for v in versions if not isinstance(v, TornCheckpoint))
+        needed = max([self._order.floor or ANY_VERSION, *counted])
         intact = choose(versions)
         if intact is None or intact.version < needed:
             raise StartFailed(f"{STATE_LOST}: {_what_is_left(versions)}", self._order.spec.id)
@@ -130,13 +128,13 @@ class Candidates:
             self._queue.extend(
                 v
                 for v in (yield from self._everywhere())
-                if v.version not in tried or (not tried[v.version] and v.good)
+                if v.version not in tried or (not tried[v.version] and v.intact)
             )
         if not self._queue:
             return None
         version = self._queue.popleft()
         if self._tried is not None:
-            self._tried[version.version] = version.good
+            self._tried[version.version] = version.intact
         return version
 
     def _own(self) -> Steps[Sequence[CheckpointVersion]]:
@@ -144,13 +142,11 @@ class Candidates:
         # An instance on trial stores nothing: its node has what it started from, or older versions.
         unsure = self._order.expects is None and (self._first or self._checkpoints.tentative)
         outdated = bool(own) and own[0].version < (self._order.floor or ANY_VERSION)
-        return [] if unsure or outdated or not suffice(self._order, own) else own
+        return [] if unsure or outdated or not include_expected(self._order, own) else own
 
     def _everywhere(self) -> Steps[Sequence[CheckpointVersion]]:
-        versions = of_this_sandbox(
-            self._order, (yield FetchVersions(sources(self._order, self._checkpoints)))
-        )
-        if not suffice(self._order, versions):
+        versions = yield from fetch(self._order, self._checkpoints)
+        if not include_expected(self._order, versions):
             epoch, seq = self._order.expects or (0, 0)
             reason = f"its checkpoint {seq} of epoch {epoch} is on nodes that cannot be reached from here now"
             raise StartFailed(reason, self._order.spec.id)
@@ -163,7 +159,7 @@ def damage(version: CheckpointVersion) -> str:
         return version.why
     if isinstance(version, TornCheckpoint):
         return "it was not synced to disk when the machine went down"
-    return SEGMENT_LOST if version.good_payload else "its checksum is wrong"
+    return SEGMENT_LOST if version.payload_intact else "its checksum is wrong"
 
 
 def does_not_load(version: tuple[int, int], reason: Any) -> str:
@@ -184,17 +180,10 @@ def _name(version: tuple[int, int]) -> str:
     return f"checkpoint {seq} of epoch {epoch}"
 
 
-def find(
-    order: StartInstance, checkpoints: Checkpoints, version: tuple[int, int]
-) -> Steps[CheckpointVersion | None]:
-    """Return the checkpoint of this (epoch, seq), from any node; None when there is none, or only a damaged one."""
-    held = of_this_sandbox(order, (yield FetchVersions(sources(order, checkpoints))))
-    return next((one for one in held if one.version == version and one.good), None)
-
-
-def sources(order: StartInstance, checkpoints: Checkpoints) -> Addresses:
-    """Return the nodes that may hold checkpoints, each once."""
-    return tuple(dict.fromkeys((*order.sources, *checkpoints.peers)))
+def fetch(order: StartInstance, checkpoints: InstanceCheckpoints) -> Steps[Sequence[CheckpointVersion]]:
+    """Return a sandbox's checkpoints from all nodes that may hold one, newest first."""
+    sources = tuple(dict.fromkeys((*order.sources, *checkpoints.peers)))
+    return of_this_sandbox(order, (yield FetchVersions(sources)))
 
 
 def of_this_sandbox(
@@ -204,6 +193,6 @@ def of_this_sandbox(
     return [version for version in versions if version.epoch > order.above]
 
 
-def suffice(order: StartInstance, versions: Sequence[CheckpointVersion]) -> bool:
+def include_expected(order: StartInstance, versions: Sequence[CheckpointVersion]) -> bool:
     """Return whether these, newest first, include everything that is known to be stored."""
     return order.expects is None or (bool(versions) and versions[0].version >= order.expects)

@@ -7,36 +7,36 @@ from contextlib import suppress
 from typing import Any, Literal
 
 from superlearner.core.control.instructions import StartInstance
-from superlearner.core.durability.checkpoints import CheckpointVersion
-from superlearner.core.instance.checkpoints import Checkpoints
+from superlearner.core.durability.checkpoints import CheckpointVersion, choose
+from superlearner.core.instance.checkpoints import InstanceCheckpoints
 from superlearner.core.instance.decisions import (
     AllowCheckpoint,
-    Begin,
+    AwaitRecovery,
+    CancelSleeps,
+    CheckHost,
     EndCheckpoint,
-    EndPauses,
     FailRequests,
+    FlushReports,
+    ForwardRequests,
     HoldRequests,
-    HostResponds,
+    HostCheckpoint,
     Interrupted,
     KillHost,
-    Now,
-    PassRequests,
-    Pause,
+    ReadClock,
     RecordEvent,
-    RecoveryEnded,
     RefuseRequests,
     Report,
-    ReportsTaken,
     RunExclusively,
-    Saved,
     SaveState,
     SettleReplies,
+    Sleep,
+    Spawn,
     StartHost,
     Steps,
     StopHost,
     WatchHost,
 )
-from superlearner.core.instance.restore_candidates import Candidates, damage, does_not_load, find
+from superlearner.core.instance.restore_candidates import RestoreCandidates, damage, does_not_load, fetch
 from superlearner.core.supervision.restart import RESTORED, Backoff, Intensity, should_restart
 from superlearner.errors import CheckpointFailed, StaleEpoch, StartFailed, SuperlearnerError, in_words
 
@@ -59,23 +59,23 @@ class InstanceState:
         self.status: Status = "starting"
         #: Its exit reason.
         self.reason: Any = None
-        #: How often it has restarted its host.
+        #: The number of host restarts.
         self.restarts = 0
         #: True from a migration's checkpoint until its end: the effect of a reply sent now would be lost.
-        self.moving = False
+        self.migrating = False
         #: Whether it is being stopped, so that nothing more may start.
         self.stopping = False
         #: Which supervisor of the current host gave up, and why: the root then exits with ``shutdown``.
         self.gave_up: str | None = None
         #: Whether a host has started, and has not been seen to exit.
         self.host_up = False
-        #: The states that the last checkpoint lacks, as in `Saved`.
+        #: The states that the last checkpoint lacks, as in `HostCheckpoint`.
         self.skipped: tuple[tuple[str, str], ...] = ()
         self.budget = Intensity(order.spec.max_restarts, order.spec.max_seconds)
-        self.checkpoints = Checkpoints(order)
+        self.checkpoints = InstanceCheckpoints(order)
 
     @property
-    def ended(self) -> bool:
+    def exited(self) -> bool:
         """Whether it has exited permanently."""
         return self.status in ("stopped", "failed")
 
@@ -84,7 +84,7 @@ class InstanceState:
     def start(self) -> Steps[dict[str, Any]]:
         """Start the first host; return its ``pid``, ``restored`` (``[epoch, seq]`` or None) and ``restored_at``.
 
-        Raises `StartFailed` if the application starts from no checkpoint that `Candidates` allows.
+        Raises `StartFailed` if the application starts from no checkpoint that `RestoreCandidates` allows.
         """
         try:
             return (yield from self._launch(first=True))
@@ -93,21 +93,21 @@ class InstanceState:
             raise
 
     def _launch(
-        self, again: Any = None, wanted: CheckpointVersion | None = None, *, first: bool = False
+        self, reason: Any = None, wanted: CheckpointVersion | None = None, *, first: bool = False
     ) -> Steps[dict[str, Any]]:
         """Start a host from the version that is `wanted`, else from the first candidate that works.
 
-        `again` is the reason of a restart.
+        `reason` says why it restarts; None for the first host.
         """
-        candidates = Candidates(self._order, self.checkpoints, first=first)
+        candidates = RestoreCandidates(self._order, self.checkpoints, first=first)
         # Outside the lock: this may wait for other nodes, and `stop` must not.
         version = wanted or (yield from candidates.next())
-        launch = self._launch_from(version, candidates, again, asked=wanted is not None)
+        launch = self._launch_from(version, candidates, reason, asked=wanted is not None)
         started: dict[str, Any] = yield RunExclusively(_LAUNCHES, launch)
         return started
 
     def _launch_from(
-        self, version: CheckpointVersion | None, candidates: Candidates, again: Any, *, asked: bool
+        self, version: CheckpointVersion | None, candidates: RestoreCandidates, reason: Any, *, asked: bool
     ) -> Steps[dict[str, Any]]:
         # A host that was restored, or skipped a bad checkpoint, takes its own checkpoint immediately.
         dirty = version is not None or candidates.loss(None) is not None
@@ -130,21 +130,21 @@ class InstanceState:
             advice = {"advice": _AFTER_DAMAGE} if candidates.found_damage else {}
             yield RecordEvent("state_lost", loss, restored | advice)
         started = {"pid": pid, **restored}
-        if again is not None:
+        if reason is not None:
             self.restarts += 1
             # Report first, so that a client that gets a reply finds the new host in the registry.
-            yield Report("instance_restarted", {"reason": again, "restarts": self.restarts, **started})
-            yield ReportsTaken(REPORT_TIMEOUT)
-        if not self.moving:
+            yield Report("instance_restarted", {"reason": reason, "restarts": self.restarts, **started})
+            yield FlushReports(REPORT_TIMEOUT)
+        if not self.migrating:
             self.status = "running"
-            yield PassRequests()
+            yield ForwardRequests()
         yield WatchHost()
         return started
 
     def _start_host(
         self, version: CheckpointVersion | None, *, dirty: bool, strict: bool
     ) -> Steps[int | None]:
-        if version is not None and not version.good:
+        if version is not None and not version.intact:
             raise StartFailed(damage(version), self.spec.id)
         if self.stopping:
             raise Interrupted(_INTERRUPTED, self.spec.id)
@@ -155,18 +155,18 @@ class InstanceState:
 
     # -- Host exits
 
-    def host_ended(self, reason: Any, detail: Mapping[str, Any] | None = None) -> Steps[None]:
+    def host_exited(self, reason: Any, detail: Mapping[str, Any] | None = None) -> Steps[None]:
         """Restart the host after an unexpected exit; after a deliberate one, the rule that caused it continues."""
         if self.status not in ("running", "migrating"):
             return
         self.host_up = False
-        if not self.moving:
+        if not self.migrating:
             self.status = "restarting"
             yield HoldRequests()
         yield FailRequests(reason)
         because = {"because": self.gave_up} if reason == "shutdown" and self.gave_up is not None else {}
         yield RecordEvent("host_exited", reason, {**(detail or {}), **because})
-        yield Begin(self._recover(reason), recovers=True)
+        yield Spawn(self._recover(reason), recovers=True)
 
     def _recover(self, reason: Any) -> Steps[None]:
         """Restart the host while the intensity allows; otherwise report that the instance has exited."""
@@ -180,11 +180,11 @@ class InstanceState:
             if not should_restart(self.spec.restart, reason):
                 yield from self._exited(reason, gave_up=False)
                 return
-            self.budget, allowed = self.budget.spend((yield Now()))
+            self.budget, allowed = self.budget.spend((yield ReadClock()))
             if not allowed:
                 yield from self._exited(reason, gave_up=True)
                 return
-            yield Pause(Backoff().wait(len(self.budget.restarts)))
+            yield Sleep(Backoff().wait(len(self.budget.restarts)))
             try:
                 yield from self._launch(reason)
             except StartFailed as error:
@@ -232,10 +232,10 @@ class InstanceState:
         if self.status != "running":
             raise CheckpointFailed(self.spec.id, f"the sandbox is {self.status}")
         try:
-            version = yield from find(self._order, self.checkpoints, (epoch, seq))
+            versions = yield from fetch(self._order, self.checkpoints)
         except Interrupted as error:
             raise CheckpointFailed(self.spec.id, f"nothing was restored, as {error.reason}") from None
-        if version is None:
+        if (version := choose(v for v in versions if v.version == (epoch, seq))) is None:
             raise CheckpointFailed(self.spec.id, f"there is no checkpoint {seq} of epoch {epoch}")
         started = yield from self._restart(f"{RESTORED} {seq} of epoch {epoch}", version)
         stored = yield from self.checkpoint()
@@ -245,14 +245,14 @@ class InstanceState:
         return stored
 
     def _restart(self, reason: str, version: CheckpointVersion | None = None) -> Steps[dict[str, Any]]:
-        yield RecoveryEnded()
-        if self.ended:
+        yield AwaitRecovery()
+        if self.exited:
             # This has been reported: another instance may have been started in its place by now.
             raise StartFailed(f"it had ended before: {in_words(self.reason)}", self.spec.id)
         # From here on, the host's exit is expected, and the next checkpoint covers all replies.
         self.status = "restarting"
         yield HoldRequests()
-        if (yield HostResponds()):
+        if (yield CheckHost()):
             with suppress(CheckpointFailed):  # a host that cannot save needs the restart most
                 yield from self.checkpoint()
         yield StopHost(reason)
@@ -265,18 +265,18 @@ class InstanceState:
 
     def stop(self, reason: str) -> Steps[None]:
         """Stop gracefully, or by force after the spec's ``shutdown`` seconds; idempotent."""
-        if self.ended:
+        if self.exited:
             return
         starting = self.status != "running"
         yield from self.refuse_all("stopped")
         if starting:
             yield KillHost(reason)
-        if self.moving:
+        if self.migrating:
             # The next owner has stored nothing yet, and this node may be about to leave, too.
             yield from self.checkpoints.complete(reports=False)
         # Under the lock, no start is in progress.
         ended = yield RunExclusively(_LAUNCHES, _stop_host(reason))
-        yield RecoveryEnded()
+        yield AwaitRecovery()
         yield from self._close(reason if ended is None else ended, "stopped")
 
     def fence(self, reason: str) -> Steps[None]:
@@ -288,7 +288,7 @@ class InstanceState:
     def refuse_all(self, why: str) -> Steps[None]:
         """Reject all requests, and start nothing more."""
         self.status, self.stopping = "stopping", True
-        yield EndPauses()
+        yield CancelSleeps()
         yield RefuseRequests(why)
 
     # -- Checkpoints
@@ -301,7 +301,7 @@ class InstanceState:
         settle
             Seconds that messages waiting in mailboxes may take to be handled first.
         first
-            The only peer that gets its replica now; see `Checkpoints.copy`. Ignored with durable replies.
+            The only peer that gets its replica now; see `InstanceCheckpoints.replicate`. Ignored with durable replies.
 
         Returns
         -------
@@ -320,13 +320,13 @@ class InstanceState:
             raise CheckpointFailed(self.spec.id, error.reason) from None
         except StaleEpoch as error:
             raise CheckpointFailed(self.spec.id, str(error)) from error
-        stored = yield from self.checkpoints.copy(version, None if self.checkpoints.durable else first)
+        stored = yield from self.checkpoints.replicate(version, None if self.checkpoints.durable else first)
         if self.checkpoints.durable:
-            trouble = yield from self.checkpoints.secure(version)
+            trouble = yield from self.checkpoints.make_durable(version)
             yield SettleReplies(saved.mark, trouble)
         return stored if saved.incomplete is None else stored | {"incomplete": saved.incomplete}
 
-    def keep(self, saved: Saved, at: float) -> Steps[CheckpointVersion]:
+    def store(self, saved: HostCheckpoint, at: float) -> Steps[CheckpointVersion]:
         """Number a checkpoint that the host made at Unix time `at`, and store it on this node.
 
         Raises
@@ -343,35 +343,35 @@ class InstanceState:
             yield EndCheckpoint()
             raise CheckpointFailed(self.spec.id, saved.incomplete)
         try:
-            return (yield from self.checkpoints.keep(saved, at))
+            return (yield from self.checkpoints.store(saved, at))
         except (StaleEpoch, CheckpointFailed) as error:
             if self.checkpoints.durable:
                 yield SettleReplies(saved.mark, str(error))
             raise
 
-    def saved(self, saved: Saved, at: float) -> Steps[None]:
+    def host_saved(self, saved: HostCheckpoint, at: float) -> Steps[None]:
         """Store and replicate a checkpoint that the host took by its policy, or for durable replies."""
         try:
-            version = yield from self.keep(saved, at)
+            version = yield from self.store(saved, at)
         except (StaleEpoch, CheckpointFailed) as error:
             if saved.skipped and self.checkpoints.durable:
-                yield AllowCheckpoint()  # `keep` records this failure once, not for each reply
+                yield AllowCheckpoint()  # `store` records this failure once, not for each reply
             else:
-                yield from self.not_saved(str(error), saved.mark)
+                yield from self.save_failed(str(error), saved.mark)
         else:
-            yield Begin(self._copy(version, saved))
+            yield Spawn(self._replicate(version, saved))
 
-    def not_saved(self, reason: str, mark: int) -> Steps[None]:
+    def save_failed(self, reason: str, mark: int) -> Steps[None]:
         """Record that such a checkpoint failed; the one before it still counts."""
         yield RecordEvent("checkpoint_failed", reason)
         yield from self._settle(mark, reason)
 
-    def _copy(self, version: CheckpointVersion, saved: Saved) -> Steps[None]:
+    def _replicate(self, version: CheckpointVersion, saved: HostCheckpoint) -> Steps[None]:
         if not self.checkpoints.durable:
-            yield from self.checkpoints.copy_newest()
+            yield from self.checkpoints.replicate_newest()
             return
         try:
-            trouble = yield from self.checkpoints.secure(version)
+            trouble = yield from self.checkpoints.make_durable(version)
         except Exception as error:  # without an outcome, the host would take no more checkpoints
             trouble = f"{type(error).__name__}: {error}"
         yield from self._settle(saved.mark, trouble)

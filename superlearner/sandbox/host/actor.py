@@ -237,9 +237,8 @@ class ActorServer(ClassHost):
         self._hooks = LifecycleHooks(self._process, self._context)
         self.timers = Timers(self._process)
         self._reads = ReadOnlyCalls(self._process)
-        checked = getattr(self._process.loop, "check_read_only", None) or (
-            lambda run, _saved: run
-        )  # by `explore`
+        # Set by `explore`.
+        checked = getattr(self._process.loop, "check_read_only", None) or (lambda run, _saved: run)
         self._invoke, self._read = checked(_invoke, self.saved), checked(_read, self.saved)
 
     @property

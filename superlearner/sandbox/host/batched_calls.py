@@ -63,7 +63,7 @@ class ResponseBatcher:
         """Send the batch now."""
         if self._numbers:
             self._write_batch()
-            self._stream.push()
+            self._stream.flush()
 
     def _write_batch(self) -> None:
         numbers, self._numbers = self._numbers, []

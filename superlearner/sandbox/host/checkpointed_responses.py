@@ -32,7 +32,7 @@ class CheckpointedResponses:
         """Send a response; a checkpoint follows."""
         # The checkpoint is taken at the end of this iteration of the event loop, or when the current one is stored.
         # Schedule it before writing, so that response and checkpoint leave together.
-        if self._commit.answered():
+        if self._commit.add_reply():
             self._loop.call_soon(self._take)
         self._write(["durable", *frame])
 
@@ -43,7 +43,7 @@ class CheckpointedResponses:
     def save_then(self, then: Callable[[], None]) -> None:
         """Take a checkpoint; call `then` when the instance has released the responses that it covers."""
         self._after_next.append(then)
-        if self._commit.answered():
+        if self._commit.add_reply():
             self._loop.call_soon(self._take)
         self._write(["confirm"])
 
@@ -51,11 +51,11 @@ class CheckpointedResponses:
         """Handle the confirmation that the last checkpoint is stored, or has failed."""
         while self._after_current:
             self._loop.call_soon(self._after_current.pop())
-        if self._commit.ended():
+        if self._commit.end():
             self._take()
 
     def _take(self) -> None:
-        self._commit.taken()
+        self._commit.begin()
         self._save()
         if self._after_next:
             self._after_current += self._after_next

@@ -115,11 +115,9 @@ class Checkpointer:
             return "a method of the actor is still running" if acknowledged else None
         if self._falling:
             return "a process is still shutting down"
-        return (
-            ""
-            if self._pace.allows(self._loop.time())
-            else "checkpoints of this state are slow, so they are spaced out"
-        )
+        if not self._pace.allows(self._loop.time()):
+            return "checkpoints of this state are slow, so they are spaced out"
+        return ""
 
     @property
     def _changes(self) -> int:
@@ -141,7 +139,7 @@ class Checkpointer:
         ):
             self._kernel.in_place.on_begin = None
             self._write(["unsaved", self._config["every"] + _PING_INTERVAL])
-            self._stream.push()
+            self._stream.flush()
 
     @property
     def _dirty(self) -> bool:

@@ -19,17 +19,8 @@ from superlearner.sandbox.pickling.payload import loads
 #: The commands that clients may send; call, cast and send have frames of their own.
 COMMANDS = frozenset(
     {
-        *(
-            "kill",
-            "suspend",
-            "resume",
-            "get_state",
-            "replace_state",
-            "tree",
-            "processes",
-            "process",
-            "events",
-        ),
+        *("kill", "suspend", "resume", "get_state", "replace_state"),
+        *("tree", "processes", "process", "events"),
         *("reload", "trace", "whereis", "start_child", "terminate_child", "restart_child", "delete_child"),
         *("which_children", "count_children", "change_supervisor", "pause_supervision", "resume_supervision"),
         *("terminate", "crash", "start_trace", "read_trace", "stop_trace"),
@@ -99,16 +90,15 @@ class CommandRunner:
         return isinstance(server, ClassHost) and server.cancel_call(ticket)
 
     def _method(self, verb: str) -> Callable[..., Any]:
-        if verb == "held_actors":
-            return held_actors.among
-        if verb == "blocking_calls":
-            return self._blocking_calls
-        if verb == "cancel_call":
-            return self._cancel_call
-        if verb == "class_ids":
-            return lambda: list(class_identity.registry().classes)
-        if verb == "acknowledge":
-            return self._requests.evict
+        own: dict[str, Callable[..., Any]] = {
+            "held_actors": held_actors.among,
+            "blocking_calls": self._blocking_calls,
+            "cancel_call": self._cancel_call,
+            "class_ids": lambda: list(class_identity.registry().classes),
+            "acknowledge": self._requests.evict,
+        }
+        if verb in own:
+            return own[verb]
         if verb not in COMMANDS:
             known = ", ".join(sorted(COMMANDS))
             raise Unsupported(

@@ -15,7 +15,7 @@ from typing import Any
 from weakref import WeakValueDictionary
 
 from superlearner._util.clocks import monotonic
-from superlearner.core.durability.request_ids import EVICTED, Kept, Remembered, RequestMemory
+from superlearner.core.durability.request_ids import EVICTED, RequestMemory, RequestRecord, SavedRequests
 from superlearner.errors import ReplyEvicted, RequestIdTaken
 from superlearner.otp.lowlevel import Kernel, Pid, Sender, content_hash
 from superlearner.sandbox.host.checkpointed_responses import running_handler
@@ -78,7 +78,7 @@ class OnceSender(Sender):
         """Record that the call has had its effect, although the reply comes later."""
         calls = self.calls or _calls_here()
         if calls is not None:
-            calls.memory.owed(self.id, monotonic())
+            calls.memory.defer(self.id, monotonic())
 
 
 #: The calls of each host by the id of its event loop, for restored senders. Simulated hosts share an interpreter.
@@ -111,8 +111,8 @@ class OnceCalls:
         was executed.
         """
         future: asyncio.Future[Response] = kernel.loop.create_future()
-        match self.memory.ask(id, _digest(target, request), monotonic()):
-            case Kept(status=int(status), body=answer):
+        match self.memory.classify(id, _digest(target, request), monotonic()):
+            case RequestRecord(status=int(status), body=answer):
                 if kernel.tracer is not None:
                     kernel.tracer.note_duplicate(target, request, caller, id)
                 future.set_result((status, answer))
@@ -132,7 +132,7 @@ class OnceCalls:
             callee = kernel.find(target)
             kernel.deliver_call(OnceSender(id, self, caller, kernel.loop.create_future(), callee, request))
         except BaseException:
-            self.memory.undone(id)
+            self.memory.withdraw(id)
             raise
 
     def answered(
@@ -148,7 +148,7 @@ class OnceCalls:
 
     def answered_read(self, id: str, value: Any, *, covered: bool) -> None:
         """Send a reply without recording it: a repeated request runs again."""
-        self.memory.undone(id)
+        self.memory.withdraw(id)
         outcome = self._encode(value, None)
         self._resolve(id, CoveredResponse(outcome) if covered else outcome)
 
@@ -162,12 +162,12 @@ class OnceCalls:
         status, body = outcome
         if len(body) > self.memory.budget:  # too large to store
             status, body = EVICTED, b""
-        self.memory.answered(id, status, bytes(body), monotonic())
+        self.memory.complete(id, status, bytes(body), monotonic())
         self._resolve(id, outcome)
 
     def undone(self, id: str, error: BaseException) -> None:
         """Record that a call will have no effect, because of `error`."""
-        self.memory.undone(id)
+        self.memory.withdraw(id)
         self._resolve(id, self._encode(None, error))
 
     def _resolve(self, id: str, outcome: Response) -> None:
@@ -177,14 +177,14 @@ class OnceCalls:
 
     # -- Checkpoints
 
-    def snapshot(self) -> Remembered | None:
+    def snapshot(self) -> SavedRequests | None:
         """Return the recorded requests for a checkpoint, in the same step as the states; None if there are none."""
         self._record_finished()
         return self.memory.snapshot(monotonic()) if self.memory else None
 
-    def restore(self, remembered: Remembered) -> None:
+    def restore(self, saved: SavedRequests) -> None:
         """Restore the recorded requests from a checkpoint."""
-        self.memory.restore(remembered, monotonic())
+        self.memory.restore(saved, monotonic())
 
 
 def _digest(target: Any, request: Any) -> bytes:

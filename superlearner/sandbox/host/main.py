@@ -62,21 +62,14 @@ from superlearner.core.durability.request_ids import RequestMemory
 from superlearner.core.durability.segments import SegmentId, verified
 from superlearner.core.spec import Resources
 from superlearner.core.supervision.restart import is_normal
-from superlearner.errors import (
-    NotSerializable,
-    StartFailed,
-    SuperlearnerError,
-    in_words,
-)
+from superlearner.errors import NotSerializable, StartFailed, SuperlearnerError, in_words
 from superlearner.otp import Runtime, as_application
 from superlearner.otp.lowlevel import Kernel, blocking_at
 from superlearner.otp.messages import add_explainer, normalize_reason, one_line
 from superlearner.sandbox.host.actor import ActorServer
 from superlearner.sandbox.host.batched_calls import ResponseBatcher
 from superlearner.sandbox.host.call_dispatcher import CallDispatcher
-from superlearner.sandbox.host.checkpointed_responses import (
-    CheckpointedResponses,
-)
+from superlearner.sandbox.host.checkpointed_responses import CheckpointedResponses
 from superlearner.sandbox.host.checkpointer import Checkpointer
 from superlearner.sandbox.host.cluster_gateway import ClusterGateway
 from superlearner.sandbox.host.commands import CommandRunner
@@ -349,11 +342,10 @@ class Host:
     def _report_timer(self, id: str, running: bool) -> None:
         self.write(["timer", id, running])
         if running:
-            self._stream.push()  # it may kill this process
+            self._stream.flush()  # it may kill this process
         elif self._checkpointed is not None:
-            self._checkpointed.write(
-                [0, OK, b""]
-            )  # stored like the effect of a call; no request has this number
+            # Stored like the effect of a call; no request has this number.
+            self._checkpointed.write([0, OK, b""])
 
     def _post(self, verb: str, target: Any, payload: bytes) -> None:
         try:

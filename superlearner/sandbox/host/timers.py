@@ -231,11 +231,8 @@ class TimerCall(Sender):
 
     def answer(self, value: Any) -> None:
         """Handle the call's `MethodResult`."""
-        if self._process.status in (
-            "stopping",
-            "exited",
-        ):  # interrupted: the last checkpoint applies
-            return
+        if self._process.status in ("stopping", "exited"):
+            return  # interrupted: the last checkpoint applies
         if value[0] == "error":
             traceback.print_exception(error := loads(value[1], "the error"))
             self.alert(f"it raised {one_line(error)}")

@@ -81,13 +81,9 @@ class TreeReports:
             self.schedule()
             return None
         now: Tree = rows_of(self._get_tree()) if self._count() <= MAX_PROCESSES else {}
-        found = changes(self._reported, now) if now else _empty_if_reported(self._reported)
+        found = changes(self._reported, now) if now else TreeRows(complete=True) if self._reported else None
         if found is not None:
             self._reported = after(self._reported, found)
             self._in_use = not now or any(row.handled for row in now.values())
         self._budget -= self._loop.time() - began
         return None if found is None else to_plain(found)
-
-
-def _empty_if_reported(reported: Tree) -> TreeRows | None:
-    return TreeRows(complete=True) if reported else None

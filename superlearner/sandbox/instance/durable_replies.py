@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 from superlearner.core.durability.replies import ReplyGate
-from superlearner.sandbox.instance.host_connection import HostConnection
 from superlearner.sandbox.instance.request_queue import RequestQueue
 from superlearner.sandbox.instance.services import ResponseCallback
+from superlearner.sandbox.protocol.frames import FrameStream
 from superlearner.sandbox.protocol.statuses import OK, REFUSED, not_durable
 
 
@@ -23,13 +23,13 @@ class DurableRequestQueue(RequestQueue):
         #: Whether the host is waiting for ``stored``.
         self._confirm_wanted = False
 
-    def hold_response(self, host: HostConnection, number: int, status: int, payload: bytes) -> None:
+    def hold_response(self, host: FrameStream, number: int, status: int, payload: bytes) -> None:
         """Hold a response of the host."""
         self._gate.hold((number, status, payload))
         if self._confirm_pending:
             self._confirm(host)
 
-    def hold_covered(self, host: HostConnection, number: int, status: int, payload: bytes) -> None:
+    def hold_covered(self, host: FrameStream, number: int, status: int, payload: bytes) -> None:
         """Hold a response as long as the previous one; if that was refused, try another checkpoint."""
         if self._gate.follow((number, status, payload)):
             self._release()
@@ -54,29 +54,29 @@ class DurableRequestQueue(RequestQueue):
         for answer in self._gate.due():
             self.reply(*answer)
 
-    def allow_checkpoint(self, host: HostConnection) -> None:
+    def allow_checkpoint(self, host: FrameStream) -> None:
         """Allow the host's next checkpoint: now if responses wait for it, else with the next request."""
         if self._gate.wants_more or self._confirm_wanted:
             self._confirm(host)
         else:
             self._confirm_pending = True
 
-    def confirm_promptly(self, host: HostConnection) -> None:
+    def confirm_promptly(self, host: FrameStream) -> None:
         """Send the next ``stored`` without waiting for a request."""
         self._confirm_wanted = True
         if self._confirm_pending:
             self._confirm(host)
 
-    def _confirm(self, host: HostConnection) -> None:
+    def _confirm(self, host: FrameStream) -> None:
         self._confirm_pending = self._confirm_wanted = False
         host.write(["stored"])
 
-    def _send(self, host: HostConnection, frame: list[Any], answer: ResponseCallback, came: float) -> None:
+    def _send(self, host: FrameStream, frame: list[Any], answer: ResponseCallback, came: float) -> None:
         if self._confirm_pending:
             self._confirm(host)
         super()._send(host, frame, answer, came)
 
-    def _send_batch(self, host: HostConnection, frame: list[Any], answer: ResponseCallback) -> bool:
+    def _send_batch(self, host: FrameStream, frame: list[Any], answer: ResponseCallback) -> bool:
         if self._confirm_pending:
             self._confirm(host)
         return super()._send_batch(host, frame, answer)
@@ -91,6 +91,4 @@ class DurableRequestQueue(RequestQueue):
         self._release()
 
     def _withdraw_held(self) -> list[tuple[int, int, Any]]:
-        held = self._gate.lost(self._gate.mark())
-        self._gate.clear()
-        return held
+        return self._gate.lost(self._gate.mark())

@@ -9,21 +9,21 @@ from collections.abc import Callable, Mapping
 from dataclasses import asdict
 from typing import Any, Protocol
 
-from superlearner._util.clocks import unix_time
 from superlearner._util.signal_numbers import SIGKILL
-from superlearner.core.durability.checkpoints import CheckpointVersion, Content, LargeState
+from superlearner.core.durability.checkpoints import CheckpointVersion, Content
 from superlearner.core.durability.overdue_changes import OverdueChanges
 from superlearner.core.durability.segments import SEGMENT_LOST, SegmentId, ids_in, size_of
-from superlearner.core.history import Event
-from superlearner.core.instance.decisions import Interrupted, Saved
+from superlearner.core.instance.decisions import HostCheckpoint, Interrupted
 from superlearner.core.spec import SandboxSpec
 from superlearner.errors import CheckpointFailed, StaleEpoch, StartFailed
+from superlearner.sandbox.instance.durable_replies import DurableRequestQueue
 from superlearner.sandbox.instance.output import Output
-from superlearner.sandbox.instance.services import OutgoingMessages, ResponseCallback
+from superlearner.sandbox.instance.request_queue import RequestQueue
+from superlearner.sandbox.instance.services import NodeServices, OutgoingMessages
 from superlearner.sandbox.instance.watchdog import Watchdog
 from superlearner.sandbox.protocol.frames import FrameError, FrameStream, pack
 from superlearner.sandbox.protocol.statuses import REFUSED, not_serializable
-from superlearner.sandbox.spawn.forkserver import ForkServer, HostProcess
+from superlearner.sandbox.spawn.forkserver import HostProcess
 from superlearner.sandbox.spawn.limits import (
     EXIT_BROKEN,
     EXIT_ORPHANED,
@@ -43,47 +43,23 @@ _BLOCKED = 1.0
 class HostCallbacks(Protocol):
     """Receives what the host sends; implemented by the instance. Called on the event loop; must not block."""
 
-    def on_response(self, number: int, status: int, payload: bytes) -> None:
-        """Handle the response to request `number`."""
-
-    def on_reply_batch(self, numbers: list[int], payloads: list[bytes]) -> None:
-        """Handle a batch of responses, all of them successful."""
-
-    def on_durable_response(self, number: int, status: int, payload: bytes, *, covered: bool) -> None:
-        """Handle a response to hold until a later checkpoint is stored; if `covered`, that of the previous one."""
-
-    def on_timer(self, id: str, *, running: bool) -> None:
-        """Record that a timer of the host's actor begins, or has finished."""
-
-    def on_confirmation_wanted(self) -> None:
-        """Handle the host's request to be notified as soon as its last checkpoint is stored."""
-
     def on_ending(self) -> None:
         """Stop sending to the host: its application has exited, and it is shutting down."""
 
-    def take_state(self, written: list[Any]) -> LargeState:
-        """Take over a large state, which the host has written to a file; raise `CheckpointFailed` if it is damaged."""
-
-    def on_checkpoint_taken(self) -> int:
-        """Record that the host has taken a checkpoint, or failed to; return its mark for held responses."""
+    def record(self, kind: str, reason: Any = None, **detail: Any) -> None:
+        """Record an event about the sandbox."""
 
     def on_events(self, events: list[dict[str, Any]], tree: dict[str, Any] | None) -> None:
         """Handle the host's events, and changes of its process tree."""
 
-    def keep(self, saved: Saved) -> CheckpointVersion:
+    def store(self, saved: HostCheckpoint) -> CheckpointVersion:
         """Number and store a checkpoint; raise `StaleEpoch` or `CheckpointFailed` if it is refused."""
 
-    def on_checkpoint(self, saved: Saved) -> None:
+    def on_checkpoint(self, saved: HostCheckpoint) -> None:
         """Handle a checkpoint that the host took by its policy."""
 
     def on_not_saved(self, reason: str, mark: int) -> None:
         """Handle a failed checkpoint of the host's policy."""
-
-    def on_health(self, *, responsive: bool) -> None:
-        """Handle a change: the host has stopped responding to pings, or responds again."""
-
-    def open_outgoing(self, answer: ResponseCallback, wait: Callable[[bool], None]) -> OutgoingMessages:
-        """Return the object that sends the host's messages to other sandboxes; `wait` pauses and resumes the host."""
 
 
 #: Exit codes with an external cause: unknown, SIGKILL, a lost instance.
@@ -107,22 +83,27 @@ class HostConnection:
     """A running host process, its frame stream and its output. Create one with `HostConnection.open`."""
 
     def __init__(
-        self, spec: SandboxSpec, process: HostProcess, fork_server: ForkServer, owner: HostCallbacks
+        self,
+        spec: SandboxSpec,
+        process: HostProcess,
+        services: NodeServices,
+        requests: RequestQueue,
+        owner: HostCallbacks,
     ) -> None:
         loop = asyncio.get_running_loop()
         self.pid = process.pid
         self._spec = spec
         self._process = process
-        self._fork_server = fork_server
-        self._owner = owner
+        self._services, self._fork_server = services, services.fork_server
+        self._requests, self._owner = requests, owner
         self._loop = loop
         self._output: Output | None = None
-        self._stream: FrameStream
+        self.stream: FrameStream
         #: Set when the streams are open, or opening them has failed.
         self._opened = asyncio.Event()
         self._drained: asyncio.Future[None] = loop.create_future()
-        self._ready: asyncio.Future[None] = loop.create_future()
-        self._saves: dict[int, asyncio.Future[tuple[Saved, CheckpointVersion]]] = {}
+        self._ready: asyncio.Future[StartFailed | None] = loop.create_future()
+        self._saves: dict[int, asyncio.Future[tuple[HostCheckpoint, CheckpointVersion]]] = {}
         self._next_save = 0
         #: The segments that the host may refer to; and its manifest with their contents, or None if one is lost.
         self._segments: dict[SegmentId, Content] = {}
@@ -134,15 +115,13 @@ class HostConnection:
         self._reported_reason: Any = None
         self._linger_timer: asyncio.TimerHandle | None = None
         self._watchdog = Watchdog(
-            process, spec, self.ping, self._kill_now, self._on_health, fork_server.suspended_since
+            process, spec, self.ping, self._kill_now, self._on_health, self._fork_server.suspended_since
         )
         self._overdue = OverdueChanges(spec.checkpoint.every)
         #: Reports that a method is delaying a checkpoint, unless one arrives first; and whether it has fired.
         self._delay_timer: asyncio.TimerHandle | None = None
         self._delayed = False
         self._stop_hook_pending = False
-        #: The sandbox, node and epoch, for events.
-        self._origin: dict[str, Any] = {}
         #: Counts from the last pong: handled messages, queued messages, and processes (None before the first).
         self.handled = 0
         self.mailbox = 0
@@ -154,19 +133,19 @@ class HostConnection:
     async def open(
         cls,
         spec: SandboxSpec,
-        fork_server: ForkServer,
+        services: NodeServices,
+        requests: RequestQueue,
         owner: HostCallbacks,
         config: Mapping[str, Any],
         segments: Mapping[SegmentId, Content],
     ) -> HostConnection:
         """Take a host from the fork server, send it its configuration and `segments`; then await `started`."""
-        load = load_frame(spec)
+        load, fork_server = load_frame(spec), services.fork_server
         if (process := fork_server.take_spare(load)) is not None:
             load = b""  # already sent
         else:
             process = await fork_server.host()
-        connection = cls(spec, process, fork_server, owner)
-        connection._origin = {key: config[key] for key in ("sandbox", "node", "epoch")}
+        connection = cls(spec, process, services, requests, owner)
         try:
             connection._segments, manifest = dict(segments), b"".join(segments)
             connection._manifest = manifest, tuple(segments.values())
@@ -174,17 +153,16 @@ class HostConnection:
             order = b"".join([load, *restored, pack(["start", {**config, "manifest": manifest}])])
             # Send now, so that the host starts while this process prepares others.
             sent = _send_now(process.socket, order)
-            connection._stream = await FrameStream.open(
+            connection.stream = await FrameStream.open(
                 process.socket, connection._on_frame, connection._on_close
             )
-            connection._stream.send(order[sent:])
+            connection.stream.send(order[sent:])
             connection._output = await process.open_output()
         except BaseException:
             connection._kill_now("its start was cancelled")  # no instance knows of it
             raise
         finally:
             connection._opened.set()
-        connection._watchdog.limit_lifetime()
         connection._watchdog.limits(process.shared)
         return connection
 
@@ -194,12 +172,12 @@ class HostConnection:
         Raises `StartFailed` if it fails or times out, leaving nothing of the host; `Interrupted` if it was killed.
         """
         await self._wait(timeout, self._ready, self.ended)
-        if self._ready.done() and self._ready.exception() is None and not self.ended.done():
+        if self._ready.done() and self._ready.result() is None and not self.ended.done():
             return
         if not self._ready.done() and not self.ended.done():
             self._cause = f"start timed out after {timeout:g} s"
         await self.kill()
-        if self._ready.done() and isinstance(error := self._ready.exception(), StartFailed):
+        if self._ready.done() and (error := self._ready.result()) is not None:
             # A new error: the original's traceback would keep this object and the checkpoint alive until a collection.
             raise StartFailed(error.reason)
         reason = await self.ended
@@ -221,14 +199,9 @@ class HostConnection:
 
     def write(self, frame: list[Any]) -> None:
         """Send a frame to the host."""
-        self._stream.write(frame)
+        self.stream.write(frame)
 
-    @property
-    def queued(self) -> int:
-        """Number of bytes that the host has not read yet."""
-        return self._stream.queued
-
-    async def save(self, timeout: float, settle: float = 0) -> tuple[Saved, CheckpointVersion]:
+    async def save(self, timeout: float, settle: float = 0) -> tuple[HostCheckpoint, CheckpointVersion]:
         """Have the host take a checkpoint once its mailboxes are empty, waiting at most `settle` seconds for that.
 
         The checkpoint is stored as soon as it arrives, before any later one, so that the newest has the highest number.
@@ -238,7 +211,7 @@ class HostConnection:
         """
         self._next_save += 1
         number = self._next_save
-        saved: asyncio.Future[tuple[Saved, CheckpointVersion]] = self._loop.create_future()
+        saved: asyncio.Future[tuple[HostCheckpoint, CheckpointVersion]] = self._loop.create_future()
         self._saves[number] = saved
         try:
             self.write(["save", number, settle])
@@ -262,7 +235,7 @@ class HostConnection:
         await self.kill()
         if planned and self._stop_hook_pending:
             advice = "It raised, or it or a running method took too long; shutdown= sets the time limit."
-            self._report("state_lost", "it stopped before __actor_stop__ had finished", advice=advice)
+            self._owner.record("state_lost", "it stopped before __actor_stop__ had finished", advice=advice)
         return await self.ended
 
     async def kill(self, cause: str | None = None) -> None:
@@ -299,8 +272,8 @@ class HostConnection:
                 saved.set_exception(CheckpointFailed(None, "the sandbox died while it was being saved"))
         if self.outgoing is not None:
             self.outgoing.close()
-        if hasattr(self, "_stream"):
-            self._stream.close()
+        if hasattr(self, "stream"):
+            self.stream.close()
         if self._output is not None:
             self._output.close()
         return self._reason(status)
@@ -322,16 +295,18 @@ class HostConnection:
     def _on_frame(self, frame: list[Any]) -> None:
         # A response begins with its number, a batch with a list of numbers, every other frame with its kind.
         if type(frame[0]) is int:
-            self._owner.on_response(*frame)
+            self._requests.reply(*frame)
             return
         if type(frame[0]) is list:
             numbers, _, payloads = frame
-            self._owner.on_reply_batch(numbers, payloads)
+            self._requests.reply_batch(numbers, payloads)
             return
         match frame:
             case ["out", *message]:
                 if self.outgoing is None:
-                    self.outgoing = self._owner.open_outgoing(self._send_response, self._pause_host)
+                    self.outgoing = self._services.outgoing(
+                        self._spec.id, self._send_response, self._pause_host
+                    )
                 self.outgoing.take(message)
             case ["events", events, tree]:
                 self._owner.on_events(events, tree)
@@ -340,32 +315,32 @@ class HostConnection:
                 self._watchdog.pong()
                 if delay is not None:
                     self._overdue.unsaved(delay, self._loop.time())
-            case ["durable" | "covered" as kind, number, status, payload]:
-                self._owner.on_durable_response(number, status, payload, covered=kind == "covered")
+            case ["durable", number, status, payload] if isinstance(self._requests, DurableRequestQueue):
+                self._requests.hold_response(self.stream, number, status, payload)
+            case ["covered", number, status, payload] if isinstance(self._requests, DurableRequestQueue):
+                self._requests.hold_covered(self.stream, number, status, payload)
             case ["timer", id, running]:
-                self._owner.on_timer(id, running=running)
+                self._requests.note_timer(id, running=running)
             case ["saved", number, payload, _, next_serial, skipped]:
                 try:
-                    state = self._owner.take_state(payload) if isinstance(payload, list) else payload
+                    state = self._adopt(payload)
                 except CheckpointFailed as error:
                     self._on_not_saved(number, error.reason)
                     return
                 if self._manifest is None:
                     self._on_not_saved(number, SEGMENT_LOST)
                     return
-                missing, mark = tuple((a, b) for a, b in skipped), self._owner.on_checkpoint_taken()
-                self._on_saved(number, Saved(state, next_serial, missing, mark, *self._manifest))
+                missing, mark = tuple((a, b) for a, b in skipped), self._requests.mark()
+                self._on_saved(number, HostCheckpoint(state, next_serial, missing, mark, *self._manifest))
             case ["segment", id, content]:
                 with contextlib.suppress(CheckpointFailed):  # noticed with the manifest
-                    self._segments[id] = (
-                        self._owner.take_state(content) if isinstance(content, list) else content
-                    )
+                    self._segments[id] = self._adopt(content)
             case ["manifest", manifest]:
                 self._on_manifest(manifest)
             case ["not_saved", number, reason]:
                 self._on_not_saved(number, reason)
-            case ["confirm"]:
-                self._owner.on_confirmation_wanted()
+            case ["confirm"] if isinstance(self._requests, DurableRequestQueue):
+                self._requests.confirm_promptly(self.stream)
             case ["unsaved", seconds] if self._delay_timer is None:
                 self._delay_timer = self._loop.call_later(seconds, self._report_delay)
             case ["stop_hook", pending]:
@@ -379,6 +354,14 @@ class HostConnection:
                 self._reported_reason = tuple(reason) if isinstance(reason, list) else reason
                 self._owner.on_ending()
 
+    def _adopt(self, content: bytes | list[Any]) -> Content:
+        """Return a state or segment from the host, taking over its file; raise `CheckpointFailed` if it is damaged."""
+        if not isinstance(content, list):
+            return content
+        if self._services.states is None:
+            raise CheckpointFailed(self._spec.id, "the node does not store states as files")
+        return self._services.states.adopt(*content)
+
     def _on_manifest(self, manifest: bytes) -> None:
         ids, held = ids_in(manifest), self._segments
         self._segments = {id: held[id] for id in ids if len(held.get(id, b"")) == size_of(id)}
@@ -389,9 +372,9 @@ class HostConnection:
 
     def _pause_host(self, wait: bool) -> None:
         if wait:
-            self._stream.pause_reading()
+            self.stream.pause_reading()
         else:
-            self._stream.resume_reading()
+            self.stream.resume_reading()
 
     def _send_response(self, answer: list[Any]) -> None:
         """Pass the response from another sandbox to the host."""
@@ -402,20 +385,14 @@ class HostConnection:
             self.write(["in", number, REFUSED, not_serializable("the reply", str(error), definite=False)])
 
     def _set_started(self, error: StartFailed | None) -> None:
-        if self._ready.done():
-            return
-        if error is None:
-            self._ready.set_result(None)
-        else:
-            self._ready.set_exception(error)
-            # Mark the exception as retrieved; after a timeout nobody awaits it.
-            self._ready.exception()
+        if not self._ready.done():
+            self._ready.set_result(error)
 
-    def _on_saved(self, number: int, saved: Saved) -> None:
+    def _on_saved(self, number: int, saved: HostCheckpoint) -> None:
         if self._delay_timer is not None:
             self._delay_timer.cancel()
         if self._delayed:
-            self._report("state_safe", risk="delayed")
+            self._owner.record("state_safe", risk="delayed")
         self._delay_timer, self._delayed = None, False
         if saved.skipped:
             self.checkpoint_kept()  # an incomplete checkpoint has its own alert
@@ -426,7 +403,7 @@ class HostConnection:
             self._owner.on_checkpoint(saved)
         elif not waiting.done():
             try:
-                waiting.set_result((saved, self._owner.keep(saved)))
+                waiting.set_result((saved, self._owner.store(saved)))
             except (StaleEpoch, CheckpointFailed) as error:
                 # Its traceback would refer to the refused state until a garbage collection.
                 waiting.set_exception(error.with_traceback(None))
@@ -436,7 +413,7 @@ class HostConnection:
             self._overdue.unsaved(reason, self._loop.time())
         waiting = self._saves.get(number)
         if waiting is None:
-            self._owner.on_not_saved(reason, self._owner.on_checkpoint_taken())
+            self._owner.on_not_saved(reason, self._requests.mark())
         elif not waiting.done():
             waiting.set_exception(CheckpointFailed(None, reason))
 
@@ -471,26 +448,22 @@ class HostConnection:
         self._watchdog.pinged = True
         self.write(["ping"])
         if (reason := self._overdue.check(self._loop.time())) is not None and not self.ended.done():
-            self._report("state_at_risk", reason, risk="overdue", until_restart=True)
+            self._owner.record("state_at_risk", reason, risk="overdue", until_restart=True)
 
     def checkpoint_kept(self) -> None:
         """Record that the node has stored the host's latest checkpoint."""
         if self._overdue.saved():
-            self._report("state_safe", risk="overdue", until_restart=True)
+            self._owner.record("state_safe", risk="overdue", until_restart=True)
 
     def _report_delay(self) -> None:
         self._delayed = True
-        self._report("checkpoint_delayed", "a method of the actor is still running")
-
-    def _report(self, kind: str, reason: str | None = None, **detail: Any) -> None:
-        event = Event(kind, at=unix_time(), reason=reason, detail=detail, **self._origin)
-        self._owner.on_events([event.as_dict()], None)
+        self._owner.record("checkpoint_delayed", "a method of the actor is still running")
 
     def _on_health(self, responsive: bool) -> None:
         if not responsive:
             with contextlib.suppress(ProcessLookupError):
                 self._process.signal(SHOW_BLOCKING)
-        self._owner.on_health(responsive=responsive)
+        self._owner.record("sandbox_responsive" if responsive else "sandbox_unresponsive")
 
     def measure(self) -> tuple[int, float]:
         """Return the memory that the host adds to the machine's use, in bytes, and its CPU time in seconds."""

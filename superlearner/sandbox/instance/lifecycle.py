@@ -13,7 +13,7 @@ import asyncio
 import contextlib
 import functools
 from collections import defaultdict
-from collections.abc import Callable, Coroutine, Mapping, Sequence
+from collections.abc import Coroutine, Mapping, Sequence
 from typing import Any, TypeVar
 
 from superlearner import setting
@@ -22,7 +22,7 @@ from superlearner.core.control.instructions import StartInstance
 from superlearner.core.durability.checkpoints import CheckpointVersion, LargeState
 from superlearner.core.history import Event
 from superlearner.core.instance import decisions, quiescing
-from superlearner.core.instance.decisions import Decision, Interrupted, Saved, Steps
+from superlearner.core.instance.decisions import Decision, HostCheckpoint, Interrupted, Steps
 from superlearner.core.instance.state import InstanceState
 from superlearner.core.message_reports import MESSAGE, TRACED, MessageReport
 from superlearner.core.supervision.restart import RESTART
@@ -31,18 +31,10 @@ from superlearner.sandbox.instance.durable_replies import DurableRequestQueue
 from superlearner.sandbox.instance.host_connection import HostConnection
 from superlearner.sandbox.instance.output import OutputReporter, join_output, with_exit_line
 from superlearner.sandbox.instance.request_queue import RequestQueue
-from superlearner.sandbox.instance.services import (
-    NODES,
-    NodeServices,
-    OutgoingMessages,
-    Peer,
-    ResponseCallback,
-)
+from superlearner.sandbox.instance.services import NodeServices, OutgoingMessages, Peer, ResponseCallback
 from superlearner.sandbox.pickling.payload import cut
 from superlearner.sandbox.protocol.frames import Request
 from superlearner.sandbox.state_files import StateFile
-
-__all__ = ["NODES", "Instance", "NodeServices", "Peer", "ResponseCallback"]
 
 T = TypeVar("T")
 #: Timeout in seconds of a requested checkpoint, plus a second per this many bytes of the last one.
@@ -54,21 +46,13 @@ MAX_LAST_OUTPUT = 2048
 
 
 class Instance:
-    """One instance of a sandbox. Creating it has no effect before `start`.
+    """One instance of a sandbox. Creating it has no effect before `start`."""
 
-    By default, its `services` are those in `NODES` for the order's node.
-    """
-
-    #: The id of its cluster; None outside a Dask cluster.
-    _cluster_id: str | None = None
-    #: The pickled function with which its host opens a Dask client; None without a scheduler.
-    _dask_client: bytes | None = None
-
-    def __init__(self, order: StartInstance, services: NodeServices | None = None) -> None:
+    def __init__(self, order: StartInstance, services: NodeServices) -> None:
         self.spec = order.spec
         self.node = order.node
         self.epoch = order.epoch
-        self._given = services
+        self._services = services
         self._state = InstanceState(order)
         self._checkpoints = self._state.checkpoints
         #: The request queue, if it holds responses until checkpoints are stored.
@@ -81,16 +65,13 @@ class Instance:
         self._earlier_output = order.output
         self._serial = order.first_serial
         #: A lock for each name of `RunExclusively`.
-        self._turns: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
+        self._locks: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
         self._stopping = asyncio.Event()
         self._tasks: set[asyncio.Task[Any]] = set()
         self._recovery: asyncio.Task[None] | None = None
         self._last_cpu = (0.0, 0.0)
         #: When `traffic` was last read, and the number of completed calls at that time.
         self._last_traffic = (monotonic(), 0)
-
-    def _node_services(self) -> NodeServices:
-        return NODES[self.node] if self._given is None else self._given
 
     @property
     def status(self) -> str:
@@ -139,12 +120,12 @@ class Instance:
         return await self._run(self._state.checkpoint(settle))
 
     async def quiesce(self, target: str | None = None) -> dict[str, Any]:
-        """Pause for a migration to the node `target`, see `moves.quiesce`; return the same as `checkpoint`."""
+        """Pause for a migration to the node `target`, see `quiescing.quiesce`; return the same as `checkpoint`."""
         return await self._run(quiescing.quiesce(self._state, target))
 
-    async def leave(self, uncopied: int) -> None:
-        """Take a last checkpoint, as the node is about to shut down, see `moves.leave`."""
-        await self._run(quiescing.leave(self._state, uncopied))
+    async def leave(self, unreplicated: int) -> None:
+        """Take a last checkpoint, as the node is about to shut down, see `quiescing.leave`."""
+        await self._run(quiescing.leave(self._state, unreplicated))
 
     async def resume(self) -> None:
         """Continue after a migration that was rolled back."""
@@ -169,7 +150,7 @@ class Instance:
         if self._checkpoints.tentative and Request(*frame).epoch == self.epoch:
             # Clients only know this epoch if this instance is the owner, although `set_peers` has not arrived yet.
             self._confirm_owner()
-            self._spawn(self._run(self._checkpoints.end_trial()))
+            self._spawn(self._run(self._checkpoints.confirm_owner()))
         self._requests.request(frame, answer)
 
     def forget(self, answer: ResponseCallback) -> None:
@@ -183,12 +164,12 @@ class Instance:
 
     async def _execute(self, decision: Decision) -> Any:
         """Execute an asynchronous decision."""
-        services, host = self._node_services(), self._host
+        services, host = self._services, self._host
         match decision:
             case decisions.RunExclusively(name, steps):
-                async with self._turns[name]:
+                async with self._locks[name]:
                     return await self._run(steps)
-            case decisions.CopyVersion(version, to, replies_wait, written):
+            case decisions.ReplicateVersion(version, to, replies_wait, written):
                 return await services.replicate(version, to, replies_wait=replies_wait, written=written)
             case decisions.StartHost(version, dirty, strict):
                 return await self._start_host(version, dirty=dirty, strict=strict)
@@ -203,13 +184,13 @@ class Instance:
                 return await host.save(settle + SAVE_TIMEOUT + last / SAVED_IN_A_SECOND, settle)
             case decisions.FetchVersions(sources):
                 return await services.fetch(self.spec.id, sources)
-            case decisions.ReportsTaken(seconds):
+            case decisions.FlushReports(seconds):
                 return await services.settled(seconds)
-            case decisions.RequestsEnded(seconds):
+            case decisions.DrainRequests(seconds):
                 return await self._requests.idle(seconds)
-            case decisions.RecoveryEnded():
+            case decisions.AwaitRecovery():
                 return self._recovery and await asyncio.wait((self._recovery,))
-            case decisions.Pause(seconds):
+            case decisions.Sleep(seconds):
                 with contextlib.suppress(TimeoutError):
                     await asyncio.wait_for(self._stopping.wait(), seconds)
                 return not self._stopping.is_set()
@@ -217,29 +198,29 @@ class Instance:
 
     def _execute_now(self, decision: Decision) -> Any:
         """Execute a synchronous decision."""
-        services, host, owing = self._node_services(), self._host, self._durable_requests
+        services, host, durable = self._services, self._host, self._durable_requests
         match decision:
             # Hot path: every durable reply needs the first five cases.
             case decisions.StoreVersion(version):
                 services.checkpoints.put(version, version.kept(self.spec.checkpoint.keep))
                 if host is not None:
                     host.checkpoint_kept()
-            case decisions.Begin(steps, recovers):
+            case decisions.Spawn(steps, recovers):
                 task = self._spawn(self._run(steps))
                 self._recovery = task if recovers else self._recovery
-            case decisions.Now():
+            case decisions.ReadClock():
                 return asyncio.get_running_loop().time()
-            case decisions.SettleReplies(mark, trouble) if owing is not None:
-                owing.settle(mark, trouble)
-            case decisions.AllowCheckpoint() if owing is not None and host is not None:
-                owing.allow_checkpoint(host)
+            case decisions.SettleReplies(mark, trouble) if durable is not None:
+                durable.settle(mark, trouble)
+            case decisions.AllowCheckpoint() if durable is not None and host is not None:
+                durable.allow_checkpoint(host.stream)
             case decisions.EndCheckpoint() if host is not None:
                 host.write(["copied"])
             case decisions.HoldRequests():
                 self._requests.hold()
                 self._pause_timers(paused=True)
-            case decisions.PassRequests() if host is not None:
-                self._requests.open(host)
+            case decisions.ForwardRequests() if host is not None:
+                self._requests.open(host.stream)
             case decisions.RefuseRequests(why):
                 self._requests.close(why)
                 self._pause_timers(paused=True)
@@ -255,23 +236,23 @@ class Instance:
             case decisions.Report(kind, fields):
                 self._report(kind, **fields)
             case decisions.RecordEvent(kind, reason, detail):
-                self._event(kind, reason=reason, detail=detail)
-            case decisions.HostResponds():
+                self.record(kind, reason, **detail)
+            case decisions.CheckHost():
                 return host is not None and not host.ended.done() and host.responsive
-            case decisions.EndPauses():
+            case decisions.CancelSleeps():
                 self._stopping.set()
             case decisions.WatchHost() if host is not None:
                 host.ended.add_done_callback(functools.partial(self._on_ended, host))
         return None
 
     async def _start_host(self, version: CheckpointVersion | None, *, dirty: bool, strict: bool) -> int:
-        policy, states = self.spec.checkpoint, self._node_services().states
+        policy, states = self.spec.checkpoint, self._services.states
         settings = {
             "sandbox": self.spec.id,
             "node": self.node,
             "epoch": self.epoch,
-            "cluster": self._cluster_id,
-            "dask_client": self._dask_client,
+            "cluster": self._services.cluster_id,
+            "dask_client": self._services.dask_client,
             "restore": None if version is None else _as_frame(version.payload),
             "states": None if states is None else states.path,
             # A durable reply must not wait for a checkpoint that began before it.
@@ -287,19 +268,18 @@ class Instance:
             "timer_deaths": self._requests.timer_deaths,
             "traced": self.spec.labels.get(TRACED) == "yes",
         }
-        fork_server, segments = (
-            self._node_services().fork_server,
-            {} if version is None else version.contents(),
-        )
+        segments = {} if version is None else version.contents()
         try:
-            host = await HostConnection.open(self.spec, fork_server, self, settings, segments)
+            host = await HostConnection.open(
+                self.spec, self._services, self._requests, self, settings, segments
+            )
         except OSError as error:
             # The node may lack file descriptors or disk space: the next attempt may succeed.
             raise Interrupted(f"{type(error).__name__}: {error}", self.spec.id) from error
         except StartFailed as error:
             raise Interrupted(error.reason, self.spec.id) from error  # no host was started
         self._host = host
-        log = self._output_log()
+        log = self._services.output_log(self.spec.id)
         if settings["traced"]:
             log = OutputReporter(self._report_output, log).write
         if log is not None:
@@ -329,66 +309,28 @@ class Instance:
     def _on_ended(self, host: HostConnection, ended: asyncio.Task[Any]) -> None:
         if host is self._host and not ended.cancelled():
             detail = {"os_pid": host.pid, "output": host.output[-MAX_LAST_OUTPUT:].decode(errors="replace")}
-            decisions.run_now(self._state.host_ended(ended.result(), detail), self._execute_now)
+            decisions.run_now(self._state.host_exited(ended.result(), detail), self._execute_now)
 
     # -- Checkpoints from the host
 
-    def keep(self, saved: Saved) -> CheckpointVersion:
+    def store(self, saved: HostCheckpoint) -> CheckpointVersion:
         """Number and store a checkpoint from the host."""
-        return decisions.run_now(self._state.keep(saved, unix_time()), self._execute_now)
+        return decisions.run_now(self._state.store(saved, unix_time()), self._execute_now)
 
-    def on_checkpoint(self, saved: Saved) -> None:
+    def on_checkpoint(self, saved: HostCheckpoint) -> None:
         """Handle a checkpoint that the host took by its policy, or for durable replies."""
-        decisions.run_now(self._state.saved(saved, unix_time()), self._execute_now)
+        decisions.run_now(self._state.host_saved(saved, unix_time()), self._execute_now)
 
     def on_not_saved(self, reason: str, mark: int) -> None:
         """Record that a policy or durable checkpoint failed."""
-        decisions.run_now(self._state.not_saved(reason, mark), self._execute_now)
-
-    def on_durable_response(self, number: int, status: int, payload: bytes, *, covered: bool) -> None:
-        """Hold a response until its effect is stored."""
-        if self._durable_requests is not None and self._host is not None:
-            hold = self._durable_requests.hold_covered if covered else self._durable_requests.hold_response
-            hold(self._host, number, status, payload)
-
-    def on_timer(self, id: str, *, running: bool) -> None:
-        """Record that a timer begins, or has finished."""
-        self._requests.note_timer(id, running=running)
-
-    def on_confirmation_wanted(self) -> None:
-        """Notify the host as soon as its last checkpoint is stored."""
-        if self._durable_requests is not None and self._host is not None:
-            self._durable_requests.confirm_promptly(self._host)
-
-    def take_state(self, written: list[Any]) -> LargeState:
-        """Take ownership of the file in which the host has written a large state."""
-        states = self._node_services().states
-        if states is None:
-            raise CheckpointFailed(self.spec.id, "the node does not store states as files")
-        return states.adopt(*written)
-
-    def on_checkpoint_taken(self) -> int:
-        """Record that the host has taken a checkpoint; return its mark for held responses."""
-        return 0 if self._durable_requests is None else self._durable_requests.mark()
+        decisions.run_now(self._state.save_failed(reason, mark), self._execute_now)
 
     # -- Responses and information
-
-    def on_response(self, number: int, status: int, payload: bytes) -> None:
-        """Pass on a response of the host."""
-        self._requests.reply(number, status, payload)
-
-    def on_reply_batch(self, numbers: list[int], payloads: list[bytes]) -> None:
-        """Pass on a batch of responses of the host."""
-        self._requests.reply_batch(numbers, payloads)
 
     def on_ending(self) -> None:
         """Hold new requests until the next host runs, or the sandbox has stopped."""
         if self._state.status == "running":
             self._requests.hold()
-
-    def open_outgoing(self, answer: ResponseCallback, wait: Callable[[bool], None]) -> OutgoingMessages:
-        """Return the object through which the host sends messages to other sandboxes."""
-        return self._node_services().outgoing(self.spec.id, answer, wait)
 
     @property
     def outgoing(self) -> OutgoingMessages | None:
@@ -454,16 +396,12 @@ class Instance:
         present = b"" if self._host is None or self._host.ended.done() else self._host.output
         return join_output(self._earlier_output, present)
 
-    def _output_log(self) -> Callable[[bytes], None] | None:
-        """Return a function that gets a copy of one host's output, if it is logged."""
-        return None
-
     def _report_output(self, at: float, text: str) -> None:
         report = MessageReport("printed", at, "", text, target=f"{self.spec.id}/")
         self.on_events([Event(MESSAGE, sandbox=self.spec.id, detail=report._asdict()).as_dict()], None)
 
     def _keep_output(self, host: HostConnection, ended: asyncio.Task[Any]) -> None:
-        if (states := self._node_services().states) is not None:
+        if (states := self._services.states) is not None:
             states.forget_host(host.pid)
         if not ended.cancelled():
             self._earlier_output = with_exit_line(self._earlier_output, host.output, host.pid, ended.result())
@@ -479,24 +417,14 @@ class Instance:
                 self._state.gave_up = _describe_give_up(event)
         self._report("events", events=events, tree=tree)
 
-    def on_health(self, *, responsive: bool) -> None:
-        """Record an event: the host has stopped responding, or responds again."""
-        self._event("sandbox_responsive" if responsive else "sandbox_unresponsive")
-
-    def _event(self, kind: str, *, reason: Any = None, detail: Mapping[str, Any] | None = None) -> None:
-        event = Event(
-            kind,
-            at=unix_time(),
-            sandbox=self.spec.id,
-            node=self.node,
-            epoch=self.epoch,
-            reason=reason,
-            detail=detail or {},
-        )
+    def record(self, kind: str, reason: Any = None, **detail: Any) -> None:
+        """Record an event about the sandbox."""
+        origin: dict[str, Any] = {"sandbox": self.spec.id, "node": self.node, "epoch": self.epoch}
+        event = Event(kind, at=unix_time(), reason=reason, detail=detail, **origin)
         self._report("events", events=[event.as_dict()])
 
     def _report(self, kind: str, **fields: Any) -> None:
-        self._node_services().report(kind, **{"sandbox": self.spec.id, "epoch": self.epoch, **fields})
+        self._services.report(kind, **{"sandbox": self.spec.id, "epoch": self.epoch, **fields})
 
     def _spawn(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         task = asyncio.get_running_loop().create_task(work, name=f"sandbox {self.spec.id}")

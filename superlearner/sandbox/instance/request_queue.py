@@ -12,10 +12,9 @@ from collections.abc import Callable
 from typing import Any
 
 from superlearner.core.health.latency import LatencyHistogram
-from superlearner.sandbox.instance.host_connection import HostConnection
 from superlearner.sandbox.instance.services import ResponseCallback
 from superlearner.sandbox.protocol import statuses
-from superlearner.sandbox.protocol.frames import FrameError, Request, response_frame
+from superlearner.sandbox.protocol.frames import FrameError, FrameStream, Request, response_frame
 from superlearner.sandbox.protocol.statuses import ERROR, OK, REFUSED
 
 logger = logging.getLogger(__name__)
@@ -42,7 +41,7 @@ class RequestQueue:
         self._clock: Callable[[], float] = time.monotonic
         with contextlib.suppress(RuntimeError):  # no event loop is running
             self._clock = getattr(asyncio.get_running_loop(), "unix_time", time.monotonic)
-        self._host: HostConnection | None = None
+        self._host: FrameStream | None = None
         self._closed: str | None = None
         self._numbers = itertools.count(1)
         #: Id, callback and target of each request, and its monotonic arrival time (0.0 for commands).
@@ -75,7 +74,7 @@ class RequestQueue:
 
     # -- State
 
-    def open(self, host: HostConnection) -> None:
+    def open(self, host: FrameStream) -> None:
         """Send the queued requests to the host, in order, and pass on new ones."""
         self._host, self._closed, self.turned_away = host, None, 0
         waiting, self._waiting = self._waiting, deque()
@@ -119,6 +118,10 @@ class RequestQueue:
         else:
             self._timers.discard(id)
             self.timer_deaths.pop(id, None)
+
+    def mark(self) -> int:
+        """Record that the host has taken a checkpoint, or failed to; return its mark for held responses."""
+        return 0
 
     def _withdraw_held(self) -> list[tuple[int, int, Any]]:
         """Remove and return the responses that wait for a checkpoint."""
@@ -181,7 +184,7 @@ class RequestQueue:
             for id, payload in zip(ids, payloads, strict=True):
                 self.request(["call", id, epoch, target, payload, timeout], respond)
 
-    def _send_batch(self, host: HostConnection, frame: list[Any], respond: ResponseCallback) -> bool:
+    def _send_batch(self, host: FrameStream, frame: list[Any], respond: ResponseCallback) -> bool:
         _, ids, _, target, payloads, timeout = frame
         if host.queued > MAX_QUEUED_BYTES or len(self._inflight) + len(ids) > MAX_REQUESTS:
             return False
@@ -194,7 +197,7 @@ class RequestQueue:
         self._inflight.update(zip(numbers, ((id, respond, target, came) for id in ids), strict=True))
         return True
 
-    def _send(self, host: HostConnection, frame: list[Any], respond: ResponseCallback, came: float) -> None:
+    def _send(self, host: FrameStream, frame: list[Any], respond: ResponseCallback, came: float) -> None:
         verb, call_id, _, target, payload, timeout = frame
         if host.queued > MAX_QUEUED_BYTES or len(self._inflight) >= MAX_REQUESTS:
             self._refuse(frame, respond, _OVERLOADED)

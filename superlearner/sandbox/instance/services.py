@@ -35,6 +35,8 @@ class NodeServices(Protocol):
     node: str
     #: The id of its cluster; None in a local manager or a simulation.
     cluster_id: str | None = None
+    #: The pickled function with which hosts open a Dask client; None without a scheduler.
+    dask_client: bytes | None = None
     fork_server: ForkServer
     #: The node's own checkpoint store.
     checkpoints: CheckpointStore
@@ -81,7 +83,3 @@ class NodeServices(Protocol):
 
     async def fetch(self, sandbox: str, sources: Sequence[Peer]) -> list[CheckpointVersion]:
         """Return the checkpoints in the node's own store and those of `sources`, newest first."""
-
-
-#: The services of the nodes in this OS process, by node name; the default for a new `Instance`.
-NODES: dict[str, NodeServices] = {}

@@ -49,16 +49,12 @@ class Watchdog:
         self.pinged = False
         self.responsive = True
 
-    def limit_lifetime(self) -> None:
-        """Start the timer for the wall clock limit, if there is one."""
-        limit = self._spec.resources.wall_clock
-        if limit is not None:
-            self._later("life", limit, lambda: self._kill_now(f"wall clock limit {limit:g} s"))
-
     def limits(self, shared: int) -> None:
         """Start checking the limits; `shared` is the host's memory in bytes when it was forked."""
         self._shared = shared
         resources = self._spec.resources
+        if (limit := resources.wall_clock) is not None:
+            self._later("life", limit, lambda: self._kill_now(f"wall clock limit {limit:g} s"))
         if (resources.memory, resources.processes, resources.cpu_time) != (None, None, None):
             self._every("limits", TICK, self._check_limits)
         if resources.disk is not None:

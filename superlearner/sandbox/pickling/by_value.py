@@ -67,14 +67,9 @@ def import_from_senders() -> None:
     _imports_from_senders = True
 
 
-class SamePython:
-    """Pickles as `value`, which contains pickled code: it can be read by this version of Python only."""
-
-    def __init__(self, value: Any) -> None:
-        self._value = value
-
-    def __reduce__(self) -> tuple[Any, ...]:
-        return _checked, (sys.version_info[:2], self._value)
+def same_python(value: Any) -> object:
+    """Return what pickles as `value`, which contains pickled code, but loads only in this version of Python."""
+    return Deferred(_checked, sys.version_info[:2], value)
 
 
 def _checked(version: tuple[int, int], value: Any) -> Any:

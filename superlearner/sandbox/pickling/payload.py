@@ -32,9 +32,9 @@ from superlearner.errors import MessageTooLarge, NotSerializable, ProcessDied, S
 from superlearner.otp.lowlevel import class_identity, snapshots
 from superlearner.otp.messages import explain
 from superlearner.sandbox.pickling import by_value
-from superlearner.sandbox.pickling.parcel import LARGE, HoldsParcel, Parcel, Payload, size_of
+from superlearner.sandbox.pickling.parcel import LARGE, Deferred, HoldsParcel, Parcel, Payload, size_of
 from superlearner.sandbox.pickling.pickled_imports import PickledImports
-from superlearner.sandbox.pickling.unpicklable import unpicklable_path
+from superlearner.sandbox.pickling.unpicklable import find_unpicklable
 
 #: Maximum length of an exception's message, and of its traceback.
 LONGEST_TEXT = 64 * 1024
@@ -68,7 +68,7 @@ def dumps_snapshot(snapshot: Mapping[str, Any]) -> bytes:
         data = pickle.dumps(snapshot, _PROTOCOL)
     except Exception:  # a child's id is of a class that arrived by value
         return dumps(snapshot, "the checkpoint")
-    return pickle.dumps(by_value.SamePython(snapshot), _PROTOCOL) if has_local_code(data) else data
+    return pickle.dumps(by_value.same_python(snapshot), _PROTOCOL) if has_local_code(data) else data
 
 
 def dumps_message(value: Any, what: str = "the request", limit: Callable[[], int] | None = None) -> Payload:
@@ -214,7 +214,7 @@ def _try_error(
             error = _shortened(error)
         if cause is not None and len(str(cause)) > LONGEST_TEXT:
             cause = _shortened(cause)
-        data = dumps(_Raised(error, cause, note), what)
+        data = dumps(Deferred(_rebuild, error, cause, note), what)
         # An exception whose __init__ parameters differ from its args pickles, but does not unpickle.
         return data if isinstance(pickle.loads(data), BaseException) else None
     except Exception:
@@ -241,17 +241,8 @@ def _new_error(cls: type[BaseException], args: tuple[Any, ...], attributes: dict
     return error
 
 
-class _Raised:
-    """Pickles as the exception itself, with the cause and the note, which plain pickle would drop."""
-
-    def __init__(self, error: BaseException | _WithoutInit, cause: BaseException | None, note: str) -> None:
-        self.parts = (error, cause, note)
-
-    def __reduce__(self) -> tuple[Any, ...]:
-        return _rebuild, self.parts
-
-
 def _rebuild(error: BaseException, cause: BaseException | None, note: str) -> BaseException:
+    """Give an exception its cause and its note, which plain pickle would drop."""
     error.__cause__ = cause
     notes = getattr(error, "__notes__", ())
     if note and note not in notes:
@@ -357,7 +348,7 @@ def _by_value(value: Any, what: str, *, buffers: bool = False) -> object:
             reason = _one_line(error)
             with _pickled_by_value(mine):
                 attempt = functools.partial(by_value.with_code, protocol=_PROTOCOL, folders=())
-                if where := unpicklable_path(value, attempt):
+                if where := find_unpicklable(value, attempt)[0]:
                     reason += f" (it is at {where})"
             # Omit the pickler's traceback, which is long and adds nothing.
             raise NotSerializable(what, reason) from None

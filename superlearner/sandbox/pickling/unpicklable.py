@@ -16,18 +16,13 @@ _MAX_PARTS = 500
 _MAX_STEPS = 20
 
 
-def unpicklable_path(value: Any, dump: Callable[[Any], object]) -> str:
-    """Return the path to the part of `value` that `dump` cannot serialise; empty if that is `value` itself.
+def find_unpicklable(value: Any, dump: Callable[[Any], object]) -> tuple[str, Any]:
+    """Return the part of `value` that `dump` cannot serialise, after its path, which is empty for `value` itself.
 
     >>> import pickle, threading
-    >>> unpicklable_path({"stock": [1, threading.Lock()]}, pickle.dumps)
+    >>> find_unpicklable({"stock": [1, threading.Lock()]}, pickle.dumps)[0]
     "['stock'][1]"
     """
-    return find_unpicklable(value, dump)[0]
-
-
-def find_unpicklable(value: Any, dump: Callable[[Any], object]) -> tuple[str, Any]:
-    """Return the path, as `unpicklable_path` does, and the part itself."""
     path, count, seen = "", 0, {id(value)}
     while len(seen) <= _MAX_STEPS:
         for step, part in _parts(value):

@@ -1,7 +1,7 @@
 r"""Frames between an instance and its host: a 4-byte length, then a msgpack array.
 
 They use msgpack, not pickle, so that a corrupted sandbox cannot run code in the worker. Frames written in one iteration
-of the event loop are sent together. If the peer does not read, `FrameStream.drained` waits.
+of the event loop are sent together.
 
 A payload in a frame may be a `Parcel`, whose content travels separately
 (`superlearner.sandbox.protocol.blob_exchange`). On a simulated stream, it is sent inline as an ordinary pickle.
@@ -152,8 +152,7 @@ class FrameStream(asyncio.BufferedProtocol):
         self._end = 0
         self._needed = 4
         self._outgoing: list[Any] = []
-        self._turn = Turn(self._flush)
-        self._waiters: list[asyncio.Future[None]] = []
+        self._turn = Turn(self.flush)
         self._error: Exception | None = None
         #: None on a simulated stream.
         self._blobs_out: BlobSender | None = None
@@ -174,11 +173,9 @@ class FrameStream(asyncio.BufferedProtocol):
         on_frame: Callable[[Any], None],
         on_close: Callable[[Exception | None], None],
         limit: int = MAX_FRAME,
-        *,
-        lists: bool = True,
     ) -> FrameStream:
         """Open a stream on a connected socket, and take ownership of the socket."""
-        stream = cls(on_frame, on_close, limit, lists=lists)
+        stream = cls(on_frame, on_close, limit)
         await stream.attach(sock)
         return stream
 
@@ -244,19 +241,16 @@ class FrameStream(asyncio.BufferedProtocol):
         self._outgoing += pieces
         self.queued += sum(map(len, pieces))
         if self._turn.take() or len(self._outgoing) >= _TOGETHER:
-            self._flush()  # the peer can start while this side continues
+            self.flush()  # the peer can start while this side continues
 
-    def _flush(self) -> None:
+    def flush(self) -> None:
+        """Send all written frames now, so that the peer can start while this side continues."""
         if self._outgoing and not self.blocked and not self.closed and self._transport is not None:
             pieces = self._outgoing if self.queued >= MUCH or self._has_blobs else [b"".join(self._outgoing)]
             self._outgoing = []
             self.queued, self._has_blobs = 0, False
             for piece in pieces:
                 self._transport.write(piece)
-
-    def push(self) -> None:
-        """Send all written frames now, so that the peer can start while this side continues."""
-        self._flush()
 
     def pause_writing(self) -> None:
         """Block the stream: the peer reads too slowly."""
@@ -265,23 +259,7 @@ class FrameStream(asyncio.BufferedProtocol):
     def resume_writing(self) -> None:
         """Unblock the stream: the peer has caught up."""
         self.blocked = False
-        self._flush()
-        if not self.blocked:
-            self._wake()
-
-    async def drained(self) -> None:
-        """Wait until the peer has caught up, or the stream has closed."""
-        self._flush()
-        if self.blocked and not self.closed:
-            waiter = self._loop.create_future()
-            self._waiters.append(waiter)
-            await waiter
-
-    def _wake(self) -> None:
-        waiters, self._waiters = self._waiters, []
-        for waiter in waiters:
-            if not waiter.done():
-                waiter.set_result(None)
+        self.flush()
 
     # -- Reading
 
@@ -315,7 +293,8 @@ class FrameStream(asyncio.BufferedProtocol):
             self._parse()
         except Exception as error:
             # After an invalid frame the rest of the stream is unusable; on_close receives the error.
-            self._fail(error)
+            self._error = error
+            self.abort()
 
     def _parse(self) -> None:
         start, end = self._start, self._end
@@ -348,7 +327,7 @@ class FrameStream(asyncio.BufferedProtocol):
             frame = msgpack.unpackb(body)
             if "received" in frame:
                 self._queue_blobs(self._blobs_out.answered(frame))
-                self._flush()
+                self.flush()
                 return
             self._blobs_in.on_frame(frame)
             while (waited := self._blobs_in.next_frame()) is not None:
@@ -368,10 +347,6 @@ class FrameStream(asyncio.BufferedProtocol):
             raise FrameError("Received a message without its content.")
         return Parcel.from_header(header, self._blobs_in.ready.popleft())
 
-    def _fail(self, error: Exception) -> None:
-        self._error = error
-        self.abort()
-
     # -- Opening and closing
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -381,10 +356,6 @@ class FrameStream(asyncio.BufferedProtocol):
         if self.closed:
             transport.abort()
 
-    def eof_received(self) -> bool:
-        """Close this end too."""
-        return False
-
     def connection_lost(self, exc: Exception | None) -> None:
         """Release the buffers and call `on_close`."""
         self.closed = True
@@ -392,12 +363,11 @@ class FrameStream(asyncio.BufferedProtocol):
         # Free their blobs now, not at the next garbage collection.
         self._blobs_in, self._blobs_out, self._transport = BlobReceiver(self.write), None, None
         self.queued = 0
-        self._wake()
         self._on_close(self._error or exc)
 
     def close(self) -> None:
         """Send all written frames, then close the stream."""
-        self._flush()
+        self.flush()
         self.closed = True
         if self._transport is not None:
             self._transport.close()

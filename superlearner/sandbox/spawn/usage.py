@@ -85,17 +85,6 @@ def work(pid: int) -> Counters:
     return Counters(ticks / _TICKS, faults, int(fields[21]) * PAGE)
 
 
-def resident(pid: int) -> int:
-    """Return the resident memory of a process in bytes, including shared memory.
-
-    >>> resident(os.getpid()) > 0
-    True
-    """
-    if sys.platform != "linux":
-        return _usage_elsewhere(pid).resident
-    return int(_read(f"/proc/{pid}/statm").split()[1]) * PAGE
-
-
 def own_memory(pid: int) -> int:
     """Return the memory that a process adds to the machine's use in bytes: its proportional set size (PSS).
 

@@ -12,9 +12,9 @@ from superlearner._util.immutable import immutable
 from superlearner.core.control.instructions import Addresses, StartInstance
 from superlearner.core.durability.checkpoints import CheckpointVersion
 from superlearner.core.durability.replies import Replication, ReplyGate
-from superlearner.core.durability.request_ids import Kept
+from superlearner.core.durability.request_ids import RequestRecord
 from superlearner.core.instance import decisions, quiescing
-from superlearner.core.instance.decisions import Decision, Interrupted, Saved, Steps
+from superlearner.core.instance.decisions import Decision, HostCheckpoint, Interrupted, Steps
 from superlearner.core.instance.state import InstanceState
 from superlearner.core.supervision.restart import was_requested
 from superlearner.errors import CheckpointFailed, NotDurable, ProcessDied, StaleEpoch, StartFailed
@@ -152,21 +152,21 @@ class SimulatedInstance:
                 return None if host is None else host.die()
             case decisions.SaveState():
                 return self._save()
-            case decisions.CopyVersion(version, to, replies_wait):
+            case decisions.ReplicateVersion(version, to, replies_wait):
                 return await self._copy(version, to, replies_wait=replies_wait)
             case decisions.FetchVersions(sources):
                 return await node.fetch(self.spec.id, sources)
-            case decisions.ReportsTaken(seconds):
+            case decisions.FlushReports(seconds):
                 return await node.settled(seconds)
-            case decisions.RequestsEnded(seconds):
+            case decisions.DrainRequests(seconds):
                 if self._in_flight:
                     self._idle = Promise()
                     with suppress(TimeoutError):
                         await node.process.within(seconds, self._idle)
                 return not self._in_flight
-            case decisions.RecoveryEnded():
+            case decisions.AwaitRecovery():
                 return self._recovery and await self._recovery
-            case decisions.Pause(seconds):
+            case decisions.Sleep(seconds):
                 with suppress(TimeoutError):
                     await node.process.within(seconds, self._stopping)
                 return not self._stopping.done
@@ -178,7 +178,7 @@ class SimulatedInstance:
         match decision:
             case decisions.HoldRequests():
                 self._requests = "hold"
-            case decisions.PassRequests():
+            case decisions.ForwardRequests():
                 self._requests = "pass"
                 if self.answers:
                     node.cluster.checks.serving(self)
@@ -191,7 +191,7 @@ class SimulatedInstance:
             case decisions.SettleReplies(mark, trouble):
                 self._settle(mark, trouble)
             case decisions.AllowCheckpoint():
-                if host is not None and host.commit.ended():
+                if host is not None and host.commit.end():
                     self._take(host)
             case decisions.FreezeReplies():
                 self._gate.freeze()
@@ -206,15 +206,15 @@ class SimulatedInstance:
                 if kind == "instance_restarted" and not was_requested(fields["reason"]):
                     node.cluster.checks.restarted_in_place(self, self._ended_at)
                 node.report(kind, **{"sandbox": self.spec.id, "epoch": self.epoch, **fields})
-            case decisions.Now():
+            case decisions.ReadClock():
                 return node.process.time()
-            case decisions.HostResponds():
+            case decisions.CheckHost():
                 return host is not None and host.alive
-            case decisions.EndPauses():
+            case decisions.CancelSleeps():
                 self._stopping.resolve()
             case decisions.WatchHost() if host is not None:
                 self._watch(host)
-            case decisions.Begin(steps, recovers):
+            case decisions.Spawn(steps, recovers):
                 task = self._spawn(steps)
                 self._recovery = task if recovers else self._recovery
         return None
@@ -254,7 +254,7 @@ class SimulatedInstance:
         if host is self.host:
             if self.state.status in ("running", "migrating"):
                 self._ended_at = self.node.process.time()
-            decisions.run_now(self.state.host_ended(host.reason), self._execute_now)
+            decisions.run_now(self.state.host_exited(host.reason), self._execute_now)
 
     # -- Requests --
 
@@ -264,7 +264,7 @@ class SimulatedInstance:
         If the name of the call ends with ``*``, it is also the request id.
         """
         if self.state.checkpoints.tentative:
-            self._spawn(self.state.checkpoints.end_trial())
+            self._spawn(self.state.checkpoints.confirm_owner())
         if self._requests == "hold":
             waits = Promise()
             self._waiting.append(waits)
@@ -281,8 +281,8 @@ class SimulatedInstance:
         host = self.host
         has_id = call.endswith("*")
         if has_id and host is not None:
-            match host.memory.ask(call, b"", host.time()):
-                case Kept(body=body):
+            match host.memory.classify(call, b"", host.time()):
+                case RequestRecord(body=body):
                     self._reply(host, answer, int(body), durable=durable)
                     return
                 case "running":
@@ -305,7 +305,7 @@ class SimulatedInstance:
         if has_id:
             self.node.cluster.checks.applied(self, call)
             host.applied |= {call}
-            host.memory.answered(call, 0, str(host.value).encode(), host.time())
+            host.memory.complete(call, 0, str(host.value).encode(), host.time())
         for waiting, waits_longer in [(answer, durable), *self._joined.pop(call, [])]:
             self._reply(host, waiting, host.value, durable=waits_longer)
 
@@ -314,7 +314,7 @@ class SimulatedInstance:
             self._answered(answer, partial(answer.resolve, (value, ())))
             return
         self._gate.hold((answer, value))
-        if host.commit.answered():
+        if host.commit.add_reply():
             self.node.process.call_later(0.0, self._take, host)
 
     def _answered(self, answer: Promise, tell: Callable[[], None]) -> None:
@@ -338,21 +338,21 @@ class SimulatedInstance:
 
     # -- Checkpoints --
 
-    def _save(self) -> tuple[Saved, CheckpointVersion]:
+    def _save(self) -> tuple[HostCheckpoint, CheckpointVersion]:
         host = self.host
         if host is None or not host.alive:
             raise CheckpointFailed(self.spec.id, f"the sandbox is {self.state.status}")
-        saved = Saved(host.state(), mark=self._gate.mark())
-        return saved, decisions.run_now(self.state.keep(saved, host.time()), self._execute_now)
+        saved = HostCheckpoint(host.state(), mark=self._gate.mark())
+        return saved, decisions.run_now(self.state.store(saved, host.time()), self._execute_now)
 
     def _take(self, host: SimulatedHost) -> None:
         """Take a checkpoint initiated by the host, for example for durable replies."""
         if host is not self.host or not host.alive:
             return
-        host.commit.taken()
-        saved = Saved(host.state(), mark=self._gate.mark())
+        host.commit.begin()
+        saved = HostCheckpoint(host.state(), mark=self._gate.mark())
         self._release_replies()
-        decisions.run_now(self.state.saved(saved, host.time()), self._execute_now)
+        decisions.run_now(self.state.host_saved(saved, host.time()), self._execute_now)
 
     async def _copy(self, version: CheckpointVersion, to: Addresses, *, replies_wait: bool) -> Replication:
         copies = await self.node.replicate(version, to, self.spec.checkpoint.keep, replies_wait=replies_wait)

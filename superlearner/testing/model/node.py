@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 from superlearner.cluster.node.lease import Lease
 from superlearner.core.control.instructions import Addresses, StartInstance
 from superlearner.core.durability.checkpoints import CheckpointVersion
-from superlearner.core.durability.replies import Replication, SilentPeers, patience
+from superlearner.core.durability.replies import Replication, SilentPeers, replica_timeout
 from superlearner.errors import StaleEpoch, StartFailed, SuperlearnerError
 from superlearner.sandbox.spawn.shared_lease import SharedLease
 from superlearner.testing.connections import ConnectionEnd
@@ -218,7 +218,7 @@ class SimulatedNode:
             (node, address, self.process.spawn(self._ask_peer(address, "store", version, keep)))
             for node, address in self._silent.choose(peers, needed=True)
         ]
-        until = self.process.time() + patience(version.size, needed=not replies_wait)
+        until = self.process.time() + replica_timeout(version.size, needed=not replies_wait)
         for *_, task in asked:
             answered = Promise()  # `within` would cancel the task itself
             task.then(answered.resolve)
@@ -226,7 +226,7 @@ class SimulatedNode:
                 await self.process.within(max(0.0, until - self.process.time()), answered)
         copies = Replication()
         for node, address, task in sorted(asked, key=lambda one: not one[2].done):
-            if not task.done and not copies.none:
+            if not task.done and not copies.is_empty:
                 self._mark_silent(address)
                 continue
             try:
@@ -236,7 +236,7 @@ class SimulatedNode:
             except OSError:
                 continue
             else:
-                copies = copies.answered(node, stored=stored is True)
+                copies = copies.with_response(node, stored=stored is True)
         return copies
 
     def _mark_silent(self, address: str) -> None:
@@ -247,7 +247,7 @@ class SimulatedNode:
     async def _wait_for_peer(self, address: str) -> None:
         with suppress(OSError):
             await self._peers.ask(address, "running")
-        self._silent.heard(address)
+        self._silent.discard(address)
 
     async def fetch(self, sandbox: str, sources: Addresses) -> list[CheckpointVersion]:
         """Return the checkpoints of this node and the sources, newest first, each once."""
