@@ -7,6 +7,7 @@ import functools
 import json
 from collections.abc import Mapping, Sequence
 from typing import Any
+from urllib.parse import urlencode
 
 import pydantic_core
 from pydantic import BaseModel, ValidationError
@@ -24,9 +25,7 @@ def from_texts(
 
     Unknown and repeated parameters are refused. The values are checked by `validated`.
     """
-    found: dict[str, Any] = {}
-    for name, text in path.items():
-        found[name] = value_of(operation.params, name, [text])
+    found = {name: value_of(operation.params, name, [text]) for name, text in path.items()}
     for name, texts in query.items():
         if name not in operation.beside_path:
             known = ", ".join(operation.beside_path) or "none"
@@ -58,6 +57,17 @@ def as_words(value: Any) -> Any:
     if isinstance(value, list):
         return [as_words(item) for item in value]
     return value if isinstance(value, str) else json.dumps(value)
+
+
+def to_request(
+    operation: Operation, given: Mapping[str, Any], *, confirm: bool
+) -> tuple[str, dict[str, Any]]:
+    """Return the path with its query, and the fields of the body; the reverse of `from_texts` and `from_body`."""
+    beside = {name: value for name, value in given.items() if name in operation.beside_path}
+    query = {} if operation.takes_body else {name: as_words(value) for name, value in beside.items()}
+    query |= {"confirm": "true"} if confirm else {}
+    target = operation.route.fill(given) + (f"?{urlencode(query, doseq=True)}" if query else "")
+    return target, beside if operation.takes_body else {}
 
 
 def _one(text: str, schema: Schema, definitions: Schema) -> Any:

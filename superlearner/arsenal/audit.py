@@ -10,8 +10,7 @@ from typing import Any
 from pydantic import BaseModel, SecretBytes, SecretStr
 
 from superlearner._util.immutable import immutable
-from superlearner.arsenal.access import MOST_CALLERS, Caller, RateLimit
-from superlearner.arsenal.operation import Operation
+from superlearner.arsenal.access import MOST_CALLERS, RateLimit
 
 #: The kind of these events.
 KIND = "operation_called"
@@ -66,33 +65,9 @@ def _plain(name: str, value: Any, depth: int = 0) -> Any:
 
 def _text(value: Any) -> str:
     """Return a short text without surrogates, so that it can be encoded."""
-    text = (
-        str(value) if not isinstance(value, int) else hex(value)
-    )  # converting a huge integer to decimal text fails
+    text = hex(value) if isinstance(value, int) else str(value)  # str() refuses a huge integer
     text = text.encode(errors="backslashreplace").decode()
     return text if len(text) <= _LONGEST else f"{text[:_LONGEST]}..."
-
-
-def detail(
-    operation: Operation,
-    caller: Caller,
-    *,
-    seconds: float,
-    outcome: str,
-    parameters: Mapping[str, Any],
-    calls: int = 1,
-) -> dict[str, Any]:
-    """Return the details of a call's event."""
-    return {
-        "operation": operation.name,
-        "access": operation.access,
-        "who": caller.name,
-        "face": caller.face,
-        "seconds": round(seconds, 6),
-        "outcome": outcome,
-        "calls": calls,
-        "parameters": dict(parameters),
-    }
 
 
 class ReadSampler:

@@ -89,8 +89,8 @@ _STATUSES: Mapping[type[SuperlearnerError], int] = {
 }
 
 
-#: What fails only for now: seconds after which the cluster has usually dealt with it.
-_FOR_NOW: Mapping[type[SuperlearnerError], int] = {
+#: Transient errors, with the seconds after which the cluster has usually recovered.
+_RETRY_AFTER: Mapping[type[SuperlearnerError], int] = {
     e.ProcessDied: 1,
     e.CallTimeout: 2,
     e.NoConnection: 2,
@@ -177,17 +177,17 @@ def known_error(
     return r.Unexpected(id)
 
 
-def wait_of(error: SuperlearnerError) -> int | None:
-    """Return after how many seconds a request that failed for now may be sent again; None: waiting does not help.
+def retry_after(error: SuperlearnerError) -> int | None:
+    """Return the seconds after which a request may be retried; None if the error is not transient.
 
-    >>> wait_of(e.NoQuorum(1, 3)), wait_of(e.NoSandbox("shop"))
+    >>> retry_after(e.NoQuorum(1, 3)), retry_after(e.NoSandbox("shop"))
     (5, None)
     """
-    return next((_FOR_NOW[kind] for kind in type(error).__mro__ if kind in _FOR_NOW), None)
+    return next((_RETRY_AFTER[kind] for kind in type(error).__mro__ if kind in _RETRY_AFTER), None)
 
 
 def _advice(error: SuperlearnerError) -> str:
-    wait, advice = wait_of(error), error.next_step() or ADVICE
+    wait, advice = retry_after(error), error.next_step() or ADVICE
     return advice if wait is None else f"{advice} Retry in {wait} s."
 
 

@@ -21,7 +21,7 @@ SPELLING = (
     '{"tuple": ["add", 5]} is ("add", 5).'
 )
 #: The description of results that contain user values.
-TOLD = 'As JSON; a tuple becomes {"tuple": [...]}, and values without a JSON form become strings.'
+AS_JSON = 'As JSON; a tuple becomes {"tuple": [...]}, and values without a JSON form become strings.'
 
 
 def from_json_value(value: Any) -> Any:

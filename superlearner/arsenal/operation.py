@@ -18,6 +18,7 @@ import inspect
 import re
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any, Literal, NoReturn, get_args, get_type_hints
 
 from pydantic import BaseModel, ConfigDict, Field, PydanticUserError
@@ -33,6 +34,7 @@ METHODS: tuple[str, ...] = get_args(Method)
 #: The cluster passed to operations: a `Manager` with ``asynchronous=True``; untyped, as managers import this package.
 AwaitedCluster = Any
 Execute = Callable[[Any, Any], Awaitable[Any]]
+_Refusal = Callable[[str], NoReturn]
 #: Methods that are idempotent by the HTTP standard.
 _IDEMPOTENT_METHODS = frozenset({"GET", "PUT", "DELETE"})
 #: Names used by the interfaces themselves; no parameter may have them.
@@ -162,7 +164,7 @@ def operation(
 
     def declare(execute: Execute) -> Operation:
         called = name or str(getattr(execute, "__name__", ""))
-        refuse = _Refusal(called)
+        refuse: _Refusal = partial(_refuse, called)
         if not _NAME.fullmatch(called):
             refuse(f"{called!r} is not a valid name: use lowercase letters, digits and _")
         if method not in METHODS:
@@ -183,7 +185,9 @@ def operation(
         if access == "read" and dangerous:
             refuse("a read-only operation cannot be dangerous: declare the access that it needs")
         params, result = _models(execute, refuse)
-        summary, description = _texts(execute, refuse)
+        summary, _, description = (inspect.getdoc(execute) or "").partition("\n")
+        if not summary.strip():
+            refuse("it has no docstring; the first line of the docstring is the operation's summary")
         route = _route(path, "path", params, refuse)
         made = None
         if creates is not None:
@@ -194,8 +198,8 @@ def operation(
             name=called,
             method=method,
             route=route,
-            summary=summary,
-            description=description,
+            summary=summary.strip(),
+            description=description.strip(),
             params=params,
             result=result,
             access=access,
@@ -211,14 +215,8 @@ def operation(
     return declare
 
 
-class _Refusal:
-    """Refuses the declaration of an operation."""
-
-    def __init__(self, name: str) -> None:
-        self._name = name
-
-    def __call__(self, why: str) -> NoReturn:
-        raise InvalidOperation(f"The operation {self._name!r} was refused: {why}.")
+def _refuse(name: str, why: str) -> NoReturn:
+    raise InvalidOperation(f"The operation {name!r} was refused: {why}.")
 
 
 def _group(execute: Any) -> str:
@@ -260,14 +258,6 @@ def _models(execute: Any, refuse: _Refusal) -> tuple[type[BaseModel], type[BaseM
         except (PydanticUserError, ValueError) as error:
             refuse(f"{model.__name__} cannot be written as JSON ({str(error).splitlines()[0]})")
     return params, result
-
-
-def _texts(execute: Any, refuse: _Refusal) -> tuple[str, str]:
-    text = inspect.getdoc(execute) or ""
-    summary, _, description = text.partition("\n")
-    if not summary.strip():
-        refuse("it has no docstring; the first line of the docstring is the operation's summary")
-    return summary.strip(), description.strip()
 
 
 def _route(path: str, option: str, model: type[BaseModel], refuse: _Refusal) -> Route:

@@ -53,11 +53,16 @@ async def run_operation(
     parameters: dict[str, Any] = {}
     outcome = "ok"
     try:
-        _check_access(operation, caller)
+        if not allows(caller.access, operation.access):
+            raise Forbidden(  # noqa: TRY301 - a refusal is recorded like any failure
+                f"{operation.name} requires {operation.access} access, but {caller.name} has {caller.access}; "
+                "nothing was done."
+            )
         params = validated(operation, given, strict=strict)
         parameters = audit.redacted(params)
-        _check_confirmed(operation, confirm=confirm)
-        return await _within_limits(operation, cluster, params)
+        if operation.dangerous and not confirm:
+            raise NotConfirmed(operation.name)  # noqa: TRY301
+        return await execute_validated(operation, cluster, params)
     except asyncio.CancelledError:
         outcome = "cancelled"
         raise
@@ -71,29 +76,10 @@ async def run_operation(
         await note_call(operation, cluster, caller, time.perf_counter() - began, outcome, parameters)
 
 
-async def run_for_offer(
-    operation: Operation, cluster: AwaitedCluster, given: Mapping[str, Any]
-) -> BaseModel | None:
-    """Run an operation for another process, which has already done the checks of `run_operation`."""
-    return await _within_limits(operation, cluster, validated(operation, given, strict=True))
-
-
-def _check_access(operation: Operation, caller: Caller) -> None:
-    if not allows(caller.access, operation.access):
-        raise Forbidden(
-            f"{operation.name} requires {operation.access} access, but {caller.name} has {caller.access}; "
-            "nothing was done."
-        )
-
-
-def _check_confirmed(operation: Operation, *, confirm: bool) -> None:
-    if operation.dangerous and not confirm:
-        raise NotConfirmed(operation.name)
-
-
-async def _within_limits(
+async def execute_validated(
     operation: Operation, cluster: AwaitedCluster, params: BaseModel
 ) -> BaseModel | None:
+    """Execute an operation within its timeout and check its result; the caller has checked everything else."""
     limit = asyncio.timeout(operation.timeout)
     try:
         async with limit:
@@ -126,9 +112,16 @@ async def note_call(
         calls = _readers.due((caller.name, caller.face, operation.name), time.monotonic())
         if not calls:
             return
-    detail = audit.detail(
-        operation, caller, seconds=seconds, outcome=outcome, parameters=parameters, calls=calls
-    )
+    detail = {
+        "operation": operation.name,
+        "access": operation.access,
+        "who": caller.name,
+        "face": caller.face,
+        "seconds": round(seconds, 6),
+        "outcome": outcome,
+        "calls": calls,
+        "parameters": dict(parameters),
+    }
     try:
         async with asyncio.timeout(NOTE_TIMEOUT):
             await cluster.note(Event(audit.KIND, name=operation.name, detail=detail))

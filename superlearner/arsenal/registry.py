@@ -10,7 +10,6 @@ from collections.abc import Iterable, Iterator
 from importlib.metadata import entry_points
 from itertools import groupby
 from types import ModuleType
-from typing import Any
 
 from superlearner.arsenal.errors import InvalidOperation, NoOperation
 from superlearner.arsenal.operation import METHODS, Operation
@@ -148,18 +147,11 @@ def load(registry: Registry) -> Registry:
         registry.add_all(importlib.import_module(found.name))
     for point in sorted(entry_points(group=ENTRY_POINTS), key=lambda point: point.name):
         try:
-            add(registry, point.load())
+            found = point.load()
+            (registry.add_all if isinstance(found, ModuleType) else registry.add)(found)
         except Exception:
             logger.exception("superlearner: the operations of %s were not registered", point.value)
     return registry
-
-
-def add(registry: Registry, found: Any) -> None:
-    """Add an imported object: an operation, or a module that contains some."""
-    if isinstance(found, ModuleType):
-        registry.add_all(found)
-    else:
-        registry.add(found)
 
 
 _shared: Registry | None = None

@@ -19,12 +19,13 @@ from pydantic import BaseModel, ConfigDict, Field, RootModel, create_model
 from pydantic.fields import FieldInfo
 from pydantic_core import PydanticSerializationError
 
+from superlearner.arsenal.arguments import validated
 from superlearner.arsenal.audit import Hidden
 from superlearner.arsenal.error_responses import known_error, status_of, to_failure
 from superlearner.arsenal.errors import InvalidParameters, RemoteFailure
 from superlearner.arsenal.json_output import to_json
 from superlearner.arsenal.operation import AwaitedCluster, Operation, Params
-from superlearner.arsenal.pipeline import run_for_offer
+from superlearner.arsenal.pipeline import execute_validated
 from superlearner.arsenal.registry import Registry
 from superlearner.arsenal.routes import Route
 from superlearner.core.offers import Offer
@@ -34,6 +35,8 @@ logger = logging.getLogger(__name__)
 #: Timeout in seconds for loading the operations that a cluster knows.
 OFFERS_TIMEOUT = 3.0
 Schema = dict[str, Any]
+#: The fields of an `Operation` that are JSON values.
+_PLAIN = ("name", "method", "summary", "description", "access", "idempotent", "dangerous", "timeout", "group")
 
 
 # -- Declarations as data --------------------------------------------------------------------------------
@@ -45,23 +48,15 @@ def to_offer(operation: Operation) -> Offer:
     fields = operation.params.model_fields
     hidden = [name for name in fields if _is_hidden(fields[name], params["properties"][name])]
     declaration = {
-        "name": operation.name,
-        "method": operation.method,
+        **{name: getattr(operation, name) for name in _PLAIN},
         "path": operation.route.path,
-        "summary": operation.summary,
-        "description": operation.description,
         "params": params,
         "hidden": hidden,
         "result": None
         if operation.result is None
         else _inlined(operation.result.model_json_schema(mode="serialization")),
-        "access": operation.access,
-        "idempotent": operation.idempotent,
-        "dangerous": operation.dangerous,
-        "timeout": operation.timeout,
         "errors": {error.code: status for error, status in operation.errors.items()},
         "creates": None if operation.creates is None else operation.creates.path,
-        "group": operation.group,
     }
     return Offer(operation.name, operation.place, json.dumps(declaration).encode(), secrets.token_hex(8))
 
@@ -143,20 +138,12 @@ def remote_operation(offer: Offer) -> Operation:
 
     execute.__module__ = "__main__"  # so that the reference shows no description of its module
     return Operation(
-        name=declaration["name"],
-        method=declaration["method"],
+        **{name: declaration[name] for name in _PLAIN},
         route=Route.parse(declaration["path"]),
-        summary=declaration["summary"],
-        description=declaration["description"],
         params=_params(declaration["params"], frozenset(declaration["hidden"])),
         result=None if declaration["result"] is None else _result(declaration["result"]),
-        access=declaration["access"],
-        idempotent=declaration["idempotent"],
-        dangerous=declaration["dangerous"],
-        timeout=declaration["timeout"],
         errors={_error(code): status for code, status in declaration["errors"].items()},
         creates=None if declaration["creates"] is None else Route.parse(declaration["creates"]),
-        group=declaration["group"],
         execute=execute,
     )
 
@@ -193,7 +180,8 @@ async def answer(operation: Operation, cluster: AwaitedCluster, body: bytes) -> 
     b'{"result":{"text":"Good day, ann!"}}'
     """
     try:
-        result = await run_for_offer(operation, cluster, pydantic_core.from_json(body))
+        params = validated(operation, pydantic_core.from_json(body), strict=True)
+        result = await execute_validated(operation, cluster, params)
         return b'{"result":' + (b"null" if result is None else to_json(result)) + b"}"
     except Exception as error:
         known = known_error(error, operation.name, operation.errors)

@@ -8,7 +8,6 @@ import sys
 from contextlib import nullcontext, suppress
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
@@ -18,9 +17,6 @@ from superlearner.cli.output import print_json
 from superlearner.cli.remote import ask, remote, remote_options
 from superlearner.cli.signals import asked_to_stop, stops_cleanly
 from superlearner.errors import SuperlearnerError
-
-if TYPE_CHECKING:
-    from superlearner.arsenal.http.context import Limits
 
 
 class NotServed(SuperlearnerError):
@@ -71,13 +67,13 @@ def serve(
     If a cluster is already running, it is used and left running. Otherwise one is started, and stopped on exit; its
     sandboxes are kept on disk and restored on the next start. With --address, that Dask cluster is served instead.
     """
-    from superlearner.arsenal.registry import add, shared
+    from superlearner.arsenal.registry import shared
 
     if modules:
         sys.path.insert(0, str(Path.cwd()))  # where `superlearner op new` writes
     for module in modules:
         try:
-            add(shared(), importlib.import_module(module))
+            shared().add_all(importlib.import_module(module))
         except ModuleNotFoundError as error:
             if error.name != module:
                 raise
@@ -91,18 +87,12 @@ def serve(
         ask(scheduler, lambda cluster: cluster.status())  # fail now if it is unreachable
     cluster = local_cluster(nodes, quiet=as_json) if scheduler is None else nullcontext()
     with suppress(KeyboardInterrupt), stops_cleanly(), cluster:
-        asyncio.run(_serve(host, port, token_file, names, None, as_json=as_json))
+        asyncio.run(_serve(host, port, token_file, names, as_json=as_json))
     click.echo("The server has stopped.", err=True)
 
 
 async def _serve(
-    host: str,
-    port: int,
-    token_file: Path | None,
-    names: tuple[str, ...],
-    limits: Limits | None,
-    *,
-    as_json: bool,
+    host: str, port: int, token_file: Path | None, names: tuple[str, ...], *, as_json: bool
 ) -> None:
     from superlearner.arsenal.http.tokens import token_path
     from superlearner.arsenal.reference.openapi import API_ROOT
@@ -111,12 +101,7 @@ async def _serve(
 
     try:
         served = Server(
-            partial(connect, remote()),
-            token_file or token_path(),
-            host=host,
-            port=port,
-            names=names,
-            limits=limits,
+            partial(connect, remote()), token_file or token_path(), host=host, port=port, names=names
         )
     except OSError as error:
         raise NotServed(

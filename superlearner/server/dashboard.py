@@ -33,7 +33,7 @@ class DashboardPage(BaseHandler):
 
 
 class DashboardSocket(BaseHandler, WebSocketHandler):
-    """Sends one page what it shows, and does what is pressed there."""
+    """Sends updates to one page, and executes the actions of its buttons."""
 
     def initialize(self, context: ServerContext) -> None:
         """Store the objects shared by the server's handlers."""
@@ -53,12 +53,12 @@ class DashboardSocket(BaseHandler, WebSocketHandler):
             await super().get(*args, **kwargs)
 
     def open(self, *args: str, **kwargs: str) -> None:
-        """Begin to send."""
+        """Start sending updates."""
         self.context.streams += 1
         self._showing = asyncio.create_task(self._show())
 
     def on_message(self, message: str | bytes) -> None:
-        """Take what the page sends, if the caller still has access."""
+        """Handle a message from the page, if the caller still has access."""
         try:
             self.authorize()
             if self._page is not None:
@@ -91,8 +91,8 @@ class DashboardSocket(BaseHandler, WebSocketHandler):
             pass
         except SuperlearnerError as error:
             broadcast = self.context.broadcast
-            anew = broadcast is not None and not self.get_query_argument("shown", "")
-            if anew and (last := await asyncio.to_thread(broadcast.last)):
+            first_visit = broadcast is not None and not self.get_query_argument("shown", "")
+            if first_visit and (last := await asyncio.to_thread(broadcast.last)):
                 await self.write_message(last)
             await self.write_message(json.dumps({"error": f"{error.what()} {error.next_step()}"}))
         finally:

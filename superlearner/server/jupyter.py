@@ -15,13 +15,11 @@ from tornado.web import authenticated
 from superlearner.arsenal import errors as r
 from superlearner.arsenal.access import Caller
 from superlearner.arsenal.http.context import ClusterConnection, ServerContext
-from superlearner.arsenal.http.handlers import BaseHandler, OpenAPI, Operations
-from superlearner.arsenal.http.streams import Events
+from superlearner.arsenal.http.handlers import BaseHandler
 from superlearner.arsenal.operation import AwaitedCluster
-from superlearner.arsenal.reference.openapi import API_ROOT
 from superlearner.arsenal.registry import shared
-from superlearner.server.dashboard import DashboardPage, DashboardSocket
-from superlearner.server.standalone import Reference
+from superlearner.server.dashboard import DashboardPage
+from superlearner.server.routes import Reference, routes
 
 #: The path between the server's base URL and ``/api/v1``; Jupyter has an ``/api`` of its own.
 PREFIX = "superlearner"
@@ -55,7 +53,21 @@ class InJupyter(BaseHandler, APIHandler):
         if not self._from_here():
             raise r.WrongOrigin("The request comes from another site's page; nothing was done.")
 
-    head = post = put = patch = delete = options = authenticated(BaseHandler.refuse)
+    @authenticated
+    async def get(self) -> None:
+        """Pass the request of a logged-in user to the route's own method."""
+        if (response := getattr(super(), self.request.method.lower())()) is not None:
+            await response
+
+    head = post = put = patch = delete = options = get
+
+    def get_login_url(self) -> str:
+        """Redirect a browser that asks for a page to the login page; other requests get status 401."""
+        if isinstance(self, Reference | DashboardPage) and "text/html" in self.request.headers.get(
+            "Accept", ""
+        ):
+            return str(self.settings["login_url"])
+        return str(super().get_login_url())
 
     def _from_here(self) -> bool:
         """Check the origin with Jupyter's rules, and refuse other sites even if the request has a token."""
@@ -74,83 +86,6 @@ class InJupyter(BaseHandler, APIHandler):
         return Caller(str(name)[:100], "admin", "jupyter")
 
 
-class JupyterOperations(InJupyter, Operations):
-    """Serves the operations."""
-
-    @authenticated
-    async def get(self) -> None:
-        """Execute the operation."""
-        await self.answer()
-
-    head = post = put = patch = delete = options = get
-
-
-class JupyterOpenAPI(InJupyter, OpenAPI):
-    """Serves the OpenAPI document."""
-
-    @authenticated
-    async def get(self) -> None:
-        """Send the document."""
-        await super().get()
-
-    head = get
-
-
-class JupyterEvents(InJupyter, Events):
-    """Serves the event stream."""
-
-    @authenticated
-    async def get(self) -> None:
-        """Send events."""
-        await super().get()
-
-
-class JupyterPage(InJupyter):
-    """The base of pages for browsers."""
-
-    def get_login_url(self) -> str:
-        """Redirect browsers to the login page; other clients get status 401."""
-        if "text/html" in self.request.headers.get("Accept", ""):
-            return str(self.settings["login_url"])
-        return str(super().get_login_url())
-
-    @authenticated
-    async def get(self) -> None:
-        """Send the page."""
-        await super().get()
-
-    head = get
-
-
-class JupyterReference(JupyterPage, Reference):
-    """Serves the reference page."""
-
-
-class JupyterDashboard(JupyterPage, DashboardPage):
-    """Serves the dashboard."""
-
-
-class JupyterDashboardSocket(InJupyter, DashboardSocket):
-    """Serves what the dashboard listens to."""
-
-    @authenticated
-    async def get(self) -> None:
-        """Open the WebSocket."""
-        await super().get()
-
-
-class JupyterNothing(InJupyter):
-    """Handles all other paths."""
-
-    @authenticated
-    def get(self) -> None:
-        """Respond that there is no such route."""
-        if self.authorize_or_fail():
-            self.fail(r.NoRoute())
-
-    head = post = put = patch = delete = options = get
-
-
 async def connect() -> AwaitedCluster:
     """Return the local cluster; this imports Dask, so it is called with the first request."""
     from superlearner.cluster.local.running import connect as to_local_cluster
@@ -165,18 +100,4 @@ def _jupyter_server_extension_points() -> list[dict[str, str]]:
 def _load_jupyter_server_extension(server: Any) -> None:
     base = url_path_join(server.web_app.settings["base_url"], PREFIX)
     context = ServerContext(shared(), ClusterConnection(connect), base=base.rstrip("/"), face="jupyter")
-    share: dict[str, Any] = {"context": context}
-    root = f"{base}{API_ROOT}"
-    server.web_app.add_handlers(
-        ".*$",
-        [
-            (rf"{root}/openapi\.json", JupyterOpenAPI, share),
-            (rf"{root}/events/stream", JupyterEvents, share),
-            (rf"{root}/?", JupyterReference, share),
-            (rf"{base}/?", JupyterReference, share),
-            (rf"{base}/dashboard/?", JupyterDashboard, share),
-            (rf"{base}/dashboard/live", JupyterDashboardSocket, share),
-            (rf"{root}/.+", JupyterOperations, share),
-            (rf"{base}/.*", JupyterNothing, share),
-        ],
-    )
+    server.web_app.add_handlers(".*$", routes(InJupyter, context))

@@ -9,7 +9,7 @@ import json
 import os
 from collections.abc import Awaitable, Callable
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from tornado.httpserver import HTTPServer
@@ -21,13 +21,10 @@ from superlearner._util.paths import runtime_dir, write_private
 from superlearner.arsenal import errors as r
 from superlearner.arsenal.access import Caller
 from superlearner.arsenal.http.context import ClusterConnection, Limits, ServerContext
-from superlearner.arsenal.http.handlers import MAX_DISCARDED, BaseHandler, OpenAPI, Operations
-from superlearner.arsenal.http.streams import Events
+from superlearner.arsenal.http.handlers import MAX_DISCARDED, BaseHandler
 from superlearner.arsenal.http.tokens import TokenFile
-from superlearner.arsenal.reference.openapi import API_ROOT
-from superlearner.arsenal.reference.pages import POLICY
 from superlearner.arsenal.registry import Registry, shared
-from superlearner.server.dashboard import DashboardPage, DashboardSocket
+from superlearner.server.routes import routes
 
 if TYPE_CHECKING:
     from superlearner.cluster.client.manager import Manager
@@ -58,16 +55,16 @@ class WithToken(BaseHandler):
     def caller(self) -> Caller:
         """Return the caller that the token belongs to."""
         served: Server = self.settings["served"]
-        token = served.tokens.find_token(_shown(self.request.headers.get_list("Authorization")))
+        token = served.tokens.find_token(_token_in(self.request.headers.get_list("Authorization")))
         if token is None:
             raise r.Unauthenticated("No valid token was provided; nothing was done.")
         return Caller(token.name, token.access, self.context.face)
 
 
-def _shown(headers: list[str]) -> str:
+def _token_in(headers: list[str]) -> str:
     """Return the token in the only Authorization header: Bearer, or the password of Basic, which browsers use.
 
-    >>> _shown(["Bearer abc"]), _shown(["Basic YW5uOmFiYw=="]), _shown([]), _shown(["Basic ?"])
+    >>> _token_in(["Bearer abc"]), _token_in(["Basic YW5uOmFiYw=="]), _token_in([]), _token_in(["Basic ?"])
     ('abc', 'abc', '', '')
     """
     if len(headers) != 1:
@@ -81,55 +78,6 @@ def _shown(headers: list[str]) -> str:
         except (binascii.Error, UnicodeDecodeError):
             return ""
     return ""
-
-
-class OwnOperations(WithToken, Operations):
-    """Serves the operations."""
-
-
-class OwnOpenAPI(WithToken, OpenAPI):
-    """Serves the OpenAPI document."""
-
-
-class OwnEvents(WithToken, Events):
-    """Serves the event stream."""
-
-
-class Reference(BaseHandler):
-    """Serves the reference page."""
-
-    async def get(self) -> None:
-        """Send the page."""
-        if self.authorize_or_fail():
-            await self.context.learn()
-            self.set_header("Content-Type", "text/html; charset=utf-8")
-            self.set_header("Content-Security-Policy", POLICY)
-            self.finish(self.context.page(f"{self.request.protocol}://{self.request.host}"))
-
-    head = get
-
-
-class OwnReference(WithToken, Reference):
-    """Serves the reference page with a token."""
-
-
-class OwnDashboard(WithToken, DashboardPage):
-    """Serves the dashboard with a token."""
-
-
-class OwnDashboardSocket(WithToken, DashboardSocket):
-    """Serves what the dashboard listens to."""
-
-
-class OwnNothing(WithToken):
-    """Handles all other paths; without a token they reveal nothing."""
-
-    def get(self) -> None:
-        """Respond that there is no such route."""
-        if self.authorize_or_fail():
-            self.fail(r.NoRoute())
-
-    head = post = put = patch = delete = options = get
 
 
 class Server:
@@ -165,18 +113,8 @@ class Server:
         self.tokens = TokenFile(tokens)
         self.context = ServerContext(registry or shared(), ClusterConnection(connect), limits or Limits())
         self._names = frozenset(name.lower() for name in names)
-        share: dict[str, Any] = {"context": self.context}
         self._application = Application(
-            [
-                (rf"{API_ROOT}/openapi\.json", OwnOpenAPI, share),
-                (rf"{API_ROOT}/events/stream", OwnEvents, share),
-                (rf"{API_ROOT}/?", OwnReference, share),
-                (r"/", OwnReference, share),
-                (r"/dashboard/?", OwnDashboard, share),
-                (r"/dashboard/live", OwnDashboardSocket, share),
-                (rf"{API_ROOT}/.+", OwnOperations, share),
-                (r".*", OwnNothing, share),
-            ],
+            routes(WithToken, self.context),
             served=self,
             log_function=lambda _: None,  # every call is recorded as an event, so no access log is needed
         )

@@ -8,10 +8,10 @@ import urllib.request
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
-from urllib.parse import urlencode, urlsplit
+from urllib.parse import urlsplit
 
 from superlearner.arsenal.access import LEVELS, allows
-from superlearner.arsenal.arguments import as_words
+from superlearner.arsenal.arguments import to_request
 from superlearner.arsenal.errors import RemoteFailure
 from superlearner.arsenal.http.tokens import read, token_path
 from superlearner.arsenal.operation import Operation
@@ -30,15 +30,8 @@ def ask(
     """
     parts = urlsplit(url if "://" in url else f"http://{url}")
     base = f"{parts.scheme}://{parts.netloc}{parts.path.rstrip('/').removesuffix(API_ROOT)}"
-    beside = {name: given[name] for name in operation.beside_path if name in given}
-    query: dict[str, Any] = {} if operation.takes_body else beside
-    if confirm:
-        query = {**query, "confirm": True}
-    words = {name: as_words(value) for name, value in query.items()}
-    target = f"{base}{API_ROOT}{operation.route.fill(given)}" + (
-        f"?{urlencode(words, doseq=True)}" if words else ""
-    )
-    body = json.dumps(beside).encode() if operation.takes_body else None
+    path, fields = to_request(operation, given, confirm=confirm)
+    target, body = f"{base}{API_ROOT}{path}", json.dumps(fields).encode() if operation.takes_body else None
     headers = {"Authorization": f"Bearer {token_for(operation, token_file)}", "Content-Type": JSON}
     request = urllib.request.Request(target, data=body, headers=headers, method=operation.method)  # noqa: S310
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), _NoRedirect)

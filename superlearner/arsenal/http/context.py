@@ -9,7 +9,7 @@ import json
 import logging
 from collections.abc import Awaitable, Callable, Hashable, Iterator
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple
+from typing import Any
 
 from superlearner._util.immutable import immutable
 from superlearner.arsenal.access import RateLimit
@@ -86,14 +86,6 @@ class ClusterConnection:
                 await cluster.close()
 
 
-class _Document(NamedTuple):
-    """An OpenAPI document, also as JSON, with its ETag."""
-
-    document: dict[str, Any]
-    body: bytes
-    mark: str
-
-
 @dataclass
 class ServerContext:
     """The shared objects and settings of one server."""
@@ -119,7 +111,7 @@ class ServerContext:
         self._idle = asyncio.Event()
         self._idle.set()
         self._table = OperationTable(self.registry)
-        self._made: tuple[Hashable, _Document] | None = None
+        self._openapi: tuple[Hashable, tuple[bytes, str]] | None = None
         self._page: tuple[Hashable, bytes] | None = None
 
     async def find(self, method: str, path: str) -> Match[Operation]:
@@ -145,31 +137,25 @@ class ServerContext:
         except (SuperlearnerError, OSError) as error:
             logger.warning("superlearner: could not list the operations of the cluster: %s", error)
 
-    def _document(self) -> _Document:
-        """Return the document; it is created again when the operations have changed."""
-        version = self._table.version
-        if self._made is None or self._made[0] != version:
-            openapi = document(self._table.all, server=self.base or "/")
-            body = json.dumps(openapi).encode()
-            self._made = version, _Document(openapi, body, etag(body))
-        return self._made[1]
-
     def openapi(self) -> tuple[bytes, str]:
-        """Return the document as JSON, and its ETag."""
-        made = self._document()
-        return made.body, made.mark
+        """Return the OpenAPI document as JSON, and its ETag; cached until the operations change."""
+        version = self._table.version
+        if self._openapi is None or self._openapi[0] != version:
+            body = json.dumps(document(self._table.all, server=self.base or "/")).encode()
+            self._openapi = version, (body, etag(body))
+        return self._openapi[1]
 
     def page(self, origin: str) -> bytes:
         """Return the reference page for a reader at this address; cached until the operations change."""
         key = self._table.version, origin
         if self._page is None or self._page[0] != key:
-            document = self._document().document
-            page = reference(self._table.all, document, origin=origin, jupyter=self.face == "jupyter")
+            openapi = json.loads(self.openapi()[0])
+            page = reference(self._table.all, openapi, origin=origin, jupyter=self.face == "jupyter")
             self._page = key, page.encode()
         return self._page[1]
 
     @contextlib.contextmanager
-    def at_work(self) -> Iterator[None]:
+    def in_flight(self) -> Iterator[None]:
         """Count a running request within the block."""
         self._working += 1
         self._idle.clear()

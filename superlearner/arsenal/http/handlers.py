@@ -16,7 +16,7 @@ from tornado.web import RequestHandler, stream_request_body
 from superlearner.arsenal import errors as r
 from superlearner.arsenal.access import Caller, RateLimit
 from superlearner.arsenal.arguments import from_body, from_texts
-from superlearner.arsenal.error_responses import FailureBody, known_error, status_of, to_failure, wait_of
+from superlearner.arsenal.error_responses import FailureBody, known_error, retry_after, status_of, to_failure
 from superlearner.arsenal.http.context import CLOSED_ERRORS, ServerContext, etag
 from superlearner.arsenal.json_output import to_json
 from superlearner.arsenal.operation import Operation
@@ -107,7 +107,7 @@ class BaseHandler(RequestHandler):
             self.set_header("Allow", ", ".join(known.allowed))
         if isinstance(known, r.TooManyRequests):
             self.set_header("Retry-After", str(max(1, round(known.wait + 0.5))))
-        elif (wait := wait_of(known)) is not None:
+        elif (wait := retry_after(known)) is not None:
             self.set_header("Retry-After", str(wait))
         if isinstance(known, r.Unauthenticated):
             # One header per challenge: browsers misread several in one header.
@@ -119,7 +119,7 @@ class BaseHandler(RequestHandler):
         self.set_header("Content-Type", JSON)
         self.finish(body)
 
-    def finish_marked(self, body: bytes, mark: str) -> None:
+    def finish_with_etag(self, body: bytes, mark: str) -> None:
         """Send a response with an ETag; only status 304 if the client has it already."""
         self.set_header("ETag", mark)
         if self.check_etag_header():
@@ -129,7 +129,7 @@ class BaseHandler(RequestHandler):
             self._finish_json(body)
 
     def compute_etag(self) -> str | None:
-        """Disable tornado's ETag; `finish_marked` sets it."""
+        """Disable tornado's ETag; `finish_with_etag` sets it."""
         return None
 
     def write_error(self, status_code: int, **kwargs: Any) -> None:
@@ -161,23 +161,21 @@ class Operations(BaseHandler):
     """Serves all operations; the one for a request is looked up when it arrives."""
 
     def initialize(self, context: ServerContext) -> None:
-        """Take what the server's handlers share."""
+        """Store the objects shared by the server's handlers."""
         super().initialize(context)
         self._body = bytearray()
         self._has_body, self._length = False, 0
         #: The reason of a refusal, sent after the whole body was received.
         self._refused: SuperlearnerError | None = None
-        self._slow: object | None = None
+        self._body_timeout: object | None = None
 
     async def prepare(self) -> None:
         """Authorize the request and find the operation before the body is read."""
         waiting = super().prepare()
         if waiting is not None:  # a Jupyter server looks up its user asynchronously
             await waiting
-        if not self._finished:
-            await self._begin()
-
-    async def _begin(self) -> None:
+        if self._finished:
+            return
         try:
             self._check_length()
             self.authorize()
@@ -191,7 +189,7 @@ class Operations(BaseHandler):
             # Respond after the whole body was received: if the connection were closed earlier, the client could not
             # read it.
             self._refused = error
-        self._slow = IOLoop.current().call_later(self.context.limits.body_time, self._too_slow)
+        self._body_timeout = IOLoop.current().call_later(self.context.limits.body_time, self._on_body_timeout)
 
     async def _found(self) -> Operation:
         # Use the raw path: a slash written as %2F belongs to a value.
@@ -243,37 +241,37 @@ class Operations(BaseHandler):
     def on_connection_close(self) -> None:
         """Cancel the body's timeout."""
         super().on_connection_close()
-        self._no_longer_slow()
+        self._cancel_body_timeout()
 
     def on_finish(self) -> None:
         """Cancel the body's timeout."""
         super().on_finish()
-        self._no_longer_slow()
+        self._cancel_body_timeout()
 
-    def _no_longer_slow(self) -> None:
-        if self._slow is not None:
-            IOLoop.current().remove_timeout(self._slow)
-            self._slow = None
+    def _cancel_body_timeout(self) -> None:
+        if self._body_timeout is not None:
+            IOLoop.current().remove_timeout(self._body_timeout)
+            self._body_timeout = None
 
-    def _too_slow(self) -> None:
+    def _on_body_timeout(self) -> None:
         """Close the connection if the body does not arrive in time."""
-        self._slow = None
+        self._body_timeout = None
         stream = getattr(self.request.connection, "stream", None)
         if stream is not None:
             stream.close()
 
-    async def answer(self) -> None:
+    async def get(self) -> None:
         """Run the operation and send its result."""
-        self._no_longer_slow()
+        self._cancel_body_timeout()
         if self._finished:
             return
         if self._refused is not None:
             self.fail(self._refused)
             return
-        with self.context.at_work():
-            await self._carry_out(self._operation)
+        with self.context.in_flight():
+            await self._run_operation(self._operation)
 
-    async def _carry_out(self, operation: Operation, *, again: bool = True) -> None:
+    async def _run_operation(self, operation: Operation, *, again: bool = True) -> None:
         cluster = None
         try:
             given, confirm = self._given(operation)
@@ -284,7 +282,7 @@ class Operations(BaseHandler):
             if cluster is not None:
                 await self.context.connection.lost(cluster)
                 if again and operation.idempotent:  # another cluster may run by now
-                    await self._carry_out(operation, again=False)
+                    await self._run_operation(operation, again=False)
                     return
             self.fail(error, operation.errors)
         except Exception as error:
@@ -333,13 +331,9 @@ class Operations(BaseHandler):
             )
             self.set_header("Location", f"{self.context.base}{API_ROOT}{place}")
         if operation.method == "GET":
-            self.finish_marked(body, etag(body))
+            self.finish_with_etag(body, etag(body))
         else:
             self._finish_json(body)
-
-    async def get(self) -> None:
-        """Run the operation."""
-        await self.answer()
 
     head = post = put = patch = delete = options = get
 
@@ -351,6 +345,6 @@ class OpenAPI(BaseHandler):
         """Send the document."""
         if self.authorize_or_fail():
             await self.context.learn()
-            self.finish_marked(*self.context.openapi())
+            self.finish_with_etag(*self.context.openapi())
 
     head = get

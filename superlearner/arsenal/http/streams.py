@@ -43,7 +43,7 @@ class Events(BaseHandler):
             self.context.streams -= 1
 
     async def _stream(self) -> None:
-        since, kind, sandbox = self._asked()
+        since, kind, sandbox = self._filters()
         cluster = await self.context.connection.cluster()
         queue: asyncio.Queue[Event] = asyncio.Queue(MAX_QUEUED)
         full = asyncio.Event()
@@ -69,7 +69,7 @@ class Events(BaseHandler):
             self.write("retry: 1000\n\n")
             newest = since or 0
             for event in earlier:
-                newest = self._tell(event, newest)
+                newest = self._write_event(event, newest)
             await self.flush()
             await self._follow(queue, full, sandbox, newest)
         finally:
@@ -96,7 +96,7 @@ class Events(BaseHandler):
                         events.append(queue.get_nowait())
                     for event in events:
                         if sandbox is None or event.sandbox == sandbox:
-                            newest = self._tell(event, newest)
+                            newest = self._write_event(event, newest)
                     if any(event.kind == "cluster_stopped" for event in events):
                         await self.flush()
                         return
@@ -105,13 +105,13 @@ class Events(BaseHandler):
             for end in ends:
                 end.cancel()
 
-    def _tell(self, event: Event, newest: int) -> int:
+    def _write_event(self, event: Event, newest: int) -> int:
         if event.seq > newest:
             body = json.dumps(event_json(event))
             self.write(f"id: {event.seq}\nevent: {event.kind}\ndata: {body}\n\n")
         return max(event.seq, newest)
 
-    def _asked(self) -> tuple[int | None, str | None, str | None]:
+    def _filters(self) -> tuple[int | None, str | None, str | None]:
         for name, values in self.request.query_arguments.items():
             if name not in self._KNOWN or len(values) != 1:
                 raise r.InvalidParameters(

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
+from operator import attrgetter
 from typing import Annotated, Any, TypeVar
 
 from superlearner.arsenal.audit import Hidden
@@ -16,8 +18,6 @@ from superlearner.arsenal.results.rows import SandboxRow
 T = TypeVar("T")
 #: Maximum size of a batch.
 MAX_ITEMS = 200
-#: Maximum number of concurrent items of a batch.
-MAX_CONCURRENT = 32
 
 
 class ItemFailure(Result):
@@ -28,10 +28,14 @@ class ItemFailure(Result):
 
 
 async def each(
-    items: Sequence[T], id_of: Callable[[T], str], work: Callable[[T], Awaitable[Any]], name: str
+    items: Sequence[T],
+    id_of: Callable[[T], str],
+    work: Callable[[T], Awaitable[Any]],
+    name: str,
+    concurrency: int = 32,
 ) -> tuple[list[Any], list[ItemFailure]]:
-    """Run `work` for all items, several at once; return the results and the failures, each in order."""
-    gate = asyncio.Semaphore(MAX_CONCURRENT)
+    """Run `work` for all items, `concurrency` at a time; return the results and the failures, each in order."""
+    gate = asyncio.Semaphore(concurrency)
 
     async def one(item: T) -> Any:
         async with gate:
@@ -61,11 +65,9 @@ class CreatedSandboxes(Result):
 @operation("POST", "/distributed/batches/sandboxes", access="operate", timeout=300.0)
 async def create_sandboxes(cluster: AwaitedCluster, params: NewSandboxes) -> CreatedSandboxes:
     """Create several sandboxes; returns once each is running or has failed."""
-
-    async def make(wanted: NewSandbox) -> SandboxRow:
-        return await create(cluster, wanted)
-
-    created, failed = await each(params.sandboxes, lambda wanted: wanted.id, make, "create_sandboxes")
+    created, failed = await each(
+        params.sandboxes, attrgetter("id"), partial(create, cluster), "create_sandboxes"
+    )
     return CreatedSandboxes(created=created, failed=failed)
 
 

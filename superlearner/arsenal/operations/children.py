@@ -7,7 +7,7 @@ from typing import Annotated, Any, Literal
 from superlearner.arsenal.json_values import SPELLING, from_json_value
 from superlearner.arsenal.operation import AwaitedCluster, Field, Result, operation
 from superlearner.arsenal.operations.supervisors import SUPERVISOR_ERRORS, ChildRow
-from superlearner.arsenal.results.process_rows import OneSupervisor
+from superlearner.arsenal.results.process_rows import SUPERVISOR, OneSupervisor
 from superlearner.core.info import ChildInfo
 from superlearner.core.supervision.restart import Restart
 from superlearner.errors import (
@@ -22,6 +22,8 @@ from superlearner.errors import (
 )
 from superlearner.otp.application import ChildByPath
 
+_CHILD = SUPERVISOR + "/children/{child}"
+_ERRORS = (*SUPERVISOR_ERRORS, ChildNotFound)
 _STARTS = (*SUPERVISOR_ERRORS, InvalidSpec, StartFailed, AlreadyStarted, NameTaken)
 
 
@@ -33,13 +35,7 @@ class ChildList(Result):
     children: list[ChildRow]
 
 
-@operation(
-    "GET",
-    "/distributed/sandboxes/{id}/supervisors/{supervisor}/children",
-    access="read",
-    timeout=30.0,
-    errors=SUPERVISOR_ERRORS,
-)
+@operation("GET", f"{SUPERVISOR}/children", access="read", timeout=30.0, errors=SUPERVISOR_ERRORS)
 async def list_children(cluster: AwaitedCluster, params: OneSupervisor) -> ChildList:
     """List the children of a supervisor, including those that are not running."""
     found = await cluster.sandbox(params.id).which_children(params.supervisor)
@@ -77,13 +73,7 @@ async def _row(cluster: AwaitedCluster, params: OneChild) -> ChildResult:
     return ChildResult(id=params.id, supervisor=params.supervisor, child=row.id, row=row)
 
 
-@operation(
-    "GET",
-    "/distributed/sandboxes/{id}/supervisors/{supervisor}/children/{child}",
-    access="read",
-    timeout=30.0,
-    errors=[*SUPERVISOR_ERRORS, ChildNotFound],
-)
+@operation("GET", _CHILD, access="read", timeout=30.0, errors=_ERRORS)
 async def get_child(cluster: AwaitedCluster, params: OneChild) -> ChildResult:
     """Return one child of a supervisor."""
     return await _row(cluster, params)
@@ -132,12 +122,12 @@ class StartedChild(Result):
 
 @operation(
     "POST",
-    "/distributed/sandboxes/{id}/supervisors/{supervisor}/children",
+    f"{SUPERVISOR}/children",
     access="operate",
     timeout=90.0,
     # Valid as a request, but the import path may not exist on the node, or the child may not suit the supervisor.
     errors={**dict.fromkeys([*_STARTS, AlreadyPresent, MaxChildren]), InvalidSpec: 409},
-    creates="/distributed/sandboxes/{id}/supervisors/{supervisor}/children/{child}",
+    creates=_CHILD,
 )
 async def start_child(cluster: AwaitedCluster, params: NewChild) -> StartedChild:
     """Add a child to a running supervisor and start it; returns once it is running.
@@ -163,14 +153,7 @@ async def start_child(cluster: AwaitedCluster, params: NewChild) -> StartedChild
     )
 
 
-@operation(
-    "POST",
-    "/distributed/sandboxes/{id}/supervisors/{supervisor}/children/{child}/terminations",
-    access="operate",
-    timeout=90.0,
-    dangerous=True,
-    errors=[*SUPERVISOR_ERRORS, ChildNotFound],
-)
+@operation("POST", f"{_CHILD}/terminations", access="operate", timeout=90.0, dangerous=True, errors=_ERRORS)
 async def terminate_child(cluster: AwaitedCluster, params: OneChild) -> ChildResult:
     """Stop a child according to its shutdown option, without restarting it; returns once it has exited.
 
@@ -187,7 +170,7 @@ async def terminate_child(cluster: AwaitedCluster, params: OneChild) -> ChildRes
 
 @operation(
     "POST",
-    "/distributed/sandboxes/{id}/supervisors/{supervisor}/children/{child}/restarts",
+    f"{_CHILD}/restarts",
     access="operate",
     timeout=90.0,
     errors=[*_STARTS, ChildNotFound, ChildRunning],
@@ -199,14 +182,7 @@ async def restart_child(cluster: AwaitedCluster, params: OneChild) -> ChildResul
     return await _row(cluster, params)
 
 
-@operation(
-    "DELETE",
-    "/distributed/sandboxes/{id}/supervisors/{supervisor}/children/{child}",
-    access="operate",
-    timeout=30.0,
-    dangerous=True,
-    errors=[*SUPERVISOR_ERRORS, ChildNotFound, ChildRunning],
-)
+@operation("DELETE", _CHILD, access="operate", timeout=30.0, dangerous=True, errors=[*_ERRORS, ChildRunning])
 async def delete_child(cluster: AwaitedCluster, params: OneChild) -> None:
     """Delete the spec of a child that is not running."""
     found = await _found(cluster, params)

@@ -139,16 +139,7 @@ async def cluster_topology(cluster: AwaitedCluster, params: NoParams) -> Topolog
                 copies.setdefault((box.node, holder), []).append(box.id)
     return Topology(
         scheduler=status.address,
-        nodes=[
-            Place(
-                name=node.name,
-                address=node.address,
-                status=node.status,
-                labels=dict(node.labels),
-                sandboxes=list(node.sandboxes),
-            )
-            for node in nodes
-        ],
+        nodes=[Place.model_validate(node, from_attributes=True) for node in nodes],
         copies=[
             Copies(source=source, target=target, sandboxes=ids)
             for (source, target), ids in sorted(copies.items())
@@ -256,12 +247,8 @@ async def list_registry(cluster: AwaitedCluster, params: RegistryQuery) -> Regis
     shown, after, total = page(
         await cluster.sandboxes(params.node, params.status), params, key=lambda info: info.id
     )
-    names = Entry.model_fields
-    return RegistryPage(
-        entries=[Entry(**{name: getattr(info, name) for name in names}) for info in shown],
-        total=total,
-        next=after,
-    )
+    entries = [Entry.model_validate(info, from_attributes=True) for info in shown]
+    return RegistryPage(entries=entries, total=total, next=after)
 
 
 class Name(Params):
@@ -347,10 +334,7 @@ class Plan(Result):
 @operation("GET", "/distributed/cluster/rebalance", access="read", timeout=30.0)
 async def plan_rebalance(cluster: AwaitedCluster, params: NoParams) -> Plan:
     """Return the migrations that would balance the load of the nodes, without executing them."""
-    moves = [
-        Move(sandbox=one.sandbox, source=one.source, target=one.target, reason=one.reason)
-        for one in await cluster.rebalance(dry_run=True)
-    ]
+    moves = [Move.model_validate(one, from_attributes=True) for one in await cluster.rebalance(dry_run=True)]
     text = "\n".join(f"{move.sandbox} {move.source} {move.target}" for move in moves)
     return Plan(plan=hashlib.sha256(text.encode()).hexdigest()[:12], moves=moves)
 
@@ -378,23 +362,20 @@ async def rebalance(cluster: AwaitedCluster, params: SeenPlan) -> Rebalanced:
         raise InvalidSpec(
             f"The plan {params.plan!r} is outdated; nothing was moved. Call plan_rebalance again."
         )
-    moved, failed = [], []
-    for move in planned.moves:
-        done, wrong = await each(
-            [move],
-            lambda move: move.sandbox,
-            lambda move: cluster.migrate_sandbox(move.sandbox, node=move.target),
-            "rebalance",
-        )
-        moved += done
-        failed += wrong
+    moved, failed = await each(
+        planned.moves,
+        lambda move: move.sandbox,
+        lambda move: cluster.migrate_sandbox(move.sandbox, node=move.target),
+        "rebalance",
+        concurrency=1,
+    )
     return Rebalanced(moved=moved, failed=failed)
 
 
 # -- Events ---------------------------------------------------------------------------------------------
 
 
-#: The document lists the kinds; a wrong one is refused by the cluster, which says what was probably meant.
+#: The document lists the kinds; the cluster refuses a wrong one, and suggests the nearest.
 EventKind = Annotated[str, WithJsonSchema({"type": "string", "enum": sorted(KINDS)})]
 
 

@@ -8,7 +8,7 @@ from typing import Literal
 from superlearner.arsenal.json_output import plain_text
 from superlearner.arsenal.operation import AwaitedCluster, Field, Result, operation
 from superlearner.arsenal.operations.supervisors import SUPERVISOR_ERRORS, ChildRow, children_of, info_of
-from superlearner.arsenal.results.process_rows import OneSupervisor
+from superlearner.arsenal.results.process_rows import SUPERVISOR, OneSupervisor
 from superlearner.arsenal.results.restart_history import Failures, RestartRow, failures, restarts
 from superlearner.core.info import ProcessInfo
 from superlearner.errors import ChildNotFound, NoProcess, NotEnded
@@ -34,13 +34,7 @@ class History(Result):
     total: int = Field(description="Total number, including those omitted by the limit.")
 
 
-@operation(
-    "GET",
-    "/distributed/sandboxes/{id}/supervisors/{supervisor}/restarts",
-    access="read",
-    timeout=30.0,
-    errors=SUPERVISOR_ERRORS,
-)
+@operation("GET", f"{SUPERVISOR}/restarts", access="read", timeout=30.0, errors=SUPERVISOR_ERRORS)
 async def list_restarts(cluster: AwaitedCluster, params: HistoryQuery) -> History:
     """List the restarts decided by a supervisor, with their reasons and results.
 
@@ -74,13 +68,7 @@ class FailureRate(Failures):
     )
 
 
-@operation(
-    "GET",
-    "/distributed/sandboxes/{id}/supervisors/{supervisor}/failures",
-    access="read",
-    timeout=30.0,
-    errors=SUPERVISOR_ERRORS,
-)
+@operation("GET", f"{SUPERVISOR}/failures", access="read", timeout=30.0, errors=SUPERVISOR_ERRORS)
 async def get_failure_rate(cluster: AwaitedCluster, params: Window) -> FailureRate:
     """Count the failures of a supervisor's children, and the restarts that count toward its restart intensity."""
     info = await info_of(cluster, params)
@@ -128,7 +116,7 @@ class Failed(Result):
 
 @operation(
     "POST",
-    "/distributed/sandboxes/{id}/supervisors/{supervisor}/failures",
+    f"{SUPERVISOR}/failures",
     access="operate",
     timeout=60.0,
     dangerous=True,

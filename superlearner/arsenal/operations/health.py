@@ -87,15 +87,12 @@ class History(Result):
 async def metrics_history(cluster: AwaitedCluster, params: HistoryQuery) -> History:
     """Return the retained samples of each node: by default the newest 100."""
     await known_node(cluster, params.node)
-    return History(
-        nodes={
-            name: [NodeSample.of(sample) for sample in samples if sample["at"] > params.since][
-                -params.limit :
-            ]
-            for name, samples in sorted((await cluster.metrics()).items())
-            if params.node in {None, name}
-        }
-    )
+    nodes = {
+        name: [NodeSample.of(sample) for sample in samples if sample["at"] > params.since][-params.limit :]
+        for name, samples in sorted((await cluster.metrics()).items())
+        if params.node in {None, name}
+    }
+    return History(nodes=nodes)
 
 
 # -- Scores -------------------------------------------------------------------------------------------
@@ -181,14 +178,14 @@ class AnomalyList(Result):
     needed: int = Field(description="Number of samples required per metric; one is taken every 2 s.")
 
 
-#: Minimum change of each figure for an anomaly.
+#: Minimum change of each metric for an anomaly.
 OF_NODES = {"cpu": 10.0, "memory": 16e6, "network": 1e6, "processes": 10.0}
 OF_SANDBOXES = {"cpu": 0.1, "memory": 8e6, "mailbox": 10.0}
 Series = dict[tuple[Literal["node", "sandbox"], str, str], list[tuple[float, float]]]
 
 
 def series_of(metrics: dict[str, list[dict[str, Any]]], where: dict[str, str | None]) -> Series:
-    """Return the figures of all nodes, and of all sandboxes on their present nodes, as time series."""
+    """Return the metrics of all nodes, and of all sandboxes on their current nodes, as time series."""
     found: Series = {}
 
     def add(

@@ -5,13 +5,13 @@ from __future__ import annotations
 from typing import Annotated, Any, Literal
 
 from superlearner.arsenal.audit import Hidden
-from superlearner.arsenal.json_values import SPELLING, TOLD, from_json_value, to_json_value
+from superlearner.arsenal.json_values import AS_JSON, SPELLING, from_json_value, to_json_value
 from superlearner.arsenal.operation import AwaitedCluster, Field, Result, operation
-from superlearner.arsenal.results.process_rows import PROCESS_ERRORS, OneProcess
+from superlearner.arsenal.results.process_rows import PROCESS, PROCESS_ERRORS, OneProcess
 from superlearner.errors import MessageTooLarge, NotSerializable, Unsupported
 
 #: Errors that any transfer of a user value may raise.
-VALUE_ERRORS = (NotSerializable, MessageTooLarge)
+_ERRORS = (*PROCESS_ERRORS, NotSerializable, MessageTooLarge)
 
 # -- Messages ---------------------------------------------------------------------------------------
 
@@ -41,19 +41,13 @@ class Sent(Result):
     """The result of a message."""
 
     form: str
-    reply: Any = Field(description=f"The reply to a call. {TOLD} Null for other forms.")
+    reply: Any = Field(description=f"The reply to a call. {AS_JSON} Null for other forms.")
     in_words: list[str] = Field(
         description="Paths in the reply that were converted to strings, such as $.log[0]; $ is the whole reply."
     )
 
 
-@operation(
-    "POST",
-    "/distributed/sandboxes/{id}/processes/{process}/messages",
-    access="operate",
-    timeout=90.0,
-    errors=[*PROCESS_ERRORS, *VALUE_ERRORS],
-)
+@operation("POST", f"{PROCESS}/messages", access="operate", timeout=90.0, errors=_ERRORS)
 async def send_message(cluster: AwaitedCluster, params: Message) -> Sent:
     """Send a message to a process: a call, which returns its reply, a cast, or a plain message.
 
@@ -63,10 +57,9 @@ async def send_message(cluster: AwaitedCluster, params: Message) -> Sent:
     sandbox = cluster.sandbox(params.id)
     message = params.message if params.plain else from_json_value(params.message)
     if params.form == "call":
-        answer = to_json_value(
-            await sandbox.call(params.process, message, params.timeout, request_id=params.request_id)
-        )
-        return Sent(form=params.form, reply=answer.value, in_words=answer.in_words)
+        reply = await sandbox.call(params.process, message, params.timeout, request_id=params.request_id)
+        converted = to_json_value(reply)
+        return Sent(form=params.form, reply=converted.value, in_words=converted.in_words)
     await sandbox.process(params.process)
     await (sandbox.cast if params.form == "cast" else sandbox.send)(params.process, message)
     return Sent(form=params.form, reply=None, in_words=[])
@@ -78,19 +71,13 @@ async def send_message(cluster: AwaitedCluster, params: Message) -> Sent:
 class State(Result):
     """The state of a process, between two messages."""
 
-    value: Any = Field(description=TOLD)
+    value: Any = Field(description=AS_JSON)
     in_words: list[str] = Field(
         description="Paths that were converted to strings, such as $.log[0]; if empty, the value can be sent back."
     )
 
 
-@operation(
-    "GET",
-    "/distributed/sandboxes/{id}/processes/{process}/state",
-    access="read",
-    timeout=30.0,
-    errors=[*PROCESS_ERRORS, *VALUE_ERRORS, Unsupported],
-)
+@operation("GET", f"{PROCESS}/state", access="read", timeout=30.0, errors=[*_ERRORS, Unsupported])
 async def get_process_state(cluster: AwaitedCluster, params: OneProcess) -> State:
     """Return a copy of a process's state, even while it is suspended."""
     return _state(await cluster.sandbox(params.id).get_state(params.process))
@@ -110,13 +97,7 @@ class NewState(OneProcess):
     )
 
 
-@operation(
-    "PUT",
-    "/distributed/sandboxes/{id}/processes/{process}/state",
-    access="operate",
-    timeout=30.0,
-    errors=[*PROCESS_ERRORS, *VALUE_ERRORS, Unsupported],
-)
+@operation("PUT", f"{PROCESS}/state", access="operate", timeout=30.0, errors=[*_ERRORS, Unsupported])
 async def replace_process_state(cluster: AwaitedCluster, params: NewState) -> State:
     """Replace the state of a process between two messages, and return the new one; the old state is lost."""
     value = params.value if params.plain else from_json_value(params.value)

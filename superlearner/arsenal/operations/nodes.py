@@ -9,13 +9,11 @@ from superlearner.arsenal.results.rows import NodeRow
 from superlearner.core.info import Health, NodeInfo, NodeStatus
 from superlearner.errors import DrainFailed, InvalidSpec, NoQuorum, StartFailed, UnknownNode, Unsupported
 
-Name = Field(description="The node's name.", min_length=1, max_length=63)
-
 
 class OneNode(Params):
     """One node."""
 
-    name: str = Name
+    name: str = Field(description="The node's name.", min_length=1, max_length=63)
 
 
 class NodeResult(Result):

@@ -8,9 +8,10 @@ from typing import Any, Literal
 from superlearner.arsenal.json_output import plain_text
 from superlearner.arsenal.operation import AwaitedCluster, Field, Params, Result, operation
 from superlearner.arsenal.operations.nodes import find
-from superlearner.arsenal.results.fanout import Surveyed, survey_sandboxes
+from superlearner.arsenal.results.fanout import Surveyed, survey_processes
 from superlearner.arsenal.results.listing import Page, Total, page
 from superlearner.arsenal.results.process_rows import (
+    PROCESS,
     PROCESS_ERRORS,
     OneProcess,
     ProcessRow,
@@ -68,17 +69,14 @@ async def list_processes(cluster: AwaitedCluster, params: ProcessQuery) -> Proce
 
     All nodes and sandboxes are queried concurrently. Those that do not respond within 3 s are listed as failures.
     """
-    survey = await survey_sandboxes(
-        cluster, lambda sandbox: sandbox.processes(), node=params.node, sandbox=params.sandbox
-    )
+    processes, survey = await survey_processes(cluster, params.node, params.sandbox)
     found = [
-        ProcessRow.of(sandbox, info, details=params.details)
-        for sandbox, infos in survey.found
-        for info in infos
+        ProcessRow.of(box, info, details=params.details)
+        for box, info in processes
         if params.type in {None, info.type}
     ]
     shown, after, total = page(found, params, key=lambda row: _order(row, params.sort))
-    return ProcessList(processes=shown, total=total, next=after, **survey.fields())
+    return ProcessList(processes=shown, total=total, next=after, **survey)
 
 
 def _order(row: ProcessRow, sort: str) -> str:
@@ -128,13 +126,7 @@ class ProcessFacts(Result):
     )
 
 
-@operation(
-    "GET",
-    "/distributed/sandboxes/{id}/processes/{process}",
-    access="read",
-    timeout=30.0,
-    errors=PROCESS_ERRORS,
-)
+@operation("GET", PROCESS, access="read", timeout=30.0, errors=PROCESS_ERRORS)
 async def get_process(cluster: AwaitedCluster, params: ProcessKeys) -> ProcessFacts:
     """Return the details of one process, given its name or pid."""
     sandbox = cluster.sandbox(params.id)
@@ -204,6 +196,8 @@ async def terminate_process(cluster: AwaitedCluster, params: Termination) -> Ter
 
 # -- Suspension -------------------------------------------------------------------------------------
 
+_ERRORS = (*PROCESS_ERRORS, Unsupported)
+
 
 class Held(Result):
     """Whether a process handles messages."""
@@ -214,13 +208,7 @@ class Held(Result):
     mailbox: int = Field(description="Number of waiting messages.")
 
 
-@operation(
-    "PUT",
-    "/distributed/sandboxes/{id}/processes/{process}/suspension",
-    access="operate",
-    timeout=30.0,
-    errors=[*PROCESS_ERRORS, Unsupported],
-)
+@operation("PUT", f"{PROCESS}/suspension", access="operate", timeout=30.0, errors=_ERRORS)
 async def suspend_process(cluster: AwaitedCluster, params: OneProcess) -> Held:
     """Suspend a process: it handles no messages until it is resumed; they wait in its mailbox.
 
@@ -230,13 +218,7 @@ async def suspend_process(cluster: AwaitedCluster, params: OneProcess) -> Held:
     return await _held(cluster, params)
 
 
-@operation(
-    "DELETE",
-    "/distributed/sandboxes/{id}/processes/{process}/suspension",
-    access="operate",
-    timeout=30.0,
-    errors=[*PROCESS_ERRORS, Unsupported],
-)
+@operation("DELETE", f"{PROCESS}/suspension", access="operate", timeout=30.0, errors=_ERRORS)
 async def resume_process(cluster: AwaitedCluster, params: OneProcess) -> Held:
     """Resume a suspended process; idempotent."""
     await cluster.sandbox(params.id).resume(params.process)

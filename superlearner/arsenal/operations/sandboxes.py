@@ -19,7 +19,7 @@ from superlearner.arsenal.results.listing import (
     node_summary,
     page,
 )
-from superlearner.arsenal.results.rows import OneSandbox, SandboxRow
+from superlearner.arsenal.results.rows import SANDBOX, OneSandbox, SandboxRow
 from superlearner.core.info import ApplicationVersion, CheckpointInfo, Migration, SandboxStatus
 from superlearner.core.spec import Checkpoint, PlacementStrategy, Resources
 from superlearner.core.supervision.restart import Restart
@@ -92,11 +92,8 @@ async def list_sandboxes(cluster: AwaitedCluster, params: SandboxQuery) -> Sandb
     survey, infos = await asyncio.gather(
         cluster.survey(NODE_TIMEOUT), cluster.sandboxes(params.node, params.status)
     )
-    if params.node is not None and params.node not in survey:
-        raise UnknownNode(params.node, tuple(survey))
     wanted = [info for info in infos if params.group is None or info.group == params.group]
     shown, after, total = page(wanted, params, key=lambda info: info.id)
-    asked = {name: node for name, node in survey.items() if params.node in {None, name}}
 
     def confirmed(info: Any) -> bool | None:
         if info.node not in survey or survey[info.node].failure is not None:
@@ -107,11 +104,11 @@ async def list_sandboxes(cluster: AwaitedCluster, params: SandboxQuery) -> Sandb
         sandboxes=[ListedSandbox.of(info, confirmed=confirmed(info)) for info in shown],
         total=total,
         next=after,
-        **node_summary(asked),
+        **node_summary(survey, params.node),
     )
 
 
-@operation("GET", "/distributed/sandboxes/{id}", access="read", timeout=30.0, errors=[NoSandbox])
+@operation("GET", SANDBOX, access="read", timeout=30.0, errors=[NoSandbox])
 async def get_sandbox(cluster: AwaitedCluster, params: OneSandbox) -> SandboxResult:
     """Return one sandbox."""
     return SandboxResult(sandbox=SandboxRow.of(await cluster.sandbox(params.id).info()))
@@ -133,7 +130,7 @@ class LogQuery(OneSandbox):
 
 @operation(
     "GET",
-    "/distributed/sandboxes/{id}/logs",
+    f"{SANDBOX}/logs",
     access="read",
     timeout=30.0,
     errors=[NoSandbox, SandboxFailed, NoConnection],
@@ -173,23 +170,16 @@ class MetricsQuery(OneSandbox):
     since: float = Field(0.0, ge=0, description="Only samples after this Unix time, for polling clients.")
 
 
-@operation("GET", "/distributed/sandboxes/{id}/metrics", access="read", timeout=30.0, errors=[NoSandbox])
+@operation("GET", f"{SANDBOX}/metrics", access="read", timeout=30.0, errors=[NoSandbox])
 async def get_sandbox_metrics(cluster: AwaitedCluster, params: MetricsQuery) -> SandboxMetrics:
     """Return the samples of a sandbox: one every 2 s, from the newest 100 of each node."""
     await cluster.sandbox(params.id).info()
+    measured = Sample.model_fields.keys() - {"at", "node"}
     found = [
-        Sample(
-            at=sample["at"],
-            node=node,
-            memory=figures.get("memory"),
-            cpu=figures.get("cpu"),
-            responsive=figures.get("responsive"),
-            calls=figures.get("calls"),
-            latency=figures.get("latency"),
-        )
+        Sample(at=sample["at"], node=node, **{name: metrics.get(name) for name in measured})
         for node, samples in (await cluster.metrics()).items()
         for sample in samples
-        if (figures := sample["sandboxes"].get(params.id)) is not None and sample["at"] > params.since
+        if (metrics := sample["sandboxes"].get(params.id)) is not None and sample["at"] > params.since
     ]
     return SandboxMetrics(id=params.id, samples=sorted(found, key=lambda sample: sample.at))
 
@@ -314,17 +304,12 @@ _CREATE = (InvalidSpec, SandboxExists, UnknownNode, NoGroup, NoPlacement, NoQuor
 
 async def create(cluster: AwaitedCluster, wanted: NewSandbox) -> SandboxRow:
     """Create a sandbox."""
-    options = {
-        name: getattr(wanted, name)
-        for name in NewSandbox.model_fields
-        if name not in {"id", "application", "arguments", "resources", "checkpoint"}
-    }
     sandbox = await cluster.create_sandbox(
         wanted.id,
         ByPath(wanted.application, tuple(wanted.arguments)),
         resources=Resources(**wanted.resources.model_dump()),
         checkpoint=Checkpoint(**wanted.checkpoint.model_dump()),
-        **options,
+        **wanted.model_dump(exclude={"id", "application", "arguments", "resources", "checkpoint"}),
     )
     return SandboxRow.of(await sandbox.info())
 
@@ -336,27 +321,13 @@ class Created(Result):
     sandbox: SandboxRow
 
 
-@operation(
-    "POST",
-    "/distributed/sandboxes",
-    access="operate",
-    timeout=60.0,
-    errors=_CREATE,
-    creates="/distributed/sandboxes/{id}",
-)
+@operation("POST", "/distributed/sandboxes", access="operate", timeout=60.0, errors=_CREATE, creates=SANDBOX)
 async def create_sandbox(cluster: AwaitedCluster, params: NewSandbox) -> Created:
     """Start an application in a new sandbox; returns once it is running."""
     return Created(id=params.id, sandbox=await create(cluster, params))
 
 
-@operation(
-    "DELETE",
-    "/distributed/sandboxes/{id}",
-    access="operate",
-    timeout=60.0,
-    dangerous=True,
-    errors=[NoSandbox, NoQuorum],
-)
+@operation("DELETE", SANDBOX, access="operate", timeout=60.0, dangerous=True, errors=[NoSandbox, NoQuorum])
 async def destroy_sandbox(cluster: AwaitedCluster, params: OneSandbox) -> None:
     """Stop a sandbox permanently and delete its checkpoints; returns once cleanup is complete."""
     await cluster.destroy_sandbox(params.id)
@@ -367,7 +338,7 @@ async def destroy_sandbox(cluster: AwaitedCluster, params: OneSandbox) -> None:
 
 @operation(
     "POST",
-    "/distributed/sandboxes/{id}/restarts",
+    f"{SANDBOX}/restarts",
     access="operate",
     timeout=60.0,
     errors=[NoSandbox, SandboxFailed, StartFailed, NoPlacement, NoQuorum],
@@ -379,7 +350,7 @@ async def restart_sandbox(cluster: AwaitedCluster, params: OneSandbox) -> Sandbo
 
 @operation(
     "POST",
-    "/distributed/sandboxes/{id}/resets",
+    f"{SANDBOX}/resets",
     access="operate",
     timeout=60.0,
     dangerous=True,
@@ -410,7 +381,7 @@ class MoveResult(Result):
 
 @operation(
     "POST",
-    "/distributed/sandboxes/{id}/migrations",
+    f"{SANDBOX}/migrations",
     access="operate",
     timeout=120.0,
     errors=[NoSandbox, SandboxFailed, UnknownNode, MoveFailed, NoPlacement, NoQuorum],
@@ -439,7 +410,7 @@ _ALIVE = (NoSandbox, SandboxFailed, SandboxDown, NoConnection)
 
 @operation(
     "POST",
-    "/distributed/sandboxes/{id}/checkpoints",
+    f"{SANDBOX}/checkpoints",
     access="operate",
     timeout=30.0,
     errors=[*_ALIVE, CheckpointFailed],
@@ -461,7 +432,7 @@ class CheckpointList(Result):
     )
 
 
-@operation("GET", "/distributed/sandboxes/{id}/checkpoints", access="read", timeout=30.0, errors=[NoSandbox])
+@operation("GET", f"{SANDBOX}/checkpoints", access="read", timeout=30.0, errors=[NoSandbox])
 async def list_checkpoints(cluster: AwaitedCluster, params: OneSandbox) -> CheckpointList:
     """List the checkpoints that a sandbox can be restored from."""
     found = await cluster.sandbox(params.id).checkpoints(NODE_TIMEOUT)
@@ -482,7 +453,7 @@ class RestoreParams(OneSandbox):
 
 @operation(
     "POST",
-    "/distributed/sandboxes/{id}/restorations",
+    f"{SANDBOX}/restorations",
     access="operate",
     timeout=60.0,
     dangerous=True,
@@ -521,7 +492,7 @@ async def _versions(cluster: AwaitedCluster, id: str) -> VersionList:
 
 @operation(
     "POST",
-    "/distributed/sandboxes/{id}/versions",
+    f"{SANDBOX}/versions",
     access="operate",
     timeout=70.0,
     # The import path may not exist on the node.
@@ -538,7 +509,7 @@ async def reload_sandbox(cluster: AwaitedCluster, params: ReloadParams) -> Versi
     return await _versions(cluster, params.id)
 
 
-@operation("GET", "/distributed/sandboxes/{id}/versions", access="read", timeout=30.0, errors=[NoSandbox])
+@operation("GET", f"{SANDBOX}/versions", access="read", timeout=30.0, errors=[NoSandbox])
 async def list_versions(cluster: AwaitedCluster, params: OneSandbox) -> VersionList:
     """List the last 10 versions of a sandbox's application since the sandbox or the control plane started."""
     return await _versions(cluster, params.id)
@@ -554,7 +525,7 @@ class RollBackParams(OneSandbox):
 
 @operation(
     "POST",
-    "/distributed/sandboxes/{id}/rollbacks",
+    f"{SANDBOX}/rollbacks",
     access="operate",
     timeout=70.0,
     # The number is valid in itself, but the sandbox may have no such version.

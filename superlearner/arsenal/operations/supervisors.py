@@ -5,10 +5,16 @@ from __future__ import annotations
 from typing import Literal
 
 from superlearner.arsenal.operation import AwaitedCluster, Field, Result, operation
-from superlearner.arsenal.results.fanout import Surveyed, survey_sandboxes
+from superlearner.arsenal.results.fanout import Surveyed, survey_processes
 from superlearner.arsenal.results.listing import Next, Page, Total, page
-from superlearner.arsenal.results.process_rows import PROCESS_ERRORS, OneSupervisor, ProcessRow, TreeNode
-from superlearner.arsenal.results.rows import OneSandbox
+from superlearner.arsenal.results.process_rows import (
+    PROCESS_ERRORS,
+    SUPERVISOR,
+    OneSupervisor,
+    ProcessRow,
+    TreeNode,
+)
+from superlearner.arsenal.results.rows import SANDBOX, OneSandbox
 from superlearner.core.childspec import Strategy
 from superlearner.core.info import ChildInfo, ProcessInfo
 from superlearner.errors import (
@@ -48,17 +54,14 @@ async def list_supervisors(cluster: AwaitedCluster, params: SupervisorQuery) -> 
 
     All nodes and sandboxes are queried concurrently. Those that do not respond within 3 s are listed as failures.
     """
-    survey = await survey_sandboxes(
-        cluster, lambda sandbox: sandbox.processes(), node=params.node, sandbox=params.sandbox
-    )
+    processes, survey = await survey_processes(cluster, params.node, params.sandbox)
     found = [
         ProcessRow.of(sandbox, info, details=True)
-        for sandbox, infos in survey.found
-        for info in infos
+        for sandbox, info in processes
         if info.type == "supervisor" and params.paused in {None, info.paused}
     ]
     shown, after, total = page(found, params, key=_place)
-    return SupervisorList(supervisors=shown, total=total, next=after, **survey.fields())
+    return SupervisorList(supervisors=shown, total=total, next=after, **survey)
 
 
 def _place(row: ProcessRow) -> str:
@@ -74,7 +77,7 @@ class Tree(Result):
     root: TreeNode
 
 
-@operation("GET", "/distributed/sandboxes/{id}/tree", access="read", timeout=30.0, errors=PROCESS_ERRORS)
+@operation("GET", f"{SANDBOX}/tree", access="read", timeout=30.0, errors=PROCESS_ERRORS)
 async def get_supervision_tree(cluster: AwaitedCluster, params: OneSandbox) -> Tree:
     """Return the supervision tree of a sandbox."""
     root = TreeNode.of(await cluster.sandbox(params.id).tree())
@@ -105,13 +108,7 @@ async def _row(cluster: AwaitedCluster, params: OneSupervisor) -> SupervisorResu
     )
 
 
-@operation(
-    "GET",
-    "/distributed/sandboxes/{id}/supervisors/{supervisor}",
-    access="read",
-    timeout=30.0,
-    errors=SUPERVISOR_ERRORS,
-)
+@operation("GET", SUPERVISOR, access="read", timeout=30.0, errors=SUPERVISOR_ERRORS)
 async def get_supervisor(cluster: AwaitedCluster, params: OneSupervisor) -> SupervisorResult:
     """Return one supervisor: its strategy, its restart intensity, and whether it is paused."""
     return await _row(cluster, params)
@@ -140,13 +137,7 @@ class Counts(Result):
     workers: int
 
 
-@operation(
-    "GET",
-    "/distributed/sandboxes/{id}/supervisors/{supervisor}/counts",
-    access="read",
-    timeout=30.0,
-    errors=SUPERVISOR_ERRORS,
-)
+@operation("GET", f"{SUPERVISOR}/counts", access="read", timeout=30.0, errors=SUPERVISOR_ERRORS)
 async def count_children(cluster: AwaitedCluster, params: OneSupervisor) -> Counts:
     """Count the children of a supervisor."""
     counts = await cluster.sandbox(params.id).count_children(params.supervisor)
@@ -173,7 +164,7 @@ class Changed(Result):
 
 @operation(
     "PATCH",
-    "/distributed/sandboxes/{id}/supervisors/{supervisor}",
+    SUPERVISOR,
     access="operate",
     timeout=30.0,
     idempotent=True,
@@ -194,13 +185,7 @@ async def change_supervisor(cluster: AwaitedCluster, params: Options) -> Changed
     return Changed(before=before.supervisor, after=(await _row(cluster, params)).supervisor)
 
 
-@operation(
-    "PUT",
-    "/distributed/sandboxes/{id}/supervisors/{supervisor}/pause",
-    access="operate",
-    timeout=30.0,
-    errors=SUPERVISOR_ERRORS,
-)
+@operation("PUT", f"{SUPERVISOR}/pause", access="operate", timeout=30.0, errors=SUPERVISOR_ERRORS)
 async def pause_supervision(cluster: AwaitedCluster, params: OneSupervisor) -> SupervisorResult:
     """Pause a supervisor: children that exit are not restarted until it is resumed.
 
@@ -220,13 +205,7 @@ class Resumed(Result):
     )
 
 
-@operation(
-    "DELETE",
-    "/distributed/sandboxes/{id}/supervisors/{supervisor}/pause",
-    access="operate",
-    timeout=60.0,
-    errors=SUPERVISOR_ERRORS,
-)
+@operation("DELETE", f"{SUPERVISOR}/pause", access="operate", timeout=60.0, errors=SUPERVISOR_ERRORS)
 async def resume_supervision(cluster: AwaitedCluster, params: OneSupervisor) -> Resumed:
     """Resume a paused supervisor; it first handles the children that exited during the pause.
 

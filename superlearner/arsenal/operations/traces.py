@@ -6,10 +6,12 @@ from typing import Annotated
 
 from superlearner.arsenal.operation import AwaitedCluster, Field, Result, operation
 from superlearner.arsenal.results.process_rows import PROCESS_ERRORS, Process
-from superlearner.arsenal.results.rows import OneSandbox
+from superlearner.arsenal.results.rows import SANDBOX, OneSandbox
 from superlearner.errors import InvalidSpec, NoTrace, TooManyTraces
 from superlearner.otp.lowlevel import MAX_DURATION, MAX_EVENTS
 from superlearner.otp.tracing import Trace, TraceEvent
+
+_TRACE = SANDBOX + "/traces/{trace}"
 
 
 class NewTrace(OneSandbox):
@@ -33,11 +35,11 @@ class Begun(Result):
 
 @operation(
     "POST",
-    "/distributed/sandboxes/{id}/traces",
+    f"{SANDBOX}/traces",
     access="operate",
     timeout=30.0,
     errors=[*PROCESS_ERRORS, InvalidSpec, TooManyTraces],
-    creates="/distributed/sandboxes/{id}/traces/{trace}",
+    creates=_TRACE,
 )
 async def start_trace(cluster: AwaitedCluster, params: NewTrace) -> Begun:
     """Start recording the messages between the processes of a sandbox.
@@ -80,32 +82,20 @@ class TraceTold(Result):
     text: str = Field(description="The events as text, one per line.")
 
 
-@operation(
-    "GET",
-    "/distributed/sandboxes/{id}/traces/{trace}",
-    access="read",
-    timeout=30.0,
-    errors=[*PROCESS_ERRORS, NoTrace],
-)
+@operation("GET", _TRACE, access="read", timeout=30.0, errors=[*PROCESS_ERRORS, NoTrace])
 async def read_trace(cluster: AwaitedCluster, params: TraceQuery) -> TraceTold:
     """Return the events of a trace, as JSON and as text; the trace continues."""
     taken = await cluster.sandbox(params.id).read_trace(params.trace, params.since)
-    return _told(params, taken, params.since, params.limit)
+    return _result(params, taken, params.since, params.limit)
 
 
-@operation(
-    "DELETE",
-    "/distributed/sandboxes/{id}/traces/{trace}",
-    access="operate",
-    timeout=30.0,
-    errors=[*PROCESS_ERRORS, NoTrace],
-)
+@operation("DELETE", _TRACE, access="operate", timeout=30.0, errors=[*PROCESS_ERRORS, NoTrace])
 async def stop_trace(cluster: AwaitedCluster, params: OneTrace) -> TraceTold:
     """Stop a trace and delete it; returns all its events."""
-    return _told(params, await cluster.sandbox(params.id).stop_trace(params.trace), 0, MAX_EVENTS)
+    return _result(params, await cluster.sandbox(params.id).stop_trace(params.trace), 0, MAX_EVENTS)
 
 
-def _told(params: OneTrace, taken: Trace, since: int, limit: int) -> TraceTold:
+def _result(params: OneTrace, taken: Trace, since: int, limit: int) -> TraceTold:
     shown = list(taken.events[:limit])
     return TraceTold(
         id=params.id,

@@ -9,9 +9,8 @@ import json
 import shlex
 from collections.abc import Iterable, Mapping
 from typing import Any
-from urllib.parse import urlencode
 
-from superlearner.arsenal.arguments import as_words
+from superlearner.arsenal.arguments import as_words, to_request
 from superlearner.arsenal.operation import Operation
 
 #: Maximum line length; longer lines are broken.
@@ -102,17 +101,13 @@ def with_curl(operation: Operation, given: Mapping[str, Any]) -> str:
     >>> print(with_curl(shared().get("restart_sandbox"), {"id": "shop"}))
     curl -sS -H "$AUTH" -X POST "$URL/distributed/sandboxes/shop/restarts"
     """
-    beside = {name: value for name, value in given.items() if name in operation.beside_path}
-    query = {} if operation.takes_body else {name: as_words(value) for name, value in beside.items()}
-    query |= {"confirm": "true"} if operation.dangerous else {}
-    target = operation.route.fill(given) + (f"?{urlencode(query, doseq=True)}" if query else "")
-    sends = operation.takes_body and bool(beside)
-    words = ['curl -sS -H "$AUTH"', *(['-H "$JSON"'] if sends else [])]
-    if operation.method != ("POST" if sends else "GET"):
+    target, body = to_request(operation, given, confirm=operation.dangerous)
+    words = ['curl -sS -H "$AUTH"', *(['-H "$JSON"'] if body else [])]
+    if operation.method != ("POST" if body else "GET"):
         words.append(f"-X {operation.method}")
     words.append(f'"$URL{target}"')
-    if sends:
-        words.append(f"-d {shlex.quote(json.dumps(beside))}")
+    if body:
+        words.append(f"-d {shlex.quote(json.dumps(body))}")
     return _lines(words)
 
 

@@ -20,6 +20,7 @@ from superlearner.arsenal.reference.openapi import ALWAYS, API_ROOT, JSON, WHEN
 from superlearner.arsenal.reference.schema_text import Schema, rows, title
 from superlearner.arsenal.registry import by_group
 
+_AUTH = 'AUTH="Authorization: Bearer $(superlearner token show {})"'
 _ACCESS = {
     "read": "reads, and changes nothing",
     "operate": "changes sandboxes and processes; includes read",
@@ -89,18 +90,17 @@ def _index(name: str, operations: list[Operation]) -> str:
 def _start(base: str, origin: str, count: int, *, jupyter: bool) -> str:
     url = f"URL=<span data-origin>{escape(origin)}</span>{escape(base)}{API_ROOT}"
     if jupyter:
-        token = "$JUPYTER_TOKEN"  # noqa: S105 - its name
-        vouch = (
+        credentials = (
             "Terminals in this JupyterLab have <code>JUPYTER_TOKEN</code> set; elsewhere "
             "<code>jupyter server list</code> shows the token. It grants full access."
         )
-        header = f'AUTH="Authorization: token {token}"'
+        header = 'AUTH="Authorization: token $JUPYTER_TOKEN"'
     else:
-        vouch = (
+        credentials = (
             "<code>superlearner token list</code> lists the tokens of this server; "
             "<code>superlearner token add NAME --access read</code> creates another."
         )
-        header = f'AUTH="Authorization: Bearer $({_show("operate")})"'
+        header = _AUTH.format("operate")
     levels = "".join(
         f'<div><dt class="{level}">{level}</dt><dd>{_ACCESS[level]}</dd></div>' for level in LEVELS
     )
@@ -119,8 +119,8 @@ def _start(base: str, origin: str, count: int, *, jupyter: bool) -> str:
         "<code>alpha</code>, <code>beta</code> and <code>gamma</code>; all forms are equivalent.</p>"
         + _figure("For curl", f'{url}\n{escape(header)}\nJSON="Content-Type: application/json"', made=True)
         + _figure("For Python", "import superlearner as sl\n\ncluster = sl.connect()")
-        + f"<p>{vouch} The command <code>superlearner op</code> works on the local cluster, without a token; with "
-        "<code>--url</code> it calls a server.</p>"
+        + f"<p>{credentials} The command <code>superlearner op</code> works on the local cluster, without a token; "
+        "with <code>--url</code> it calls a server.</p>"
         f'<h2>Access</h2><p>Each operation requires one of three levels.</p><dl class="facts">{levels}</dl>'
         '<h2 id="fails">Errors</h2>'
         "<p>Every error response has the same body, <code>{&quot;error&quot;: {…}}</code>, "
@@ -132,10 +132,6 @@ def _start(base: str, origin: str, count: int, *, jupyter: bool) -> str:
         + _figure("curl", 'curl -sSN -H "$AUTH" "$URL/events/stream?kind=sandbox_created"')
         + "</section>"
     )
-
-
-def _show(level: str) -> str:
-    return f"superlearner token show {level}"
 
 
 # -- One operation --------------------------------------------------------------------------------------
@@ -166,12 +162,7 @@ def _operation(operation: Operation, openapi: Mapping[str, Any], *, jupyter: boo
     words = f"{operation.name} {operation.name.replace('_', ' ')} {operation.method} {operation.route.path} "
     words += f"{operation.summary} {operation.group} {operation.access} {'dangerous' * operation.dangerous}"
     text = "".join(f"<p>{_text(part)}</p>" for part in operation.description.split("\n\n") if part.strip())
-    body = [
-        text,
-        _facts(operation),
-        _parameters(operation, entry, openapi),
-        _result(operation, entry, openapi),
-    ]
+    body = [text, _facts(operation), _parameters(entry, openapi), _result(operation, entry, openapi)]
     body += [_failures(operation), _examples(operation, jupyter=jupyter)]
     return (
         f'<details class="op" data-name="{operation.name}" data-words="{escape(words.lower())}"><summary>'
@@ -195,7 +186,7 @@ def _facts(operation: Operation) -> str:
     )
 
 
-def _parameters(operation: Operation, entry: Mapping[str, Any], openapi: Mapping[str, Any]) -> str:
+def _parameters(entry: Mapping[str, Any], openapi: Mapping[str, Any]) -> str:
     schemas = openapi["components"]["schemas"]
     given = entry["parameters"]
     fields = {
@@ -290,7 +281,7 @@ def _examples(operation: Operation, *, jupyter: bool) -> str:
     given = examples.example(operation)
     curl = examples.with_curl(operation, given)
     if operation.access == "admin" and not jupyter:
-        curl = f'AUTH="Authorization: Bearer $({_show("admin")})"\n{curl}'
+        curl = f"{_AUTH.format('admin')}\n{curl}"
     return (
         "<h4>Examples</h4>"
         + _figure("curl", curl)

@@ -9,7 +9,6 @@ from typing import Any
 from superlearner._util.immutable import immutable
 
 Schema = Mapping[str, Any]
-_WORDS = {"null": "null", "string": "string", "boolean": "true or false", "number": "number"}
 
 
 @immutable
@@ -82,7 +81,7 @@ def describe(schema: Schema, schemas: Mapping[str, Schema]) -> str:
         case "integer" | "number" as kind:
             return _with_limits(kind, schema, "minimum", "maximum", "")
         case kind:
-            return _WORDS.get(kind, str(kind))
+            return "true or false" if kind == "boolean" else str(kind)
 
 
 def metavar(schema: Schema, schemas: Mapping[str, Schema]) -> str:

@@ -7,6 +7,7 @@ from typing import Annotated, Any, TypeVar
 
 from superlearner.arsenal.operation import Field, Params, Result
 from superlearner.core.info import NodeSurvey
+from superlearner.errors import UnknownNode
 
 T = TypeVar("T")
 #: Maximum number of items in one response.
@@ -38,13 +39,17 @@ def node_failures(failed: Mapping[str, str]) -> list[NodeFailure]:
     return [NodeFailure(node=name, code="node_not_available", message=why) for name, why in failed.items()]
 
 
-def node_summary(survey: Mapping[str, NodeSurvey]) -> dict[str, Any]:
-    """Return the fields of a list that say which nodes have responded.
+def node_summary(survey: Mapping[str, NodeSurvey], only: str | None = None) -> dict[str, Any]:
+    """Return the fields of a list that say which nodes have responded; raise `UnknownNode` if `only` is none of them.
 
     >>> summary = node_summary({"alpha": NodeSurvey(), "beta": NodeSurvey(failure="it is down")})
     >>> summary["nodes_queried"], summary["nodes_successful"], summary["nodes_failed"]
     (['alpha', 'beta'], ['alpha'], ['beta'])
     """
+    if only is not None:
+        if only not in survey:
+            raise UnknownNode(only, tuple(survey))
+        survey = {only: survey[only]}
     failed = {name: node.failure for name, node in survey.items() if node.failure is not None}
     return {
         "nodes_queried": list(survey),

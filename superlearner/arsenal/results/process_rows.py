@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from superlearner.arsenal.operation import Field, Result
-from superlearner.arsenal.results.rows import OneSandbox
+from superlearner.arsenal.results.rows import SANDBOX, OneSandbox
 from superlearner.core.info import ProcessInfo, SandboxInfo
 from superlearner.errors import (
     CallTimeout,
@@ -18,15 +18,13 @@ from superlearner.errors import (
     StaleEpoch,
 )
 
+#: The paths of the operations on `OneProcess` and `OneSupervisor`.
+PROCESS = SANDBOX + "/processes/{process}"
+SUPERVISOR = SANDBOX + "/supervisors/{supervisor}"
 #: Errors that any request to a process may raise.
 PROCESS_ERRORS = (NoProcess, NoSandbox, SandboxFailed, NoConnection, StaleEpoch, CallTimeout, ProcessDied)
 
 Process = Field(description="A registered name, or a pid.", min_length=1, max_length=300)
-Supervisor = Field(
-    description='The name of a supervisor ("root" for an unnamed root), or its pid.',
-    min_length=1,
-    max_length=300,
-)
 
 
 class OneProcess(OneSandbox):
@@ -38,7 +36,11 @@ class OneProcess(OneSandbox):
 class OneSupervisor(OneSandbox):
     """One supervisor of one sandbox."""
 
-    supervisor: str = Supervisor
+    supervisor: str = Field(
+        description='The name of a supervisor ("root" for an unnamed root), or its pid.',
+        min_length=1,
+        max_length=300,
+    )
 
 
 class ProcessDetails(Result):
@@ -72,7 +74,6 @@ class _ProcessFields(Result):
 
 
 def _fields(info: ProcessInfo) -> dict[str, Any]:
-    """Return the values of `_ProcessFields`."""
     own = {"messages": info.handled, "paused": info.paused if info.type == "supervisor" else None}
     return {name: own[name] if name in own else getattr(info, name) for name in _ProcessFields.model_fields}
 

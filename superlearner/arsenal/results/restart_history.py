@@ -5,6 +5,7 @@ A supervisor is identified by its path in the tree, which stays the same when it
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Sequence
 from typing import Any, Literal
 
@@ -117,8 +118,7 @@ def failures(events: Iterable[Event], place: Sequence[str], since: float, until:
     """
     here = tuple(place)
     own: set[str | None] = set()
-    by_child: dict[str, int] = {}
-    by_reason: dict[str, int] = {}
+    by_child, by_reason = Counter[str](), Counter[str]()
     scheduled = 0
     for event in events:
         where = place_of(event)
@@ -132,10 +132,9 @@ def failures(events: Iterable[Event], place: Sequence[str], since: float, until:
             scheduled += 1
         ended = event.kind == "process_exited" and not is_normal(event.reason)
         if event.kind == "start_failed" or (ended and event.detail.get("who") not in own):
-            reason = plain_text(event.reason)
-            by_child[where[-1]] = by_child.get(where[-1], 0) + 1
-            by_reason[reason] = by_reason.get(reason, 0) + 1
-    count = sum(by_child.values())
+            by_child[where[-1]] += 1
+            by_reason[plain_text(event.reason)] += 1
+    count = by_child.total()
     return Failures(
         failures=count,
         per_minute=round(count * 60.0 / (until - since), 6),

@@ -11,6 +11,9 @@ from superlearner.arsenal.json_output import plain_text
 from superlearner.arsenal.operation import Field, Params
 from superlearner.core.info import NodeInfo, SandboxInfo
 
+#: The path of the operations on `OneSandbox`.
+SANDBOX = "/distributed/sandboxes/{id}"
+
 
 class OneSandbox(Params):
     """One sandbox."""
