@@ -1,7 +1,7 @@
 """The ``superlearner`` command: a thin CLI over the library.
 
-Modules are imported when their command runs, so that ``superlearner --help`` answers at once. The command itself is
-imported when it is asked for: sandboxes import `superlearner.cli.demo_app` from here.
+A command's module is imported when it runs, so that ``superlearner --help`` is fast. `main` is imported lazily too,
+because sandboxes import `superlearner.cli.demo_app`.
 """
 
 from __future__ import annotations

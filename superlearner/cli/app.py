@@ -5,7 +5,6 @@ from __future__ import annotations
 import importlib
 import os
 import sys
-from collections.abc import Callable
 from typing import Any
 
 import click
@@ -15,41 +14,29 @@ from superlearner.cli.output import print_json
 from superlearner.errors import SuperlearnerError, Unsupported
 from superlearner.setting import malformed_file
 
-#: Where each command lives: its module, and its line in the overview. The module is imported when it is needed.
+#: Each command's module in this package, and its line in the overview.
 COMMANDS = {
-    "demo": (
-        "superlearner.cli.demo.recovery",
-        "Demonstrate recovery from three crashes. With --chaos: from other faults.",
-    ),
-    "doctor": ("superlearner.cli.doctor", "Check this machine, or a Dask cluster, for missing requirements."),
-    "history": ("superlearner.cli.history", "Print the event log of the cluster."),
-    "lab": ("superlearner.cli.lab", "Start JupyterLab with a cluster, the lessons and the dashboard."),
-    "lessons": ("superlearner.cli.lessons", "List, build or check the lessons."),
-    "ls": ("superlearner.cli.cluster", "List the sandboxes."),
-    "nemesis": (
-        "superlearner.cli.nemesis",
-        "Inject real faults into a local cluster under load, then check safety.",
-    ),
-    "op": ("superlearner.cli.op", "Run an operation; --list shows them all."),
-    "openapi": ("superlearner.cli.op", "Print the OpenAPI document of all operations."),
-    "serve": ("superlearner.cli.serve", "Serve the operations over HTTP, with token authentication."),
-    "simulate": (
-        "superlearner.cli.simulate",
-        "Test the control plane against seeded faults, in virtual time.",
-    ),
-    "start": ("superlearner.cli.cluster", "Start the local cluster in the background."),
-    "status": ("superlearner.cli.cluster", "Show the cluster and its nodes."),
-    "stop": (
-        "superlearner.cli.cluster",
-        "Stop the local cluster and delete its sandboxes, unless --keep is given.",
-    ),
-    "token": ("superlearner.cli.token", "Manage the access tokens for `serve`."),
+    "demo": ("demo.recovery", "Demonstrate recovery from three crashes. With --chaos: from other faults."),
+    "doctor": ("doctor", "Check this machine, or a Dask cluster, for missing requirements."),
+    "history": ("history", "Print the event log of the cluster."),
+    "lab": ("lab", "Start JupyterLab with a cluster, the lessons and the dashboard."),
+    "lessons": ("lessons", "List, build or check the lessons."),
+    "ls": ("cluster", "List the sandboxes."),
+    "nemesis": ("nemesis", "Inject real faults into a local cluster under load, then check safety."),
+    "op": ("op", "Run an operation; --list shows them all."),
+    "openapi": ("op", "Print the OpenAPI document of all operations."),
+    "serve": ("serve", "Serve the operations over HTTP, with token authentication."),
+    "simulate": ("simulate", "Test the control plane against seeded faults, in virtual time."),
+    "start": ("cluster", "Start the local cluster in the background."),
+    "status": ("cluster", "Show the cluster and its nodes."),
+    "stop": ("cluster", "Stop the local cluster and delete its sandboxes, unless --keep is given."),
+    "token": ("token", "Manage the access tokens for `serve`."),
 }
 
 #: The commands that work with a real local cluster only.
 _NEED_LINUX = frozenset({"demo", "ls", "nemesis", "start", "status", "stop"})
 
-#: Whether programs read the output of a command, in its context.
+#: The key in `click.Context.meta` for whether ``--json`` was given.
 _AS_JSON = "superlearner.as_json"
 
 
@@ -65,7 +52,7 @@ class Commands(click.Group):
         if cmd_name not in COMMANDS:
             return None
         module, _ = COMMANDS[cmd_name]
-        command = getattr(importlib.import_module(module), cmd_name)
+        command = getattr(importlib.import_module(f"{__package__}.{module}"), cmd_name)
         assert isinstance(command, click.Command)
         return command
 
@@ -88,42 +75,37 @@ class Commands(click.Group):
             formatter.write_dl([(name, COMMANDS[name][1]) for name in self.list_commands(ctx)])
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        """Note whether programs read the output, which the command may fail before it has parsed."""
+        """Detect ``--json`` early: the command may fail before its own options are parsed."""
         ctx.meta[_AS_JSON] = "--json" in args
         return super().parse_args(ctx, args)
 
     def invoke(self, ctx: click.Context) -> Any:
-        """Run the command; a failure becomes its message on stderr and an exit code, with --json also a document."""
-        return guarded(lambda: super(Commands, self).invoke(ctx), as_json=ctx.meta[_AS_JSON])
+        """Run the command; an error becomes one sentence on stderr and exit code 1, Ctrl-C exit code 130.
 
-
-def guarded(command: Callable[[], Any], *, as_json: bool = False) -> Any:
-    """Run `command`; turn an error into one sentence on stderr and exit code 1, Ctrl-C into exit code 130.
-
-    With `as_json` the error is on stdout, too: as a JSON document with the fields that the server answers with.
-    ``SUPERLEARNER_DEBUG=1`` in the environment shows the whole traceback, to report a bug with.
-    """
-    try:
-        return command()
-    except KeyboardInterrupt:
-        raise SystemExit(130) from None
-    except click.ClickException as error:
-        if as_json:
-            print_json(failure(error))
-        raise
-    except (click.exceptions.Exit, click.Abort, BrokenPipeError):
-        raise  # click ends quietly if nobody reads the output any more, as after `| head -1`
-    except Exception as error:
-        if os.environ.get("SUPERLEARNER_DEBUG"):
+        With ``--json`` the error is also printed to stdout, in the format of the server's error responses.
+        ``SUPERLEARNER_DEBUG=1`` shows the traceback instead.
+        """
+        try:
+            return super().invoke(ctx)
+        except KeyboardInterrupt:
+            raise SystemExit(130) from None
+        except click.ClickException as error:
+            if ctx.meta[_AS_JSON]:
+                print_json(failure(error))
             raise
-        if as_json:
-            print_json(failure(error))
-        click.echo(sentence(error), err=True)
-        raise SystemExit(1) from None
+        except (click.exceptions.Exit, click.Abort, BrokenPipeError):
+            raise  # click exits quietly on a closed pipe, as after `| head -1`
+        except Exception as error:
+            if os.environ.get("SUPERLEARNER_DEBUG"):
+                raise
+            if ctx.meta[_AS_JSON]:
+                print_json(failure(error))
+            click.echo(sentence(error), err=True)
+            raise SystemExit(1) from None
 
 
 def failure(error: Exception) -> dict[str, Any]:
-    """Return an error for programs, as the server answers with it.
+    """Return an error in the format of the server's error responses.
 
     >>> from superlearner.errors import ClusterNotFound
     >>> failure(ClusterNotFound("No local cluster is running."))["error"]["code"]
@@ -133,23 +115,20 @@ def failure(error: Exception) -> dict[str, Any]:
     from superlearner.arsenal.errors import InvalidParameters, Unexpected
 
     if isinstance(error, SuperlearnerError):
-        # The server's texts name no paths, which here are the reader's own.
+        # The server hides paths, but here they are the user's own.
         texts = {"message": error.what(), "advice": error.next_step()}
         return {"error": to_failure(error).model_dump() | {k: " ".join(v.split()) for k, v in texts.items()}}
     kind: type[SuperlearnerError] = Unexpected
     message, advice = sentence(error), ""
-    if isinstance(error, click.ClickException):  # nothing has begun
-        kind, message, advice = (
-            InvalidParameters,
-            error.format_message(),
-            "Use `--help` for details on each command.",
-        )
+    if isinstance(error, click.ClickException):  # the command has not started
+        kind, message = InvalidParameters, error.format_message()
+        advice = "Use `--help` for details on each command."
     about = {"code": kind.code, "message": message, "definite": kind.definite}
     return {"error": {**about, "details": {}, "advice": advice}}
 
 
 def sentence(error: Exception) -> str:
-    """Say in one line what went wrong.
+    """Describe an error in one line.
 
     >>> from superlearner.errors import ClusterNotFound
     >>> sentence(ClusterNotFound("No local cluster is running."))

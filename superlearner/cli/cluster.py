@@ -1,6 +1,6 @@
 """``start``, ``stop``, ``status`` and ``ls``: manage the local cluster.
 
-They answer at once: nothing that they need imports Dask or asyncio, and each imports only what it needs.
+To start quickly, they import neither Dask nor asyncio, and each imports only what it needs.
 """
 
 from __future__ import annotations
@@ -24,7 +24,6 @@ if TYPE_CHECKING:
 
 
 def _names(_ctx: click.Context, _param: click.Parameter, number: int | None) -> list[str] | None:
-    """Return the names of so many nodes."""
     from superlearner.cluster.wire.names import node_names
 
     return None if number is None else node_names(number)
@@ -38,72 +37,49 @@ nodes_option = click.option(
 )
 
 
-def found() -> ConnectionInfo:
-    """Return the running local cluster, or raise `ClusterNotFound`."""
-    from superlearner.cluster.storage.connection_file import find_connection
+def running_cluster() -> ConnectionInfo:
+    """Return the running local cluster, or raise `ClusterNotFound`, which mentions any sandboxes kept on disk."""
+    from superlearner.cluster.storage.connection_file import find_connection, state_path
 
-    connection = find_connection()
-    if connection is None:
-        from superlearner.cluster.local.not_found import not_found
+    if (connection := find_connection()) is not None:
+        return connection
+    from superlearner.cluster.local.not_found import not_found
 
-        raise not_found(_waiting())
-    return connection
+    if not (state_path().exists() and (kept := _restorable(state_path()))):
+        raise not_found()
+    from superlearner.views.text.numbers import count
+
+    raise not_found(
+        f" {count(len(kept), 'sandbox is', 'sandboxes are')} kept in {state_path()} for the next start."
+    )
 
 
-def _waiting() -> str:
-    """Say how many sandboxes of a cluster that was killed are there for the next one; nothing if there are none."""
-    from superlearner.cluster.storage.connection_file import state_path
-
-    if not state_path().exists():  # no cluster has run yet
-        return ""
+def _restorable(path: str | Path) -> list[str]:
+    """Return the ids of the sandboxes in a state directory that the next start restores."""
     from superlearner.cluster.storage.state_dir import StateDirectory
 
-    directory = StateDirectory(state_path())
-    try:
-        kept = directory.load_sandboxes()
-    except FileNotFoundError:  # no cluster has run yet
-        return ""
-    count = sum(one.down is None for one in kept)
-    if not count:
-        return ""
-    from superlearner.views.text import numbers as fmt
-
-    return f" {fmt.count(count, 'sandbox is', 'sandboxes are')} kept in {directory.path} for the next start."
+    with suppress(FileNotFoundError):  # no cluster has run yet
+        return [kept.spec.id for kept in StateDirectory(path).load_sandboxes() if kept.down is None]
+    return []
 
 
-def stored_states(path: str | Path) -> dict[str, float | None]:
-    """Return when the newest state of each sandbox that a start brings back was stored; None: it has none."""
-    from superlearner.cluster.storage.state_dir import StateDirectory
-
-    directory = StateDirectory(path)
-    try:
-        return {
-            kept.spec.id: directory.stored_at(kept.spec.id)
-            for kept in directory.load_sandboxes()
-            if kept.down is None
-        }
-    except FileNotFoundError:  # no cluster has run yet
-        return {}
-
-
-def look() -> ClusterSnapshot:
+def take_snapshot() -> ClusterSnapshot:
     """Return a snapshot of the command's cluster; for the local one, if possible without importing Dask."""
     if (scheduler := remote()) is not None:
         return ask(scheduler, lambda cluster: cluster.snapshot())
     from superlearner.cluster.local.snapshot_socket import read_snapshot
 
-    picture = read_snapshot()
-    if picture is not None:
-        return picture
+    if (snapshot := read_snapshot()) is not None:
+        return snapshot
     import superlearner as sl
 
-    found()
+    running_cluster()
     with sl.connect() as cluster:
         return cluster.snapshot()
 
 
 def described(connection: ConnectionInfo) -> dict[str, Any]:
-    """Return what a program wants to know of a running cluster."""
+    """Return the JSON fields of a running cluster."""
     return {
         "address": connection.plain_address,
         "pid": connection.pid,
@@ -113,9 +89,9 @@ def described(connection: ConnectionInfo) -> dict[str, Any]:
     }
 
 
-def say_other_size(wanted: list[str] | None) -> None:
-    """Say so if the cluster that runs already has more or fewer nodes than were asked for."""
-    if wanted is None or (there := len(look().nodes(time.time()))) == len(wanted):
+def warn_other_size(wanted: list[str] | None) -> None:
+    """Warn if the running cluster has a different number of nodes than requested."""
+    if wanted is None or (there := len(take_snapshot().nodes(time.time()))) == len(wanted):
         return
     from superlearner.views.text import numbers as fmt
 
@@ -143,17 +119,17 @@ def start(nodes: list[str] | None, *, as_json: bool) -> None:
     try:
         connection = running or start_daemon(nodes, detached=True)
     except AlreadyRuns:  # another process has started it meanwhile
-        connection = running = found()
+        connection = running = running_cluster()
     if running is None:
-        report.collect(look)
+        report.collect(take_snapshot)
     else:
-        say_other_size(nodes)
+        warn_other_size(nodes)
     if as_json:
         print_json(described(connection) | {"started": running is None} | report.as_json())
         return
-    told = "The cluster is ready" if running is None else "A cluster is already running"
+    headline = "The cluster is ready" if running is None else "A cluster is already running"
     click.echo(
-        f"{told}: nodes {', '.join(connection.nodes)}; process {connection.pid}; {connection.plain_address}"
+        f"{headline}: nodes {', '.join(connection.nodes)}; process {connection.pid}; {connection.plain_address}"
     )
     report.show()
 
@@ -182,27 +158,31 @@ def _named(sandboxes: list[str]) -> str:
 
 
 def _unsaved() -> list[str]:
-    """Say which states cannot be stored, as far as the running cluster knows."""
+    """Return the summaries of the alerts about states that cannot be saved."""
     from superlearner.cluster.local.snapshot_socket import read_snapshot
     from superlearner.views.text.alerts import active
 
-    picture = read_snapshot()
-    known = [] if picture is None else active(picture.alerts)
+    snapshot = read_snapshot()
+    known = [] if snapshot is None else active(snapshot.alerts)
     return [alert.summary for alert in known if alert.rule == "unsaved_state"]
 
 
-def _end(connection: ConnectionInfo, *, keep: bool) -> dict[str, float | None]:
-    """Stop a cluster; return how old the kept states are that were not stored at the stop. None: there is none."""
+def _stop(connection: ConnectionInfo, *, keep: bool) -> dict[str, float | None]:
+    """Stop a cluster; return the age of each kept state that was not stored at the stop, or None if none exists."""
     from superlearner.cluster.local.launch import stop_daemon
+    from superlearner.cluster.storage.state_dir import StateDirectory
 
     began = time.time()
     stop_daemon(connection, keep=keep)
-    # Each is saved last, if it can be: not one that is down, or so large that a busy machine needs too long.
-    stored = stored_states(connection.state) if keep and connection.state else {}
+    if not (keep and connection.state):
+        return {}
+    # The last checkpoint is missing if the sandbox is down, or too large for a busy machine to save in time.
+    directory = StateDirectory(connection.state)
+    stored = {id: directory.stored_at(id) for id in _restorable(connection.state)}
     return {id: None if at is None else began - at for id, at in stored.items() if at is None or at < began}
 
 
-def _not_whole(connection: ConnectionInfo, sandboxes: list[str]) -> dict[str, str]:
+def _incomplete(connection: ConnectionInfo, sandboxes: list[str]) -> dict[str, str]:
     """Return what the newest states of a stopped cluster lack, by sandbox."""
     from superlearner.cluster.storage.connection_file import journal_path
     from superlearner.cluster.storage.journal import read_newest_run
@@ -216,33 +196,28 @@ def _not_whole(connection: ConnectionInfo, sandboxes: list[str]) -> dict[str, st
     return {id: lacks for id in sandboxes if (lacks := known.of(id)) is not None}
 
 
-def _not_kept(connection: ConnectionInfo) -> dict[str, str]:
-    """Return why a stopped cluster's next start cannot bring back a sandbox or group, by name."""
-    return {} if connection.state is None else unreadable(connection.state)
-
-
 def _kept(connection: ConnectionInfo, sandboxes: list[str], older: dict[str, float | None]) -> list[str]:
-    """Say which sandboxes the next start brings back, and which of them not with their newest state, or not whole."""
-    lost = _not_kept(connection)
+    """Return the lines that list the kept sandboxes, and those whose state is outdated or incomplete."""
+    lost = unreadable(connection.state)
     sandboxes = [id for id in sandboxes if id not in lost]
-    said = [f"{name}: cannot be restored: {why}." for name, why in lost.items()]
+    lines = [f"{name}: cannot be restored: {why}." for name, why in lost.items()]
     if not sandboxes:
-        return said
+        return lines
     return [
-        *said,
+        *lines,
         f"{_named(sandboxes)}: kept; the next start restores them.",
         *(f"  {line}" for line in state_ages(older, "stop")),
-        *(f"  {id}: not fully saved: {lacks}" for id, lacks in _not_whole(connection, sandboxes).items()),
+        *(f"  {id}: not fully saved: {lacks}" for id, lacks in _incomplete(connection, sandboxes).items()),
     ]
 
 
-def end_and_keep(connection: ConnectionInfo) -> None:
-    """Stop a cluster that ends with its command; say which sandboxes are kept, and what of them could not be."""
-    if not connection.alive:  # somebody else has stopped it, and decided about its sandboxes
-        _end(connection, keep=True)
+def stop_and_keep(connection: ConnectionInfo) -> None:
+    """Stop a cluster that a command has started, and report which sandboxes are kept."""
+    if not connection.alive:  # another process has stopped it, and has kept or deleted its sandboxes
+        _stop(connection, keep=True)
         return
     sandboxes = _stored(connection)
-    for line in _kept(connection, sandboxes, _end(connection, keep=True)):
+    for line in _kept(connection, sandboxes, _stop(connection, keep=True)):
         click.echo(line, err=True)
 
 
@@ -260,7 +235,7 @@ def stop(*, keep: bool, yes: bool, as_json: bool) -> None:
 
     In a terminal it asks for confirmation if there are sandboxes. With --keep they are restored on the next start.
     """
-    connection = found()
+    connection = running_cluster()
     if keep and not yes and (unsaved := _unsaved()):
         refused = SuperlearnerError(" ".join(["Nothing was stopped, because state would be lost.", *unsaved]))
         refused.advice = "Fix that first, or stop with --keep --yes and accept the loss."
@@ -271,12 +246,12 @@ def stop(*, keep: bool, yes: bool, as_json: bool) -> None:
         if not click.confirm(what):
             click.echo("Nothing was stopped.")
             return
-    older = _end(connection, keep=keep)
+    older = _stop(connection, keep=keep)
     if as_json:
         fate: dict[str, Any] = {"deleted": sandboxes}
         if keep:
-            lacks = _not_whole(connection, sandboxes)
-            lost = _not_kept(connection)
+            lacks = _incomplete(connection, sandboxes)
+            lost = unreadable(connection.state)
             kept = [id for id in sandboxes if id not in lost]
             fate = {"kept": kept, "not_kept": lost, "before_stop": older, "not_whole": lacks}
         print_json(described(connection) | {"stopped": True} | fate)
@@ -296,16 +271,16 @@ def status(*, as_json: bool) -> None:
     """Show the cluster, its nodes and its open alerts."""
     from superlearner.views.text.alerts import active, alerts
 
-    picture, now = look(), time.time()
-    state, nodes = picture.status(now), picture.nodes(now)
+    snapshot, now = take_snapshot(), time.time()
+    state, nodes = snapshot.status(now), snapshot.nodes(now)
     if as_json:
-        print_json({"cluster": state, "nodes": nodes, "alerts": active(picture.alerts)})
+        print_json({"cluster": state, "nodes": nodes, "alerts": active(snapshot.alerts)})
         return
     from superlearner.views.text.nodes import nodes as cards
 
-    click.echo(cards(nodes, real=True, now=now, status=state, faults=picture.faults).text())
-    if active(picture.alerts):
-        click.echo(alerts(picture.alerts, picture.health, real=True).text())
+    click.echo(cards(nodes, real=True, now=now, status=state, faults=snapshot.faults).text())
+    if active(snapshot.alerts):
+        click.echo(alerts(snapshot.alerts, snapshot.health, real=True).text())
 
 
 @remote_options
@@ -313,7 +288,7 @@ def status(*, as_json: bool) -> None:
 @json_option
 def ls(*, as_json: bool) -> None:
     """List the sandboxes."""
-    infos = look().sandboxes()
+    infos = take_snapshot().sandboxes()
     if as_json:
         print_json(infos)
         return

@@ -9,14 +9,14 @@ from superlearner.otp import GenServer, Reply, child, self_, supervisor
 
 
 class Counter(GenServer):
-    """Counts; its report carries the proof of who answers."""
+    """A counter whose report identifies the process that replies."""
 
     def init(self, start: int = 0) -> int:
-        """Begin at `start`."""
+        """Start at `start`."""
         return start
 
     def handle_call(self, request: Any, sender: Any, state: int) -> Reply:
-        """Answer ``"increment"`` with the new value, ``"report"`` with the value and the pids of who answers."""
+        """Reply to ``"increment"`` with the new value, and to ``"report"`` with the value and the pids."""
         match request:
             case "increment":
                 return Reply(state + 1, state + 1)
@@ -27,26 +27,26 @@ class Counter(GenServer):
 
 
 class Greeter(GenServer):
-    """Greets; its state is how often."""
+    """A greeter whose state is the number of greetings."""
 
     def init(self) -> int:
-        """Begin with nobody greeted."""
+        """Start at zero."""
         return 0
 
     def handle_call(self, request: str, sender: Any, state: int) -> Reply:
-        """Greet the one whose name was sent."""
+        """Greet the name in the request."""
         return Reply(f"hello {request}", state + 1)
 
 
 class Ledger(GenServer):
-    """Keeps what was written to it, in order; each answer says which OS process gave it."""
+    """An append-only list; each reply includes the pid of the OS process."""
 
     def init(self) -> list[str]:
-        """Begin empty."""
+        """Start empty."""
         return []
 
     def handle_call(self, request: Any, sender: Any, state: list[str]) -> Reply:
-        """Answer ``("write", entry)`` with how many entries there are, ``"read"`` with all of them."""
+        """Reply to ``("write", entry)`` with the number of entries, and to ``"read"`` with all of them."""
         match request:
             case ("write", str(entry)):
                 return Reply((len(state) + 1, os.getpid()), [*state, entry])
@@ -63,5 +63,5 @@ def application() -> Any:
     )
 
 
-#: The tree of the counter and the greeter, for requests: these name an application by where it is imported from.
+#: The same tree for operations, which identify an application by its import path.
 shop = application()

@@ -9,17 +9,18 @@ import shutil
 import socket
 import stat
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 
 import click
 
 from superlearner._util.immutable import immutable
 from superlearner._util.install_command import install_command
-from superlearner._util.paths import used_dirs
+from superlearner._util.paths import runtime_dir, used_dirs
 from superlearner._util.simulated_mode import linux_features
 from superlearner.cli.output import json_option, print_json
 from superlearner.cli.remote import remote, remote_options
 from superlearner.core.health.thresholds import FULL, ROOM
+from superlearner.errors import SuperlearnerError
 from superlearner.views.text.numbers import size
 
 
@@ -29,7 +30,6 @@ class Check:
 
     name: str
     ok: bool
-    #: What was found.
     found: str
     #: What to do when it is not ok.
     advice: str = ""
@@ -49,13 +49,13 @@ class Check:
 
 
 def python() -> Iterator[Check]:
-    """Look at the interpreter."""
+    """Check the version of Python."""
     version = ".".join(map(str, sys.version_info[:3]))
     yield Check("Python", sys.version_info >= (3, 11), version, "install Python 3.11 or newer")
 
 
 def packages() -> Iterator[Check]:
-    """Look for every package that superlearner's own metadata names for itself and for the lab."""
+    """Check the packages that superlearner's metadata requires, including those of the extra ``lab``."""
     from packaging.requirements import Requirement
 
     try:
@@ -84,7 +84,7 @@ def packages() -> Iterator[Check]:
 
 
 def chromium() -> Iterator[Check]:
-    """Look for the browser that the browser tests drive."""
+    """Check for the browser that the browser tests use."""
     names = ("chromium", "chromium-browser", "google-chrome")
     path = next((found for name in names if (found := shutil.which(name))), None)
     advice = "for the browser tests: apt-get install chromium"
@@ -92,7 +92,7 @@ def chromium() -> Iterator[Check]:
 
 
 def machine() -> Iterator[Check]:
-    """Look at cores, memory and disk: those of the container, where there is one."""
+    """Check cores and memory; in a container, its limits."""
     import psutil
 
     from superlearner.cluster.dask_compat.helpers import CPU_COUNT, MEMORY_LIMIT
@@ -104,7 +104,7 @@ def machine() -> Iterator[Check]:
 
 
 def disks() -> Iterator[Check]:
-    """Look at the disks that a local cluster writes to."""
+    """Check the disks that a local cluster writes to."""
     for name, path in used_dirs().items():
         free = shutil.disk_usage(path).free
         # The runtime directory, often in memory, holds one small file.
@@ -117,17 +117,14 @@ def disks() -> Iterator[Check]:
 
 
 def kernel() -> Iterator[Check]:
-    """Look for the features of Linux that a real cluster needs; the simulated one works without them."""
+    """Check the features of Linux that a real cluster needs; the simulated one works without them."""
     advice = "`superlearner lab` will use a simulated cluster; for a real one, use Linux, WSL2 or Binder"
     for name, available in linux_features().items():
         yield Check(name, available, "available" if available else "not available", advice, needed=False)
 
 
 def runtime() -> Iterator[Check]:
-    """Look whether connection files, which hold keys, are safe where they would be written."""
-    from superlearner._util.paths import runtime_dir
-    from superlearner.errors import SuperlearnerError
-
+    """Check that the directory for connection files, which hold keys, is private."""
     advice = "set SUPERLEARNER_RUNTIME_DIR to a directory that you own"
     try:
         path = runtime_dir()
@@ -155,16 +152,7 @@ def loopback() -> Iterator[Check]:
     yield Check("loopback sockets", works, found, "allow connections to 127.0.0.1")
 
 
-PROBES: tuple[Callable[[], Iterator[Check]], ...] = (
-    python,
-    packages,
-    machine,
-    disks,
-    kernel,
-    runtime,
-    loopback,
-    chromium,
-)
+PROBES = (python, packages, machine, disks, kernel, runtime, loopback, chromium)
 
 
 def examine() -> list[Check]:

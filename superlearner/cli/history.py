@@ -69,7 +69,7 @@ def history(
 
 
 def event_table(events: list[Event]) -> str:
-    """Lay out events, one a line.
+    """Format events as a table.
 
     >>> print(event_table([Event("process_exited", seq=7, sandbox="shop", name="counter", reason="killed")]))
     #  time  what            node  sandbox  epoch  process  why
@@ -86,9 +86,9 @@ def _row(event: Event) -> tuple[Any, ...]:
     time_of_day = fmt.clock(event.at) if event.at else None
     who = event.name or event.pid
     why = event.reason
-    telling = {"fault_injected", "sandbox_restarted"}
-    unsaid = why is None and (event.kind in telling or not (event.node or event.sandbox or who))
-    if unsaid or event.kind == "run_ended":  # found at the next start: the time is that of this one
+    described_kinds = {"fault_injected", "sandbox_restarted"}
+    unexplained = why is None and (event.kind in described_kinds or not (event.node or event.sandbox or who))
+    if unexplained or event.kind == "run_ended":  # found at the next start: the time is that of this one
         why = describe(event).text  # the other columns do not say what it was
     return (event.seq, time_of_day, event.kind, event.node, event.sandbox, event.epoch, who, why)
 

@@ -18,13 +18,13 @@ from superlearner._util.install_command import install_command
 from superlearner._util.paths import local_path
 from superlearner._util.simulated_mode import SIMULATED_VARIABLE, linux_features, simulated_mode
 from superlearner.cli import cluster
-from superlearner.cli.cluster import end_and_keep, nodes_option, say_other_size
+from superlearner.cli.cluster import nodes_option, stop_and_keep, warn_other_size
 from superlearner.cli.restore_report import RestoreReport
 from superlearner.cli.server import LISTENS
 from superlearner.cli.signals import stops_cleanly
 from superlearner.errors import SuperlearnerError
 
-#: Seconds that JupyterLab has to end its kernels before it is killed.
+#: Seconds that JupyterLab has to shut down its kernels before it is killed.
 SHUTDOWN = 15.0
 
 #: Below the server's base URL, where the extension serves the operations.
@@ -68,7 +68,7 @@ def lab(
     simulated = choose_simulated(nodes, requested=simulated or simulated_mode())
     root = notebooks(folder)
     try:
-        # They start side by side. A lesson that connects before the cluster is ready waits for it.
+        # They start concurrently. A lesson that connects before the cluster is ready waits for it.
         with (
             stops_cleanly(),
             jupyterlab(root, port=port, browser=not no_browser, simulated=simulated) as server,
@@ -121,7 +121,7 @@ def notebooks(folder: Path | None) -> Path:
 
 @contextmanager
 def local_cluster(nodes: list[str] | None, *, quiet: bool = False) -> Iterator[None]:
-    """Make sure that the shared local cluster runs; one that was started here ends, and keeps its sandboxes on disk."""
+    """Ensure that the shared local cluster runs; if it is started here, stop it afterwards, keeping its sandboxes."""
     from superlearner.cluster.local.launch import start_daemon
     from superlearner.cluster.storage.connection_file import find_connection
 
@@ -129,7 +129,7 @@ def local_cluster(nodes: list[str] | None, *, quiet: bool = False) -> Iterator[N
     if running is not None:
         if not quiet:
             click.echo(f"Using the running cluster: nodes {', '.join(running.nodes)}.")
-        say_other_size(nodes)
+        warn_other_size(nodes)
         yield
         return
     report = RestoreReport()
@@ -140,11 +140,11 @@ def local_cluster(nodes: list[str] | None, *, quiet: bool = False) -> Iterator[N
                 f"The cluster is ready: nodes {', '.join(started.nodes)}.\n"
                 "It stops when this command exits. Its sandboxes are kept, and the next start restores them."
             )
-            report.collect(cluster.look)
+            report.collect(cluster.take_snapshot)
             report.show()
         yield
     finally:
-        end_and_keep(started)
+        stop_and_keep(started)
 
 
 def arguments(root: Path, *, port: int, browser: bool, simulated: bool = False) -> list[str]:
@@ -180,7 +180,7 @@ def first_page(root: Path) -> str:
 
 @dataclass(frozen=True)
 class JupyterLab:
-    """A JupyterLab that was started, and the token that it asks for."""
+    """A JupyterLab process and its token."""
 
     process: subprocess.Popen[str]
     token: str
@@ -189,7 +189,7 @@ class JupyterLab:
 
 @contextmanager
 def jupyterlab(root: Path, *, port: int, browser: bool, simulated: bool = False) -> Iterator[JupyterLab]:
-    """Start JupyterLab, and do not wait for it; it is gone after the block."""
+    """Start JupyterLab without waiting for it, and stop it after the block."""
     token = secrets.token_urlsafe(24)
     server = subprocess.Popen(
         [
@@ -198,29 +198,31 @@ def jupyterlab(root: Path, *, port: int, browser: bool, simulated: bool = False)
             "superlearner.cli.server",
             *arguments(root, port=port, browser=browser, simulated=simulated),
         ],
-        # By the environment: a command line can be read by every user of the machine.
+        # Not on the command line, which every user of the machine can read.
         env=os.environ | {"JUPYTER_TOKEN": token} | ({SIMULATED_VARIABLE: "1"} if simulated else {}),
         stdin=subprocess.PIPE,  # it stops when this closes, even if this process is killed
         stderr=subprocess.PIPE,
         text=True,
         errors="replace",
-        # Ctrl-C in the terminal is for the command, which then stops JupyterLab without its question.
+        # Ctrl-C in the terminal is for the command, which then stops JupyterLab without a confirmation prompt.
         start_new_session=True,
     )
     try:
         yield JupyterLab(server, token, simulated)
     finally:
-        stop(server)
+        assert server.stdin is not None
+        assert server.stderr is not None
+        with server.stderr:
+            server.stdin.close()
+            try:
+                server.wait(timeout=SHUTDOWN)
+            except subprocess.TimeoutExpired:
+                server.kill()
+                server.wait()
 
 
 def serve(server: JupyterLab, root: Path) -> None:
-    """Say where JupyterLab is once it listens, and return when it has ended.
-
-    Raises
-    ------
-    LabFailed
-        It ended before it was ready, or with an error.
-    """
+    """Print the URL of JupyterLab and wait for it to exit; raise `LabFailed` if it fails or never becomes ready."""
     listened = follow(server.process, f"{first_page(root)}?token={server.token}", simulated=server.simulated)
     code = server.process.wait()
     if code != 0 or not listened:
@@ -228,11 +230,11 @@ def serve(server: JupyterLab, root: Path) -> None:
 
 
 def follow(server: subprocess.Popen[str], page: str, *, simulated: bool = False) -> bool:
-    """Read the log until JupyterLab ends; print where `page` is once it listens, and pass on errors after that.
+    """Read the log until JupyterLab exits; print the URL of `page` once it listens, and pass on later errors.
 
-    What it says before it listens is only of interest when it never does. Returns whether it did.
+    Returns whether it ever listened; if not, the end of its log is printed.
     """
-    listens, said = False, list[str]()
+    listens, early_lines = False, list[str]()
     assert server.stderr is not None
     for line in server.stderr:
         if line.startswith(LISTENS):
@@ -247,23 +249,9 @@ def follow(server: subprocess.Popen[str], page: str, *, simulated: bool = False)
                 f"JupyterLab: {address}{page}\n{'' if simulated else other_pages}Press Ctrl-C to stop."
             )
         elif not listens:
-            said.append(line)
+            early_lines.append(line)
         elif line.startswith(("[E", "[C")):
             click.echo(line.rstrip(), err=True)
     if not listens:
-        click.echo("".join(said[-20:]).rstrip(), err=True)
+        click.echo("".join(early_lines[-20:]).rstrip(), err=True)
     return listens
-
-
-def stop(server: subprocess.Popen[str]) -> None:
-    """Ask JupyterLab to end its kernels and itself, and see to it that it does."""
-    if server.stdin is not None:
-        server.stdin.close()
-    if server.poll() is None:
-        try:
-            server.wait(timeout=SHUTDOWN)
-        except subprocess.TimeoutExpired:
-            server.kill()
-            server.wait()
-    if server.stderr is not None:
-        server.stderr.close()

@@ -15,7 +15,7 @@ from superlearner.views.text import numbers as fmt
 
 
 class LessonsBroken(SuperlearnerError):
-    """A lesson, or its notebook, is not as it should be."""
+    """A lesson or its notebook is invalid or outdated."""
 
     code = "lessons_broken"
 
@@ -316,7 +316,7 @@ def grade_file(
 
 
 def report(lines: list[str], *, as_json: bool, key: str) -> None:
-    """Print `lines`, as JSON under `key` where that was asked for."""
+    """Print `lines`, or with `as_json` a document that has them under `key`."""
     if as_json:
         print_json({key: lines})
         return

@@ -15,7 +15,7 @@ import click
 from superlearner._util.paths import state_dir
 from superlearner.cli.output import json_option, print_json
 from superlearner.cli.simulate import read_numbers
-from superlearner.core.checking.verdicts import median_and_worst, together
+from superlearner.core.checking.verdicts import NOTHING_LOST, ONCE, ONE_OWNER, median_and_worst, together
 from superlearner.views.text import numbers as fmt
 
 if TYPE_CHECKING:
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 #: The exit code of a run that could not be judged.
 UNKNOWN = 3
 #: Bytes of the largest disk that is filled.
-MOST_DISK = 4 * 2**30
+MAX_DISK = 4 * 2**30
 
 
 @dataclass(frozen=True)
@@ -86,10 +86,10 @@ class Plan:
 
 
 def _small(_ctx: click.Context, _param: click.Parameter, value: Path | None) -> Path | None:
-    """Refuse a disk that others need, too."""
-    if value is not None and shutil.disk_usage(value).total > MOST_DISK:
+    """Refuse a large disk, which other programs probably use."""
+    if value is not None and shutil.disk_usage(value).total > MAX_DISK:
         raise click.BadParameter(
-            f"{value} is on a disk larger than {MOST_DISK // 2**30} GiB, which would be filled up. Create a small "
+            f"{value} is on a disk larger than {MAX_DISK // 2**30} GiB, which would be filled up. Create a small "
             "one: `mkdir /tmp/small && sudo mount -t tmpfs -o size=512m tmpfs /tmp/small`."
         )
     return value
@@ -155,7 +155,7 @@ def nemesis(
         for number in row:
             trials.append(trial := plan.play(number))
             if trial.verdict is not True and not as_json:
-                click.echo(f"\n{_told(trial, plan)}\n")
+                click.echo(f"\n{_failure_text(trial, plan)}\n")
     if as_json:
         print_json(_summary(trials, plan))
     else:
@@ -175,13 +175,11 @@ def _history(trial: NemesisReport) -> Path:
     return trial.write(folder / f"seed-{trial.schedule.seed}.jsonl")
 
 
-def _told(trial: NemesisReport, plan: Plan) -> str:
+def _failure_text(trial: NemesisReport, plan: Plan) -> str:
     return f"{trial}\nHistory: {_history(trial)}\nReproduce: {plan.command(trial.schedule)}"
 
 
-def _figures(trials: list[NemesisReport]) -> dict[str, Any]:
-    from superlearner.core.checking.verdicts import NOTHING_LOST, ONCE, ONE_OWNER
-
+def _statistics(trials: list[NemesisReport]) -> dict[str, Any]:
     broken = [verdict.promise for trial in trials for verdict in trial.verdicts if verdict.holds is False]
     typical, worst = median_and_worst(r.seconds for trial in trials for r in trial.recoveries)
     return {
@@ -201,7 +199,7 @@ def _figures(trials: list[NemesisReport]) -> dict[str, Any]:
 def _summary(trials: list[NemesisReport], plan: Plan) -> dict[str, Any]:
     return {
         "verdict": _verdict(trials),
-        **_figures(trials),
+        **_statistics(trials),
         "trials": [
             {
                 "seed": trial.schedule.seed,
@@ -217,17 +215,17 @@ def _summary(trials: list[NemesisReport], plan: Plan) -> dict[str, Any]:
 
 
 def _sentence(trials: list[NemesisReport]) -> str:
-    figures = _figures(trials)
+    stats = _statistics(trials)
     words = {
         True: "all guarantees held",
         False: "a guarantee was violated",
         None: "some checks were inconclusive",
     }
-    typical, worst = figures["recovery_median"], figures["recovery_worst"]
+    typical, worst = stats["recovery_median"], stats["recovery_worst"]
     recovered = "" if typical is None else f" Recovery time: {typical:.2f} s median, {worst:.2f} s worst."
     return (
-        f"{fmt.count(figures['seeds'], 'seed')}, {fmt.count(figures['faults'], 'fault')}, {figures['operations']:,} "
+        f"{fmt.count(stats['seeds'], 'seed')}, {fmt.count(stats['faults'], 'fault')}, {stats['operations']:,} "
         f"operations ({trials[0].schedule.origin}): {words[_verdict(trials)]}. Runs with lost writes: "
-        f"{figures['lost']}, with two owners: {figures['two_owners']}, with duplicated effects: "
-        f"{figures['doubled']}.{recovered}"
+        f"{stats['lost']}, with two owners: {stats['two_owners']}, with duplicated effects: "
+        f"{stats['doubled']}.{recovered}"
     )

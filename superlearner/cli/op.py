@@ -6,21 +6,28 @@ import asyncio
 import json
 import re
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
+from superlearner.arsenal.access import Caller
+from superlearner.arsenal.arguments import from_texts
+from superlearner.arsenal.errors import NoOperation
+from superlearner.arsenal.json_output import to_json
+from superlearner.arsenal.operation import Operation
+from superlearner.arsenal.ops import user
+from superlearner.arsenal.pipeline import run_operation
+from superlearner.arsenal.reference.examples import as_command, example
+from superlearner.arsenal.reference.openapi import API_ROOT, document
+from superlearner.arsenal.reference.schema_text import metavar, object_names
+from superlearner.arsenal.registry import Registry, by_group, shared
+from superlearner.arsenal.remote_operations import OFFERS_TIMEOUT, OperationTable
 from superlearner.cli.output import print_json
-from superlearner.cli.remote import remote, remote_options
+from superlearner.cli.remote import ask, remote, remote_options
 from superlearner.errors import SuperlearnerError
 from superlearner.views.text import numbers as fmt
 
-if TYPE_CHECKING:
-    from superlearner.arsenal.operation import Operation
-    from superlearner.arsenal.registry import Registry
-
-
-#: Where a command keeps the operations that it has looked up.
+#: The key in `click.Context.meta` for the operations that were looked up.
 _KNOWN = "superlearner.operations"
 #: The columns of a terminal.
 WIDTH = 80
@@ -34,19 +41,17 @@ class OperationCommands(click.Group):
         return [operation.name for operation in everything()]
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        """Make the command of an operation; ``new`` makes an operation."""
+        """Return the command of an operation, or the command ``new``."""
         if cmd_name == "new":
             from superlearner.cli.op_new import new
 
             return new
-        from superlearner.arsenal.registry import shared
-
         name = cmd_name.replace("-", "_")
         known = shared() if name in shared() else everything()
         return command_of(known.get(name)) if name in known else None
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """Write the operations by what they are about."""
+        """List the operations by group."""
         formatter.write_paragraph()
         for line in listed():
             formatter.write(f"{line}\n")
@@ -54,9 +59,7 @@ class OperationCommands(click.Group):
     def resolve_command(
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
-        """Find the command; one that does not exist is told with the nearest that does."""
-        from superlearner.arsenal.errors import NoOperation
-
+        """Find the command; for an unknown name, suggest the nearest one."""
         name = args[0] if args else ""
         if name and not name.startswith("-") and self.get_command(ctx, name) is None:
             raise NoOperation(name, (*self.list_commands(ctx), "new"))
@@ -96,8 +99,6 @@ def everything() -> Registry:
 
 
 async def _learned() -> Registry:
-    from superlearner.arsenal.registry import shared
-    from superlearner.arsenal.remote_operations import OFFERS_TIMEOUT, OperationTable
     from superlearner.cluster.local.running import connect
     from superlearner.cluster.storage.connection_file import find_connection
 
@@ -114,9 +115,7 @@ async def _learned() -> Registry:
 
 
 def listed() -> list[str]:
-    """Return all operations by what they are about, a line for each; "!" marks those that ask for --confirm."""
-    from superlearner.arsenal.registry import by_group
-
+    """Return the lines that list all operations by group; "!" marks those that require --confirm."""
     lines: list[str] = []
     for group, operations in by_group(everything()):
         lines += ["", group.replace("_", " ").capitalize()] if lines else [group.capitalize()]
@@ -124,17 +123,11 @@ def listed() -> list[str]:
             mark = "!" if one.dangerous else " "
             what = re.split("[;:] ", one.summary)[0].removesuffix(".")
             lines.append(fmt.shorten(f"  {one.name:<22} {one.access:<7} {mark} {what}", WIDTH))
-    return [
-        *lines,
-        "",
-        '"!" requires --confirm. Use `superlearner op NAME --help` for details.',
-    ]
+    return [*lines, "", '"!" requires --confirm. Use `superlearner op NAME --help` for details.']
 
 
 def described(operation: Operation) -> dict[str, Any]:
-    """Return what a program wants to know of an operation."""
-    from superlearner.arsenal.reference.openapi import API_ROOT
-
+    """Return the JSON fields of an operation."""
     return {
         "name": operation.name,
         "group": operation.group,
@@ -151,9 +144,7 @@ def described(operation: Operation) -> dict[str, Any]:
 
 
 def command_of(operation: Operation) -> click.Command:
-    """Return an operation as a command: what is in its path as arguments, the others as options."""
-    from superlearner.arsenal.reference.examples import as_command, example
-
+    """Return an operation as a command: path parameters are arguments, the others options."""
     parameters: list[click.Parameter] = [click.Argument([name], required=True) for name in operation.in_path]
     parameters += sorted(
         (option(operation, name) for name in operation.beside_path), key=lambda one: not one.required
@@ -184,7 +175,17 @@ def command_of(operation: Operation) -> click.Command:
             raise click.UsageError("--token-file requires --url.")
         if url is not None and remote() is not None:
             raise click.UsageError("Pass either --url or a scheduler's address, not both.")
-        body = run_operation(operation, words, confirm=confirm, url=url, token_file=token_file)
+        given = from_words(operation, words)
+        if url is None:
+            caller = Caller(user(), "admin", "cli")
+            result = ask(
+                remote(), lambda cluster: run_operation(operation, cluster, given, caller, confirm=confirm)
+            )
+            body = b"" if result is None else to_json(result)
+        else:
+            from superlearner.arsenal.http import client
+
+            body = client.ask(url, operation, given, confirm=confirm, token_file=token_file)
         if body:
             click.echo(json.dumps(json.loads(body), indent=2))
 
@@ -206,8 +207,6 @@ def command_of(operation: Operation) -> click.Command:
 
 def option(operation: Operation, name: str) -> click.Option:
     """Return a parameter as an option; one that is a list may be given more than once."""
-    from superlearner.arsenal.reference.schema_text import metavar, object_names
-
     given = operation.params.model_fields[name]
     schema = operation.params.model_json_schema()
     field = schema["properties"][name]
@@ -228,9 +227,7 @@ def option(operation: Operation, name: str) -> click.Option:
 
 
 def from_words(operation: Operation, words: dict[str, Any]) -> dict[str, Any]:
-    """Return the parameters that the words of a command line stand for."""
-    from superlearner.arsenal.arguments import from_texts
-
+    """Return the parameters given on a command line."""
     path = {name: words[name] for name in operation.in_path}
     beside: dict[str, list[str]] = {}
     for name in operation.beside_path:
@@ -242,40 +239,8 @@ def from_words(operation: Operation, words: dict[str, Any]) -> dict[str, Any]:
     return from_texts(operation, path, beside)
 
 
-def run_operation(
-    operation: Operation, words: dict[str, Any], *, confirm: bool, url: str | None, token_file: Path | None
-) -> bytes:
-    """Carry out an operation with what the command line says, here or through a server; return its JSON."""
-    given = from_words(operation, words)
-    if url is not None:
-        from superlearner.arsenal.http.client import ask
-
-        return ask(url, operation, given, confirm=confirm, token_file=token_file)
-    return asyncio.run(on_cluster(operation, given, confirm=confirm))
-
-
-async def on_cluster(operation: Operation, given: dict[str, Any], *, confirm: bool) -> bytes:
-    """Carry out an operation on the command's cluster; none is started."""
-    from superlearner.arsenal.access import Caller
-    from superlearner.arsenal.json_output import to_json
-    from superlearner.arsenal.ops import user
-    from superlearner.arsenal.pipeline import run_operation
-    from superlearner.cluster.local.running import connect
-
-    cluster = await connect(remote())
-    try:
-        result = await run_operation(
-            operation, cluster, given, Caller(user(), "admin", "cli"), confirm=confirm
-        )
-        return b"" if result is None else to_json(result)
-    finally:
-        await cluster.close()
-
-
 @click.command()
 @click.option("--server", default="/", show_default=True, help="The URL at which the operations are served.")
 def openapi(server: str) -> None:
     """Print the OpenAPI document of all operations."""
-    from superlearner.arsenal.reference.openapi import document
-
     click.echo(json.dumps(document(everything(), server=server), indent=2))

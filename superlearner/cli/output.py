@@ -40,7 +40,7 @@ def print_json(value: Any) -> None:
 
 
 def write_file(path: Path, text: str) -> None:
-    """Write a file that the user has named; one that cannot be written is an error of one sentence."""
+    """Write a file that the user has named; report a failure in one sentence."""
     try:
         path.write_text(text, encoding="utf-8")
     except OSError as error:

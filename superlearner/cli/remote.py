@@ -94,8 +94,8 @@ def _with_keys(address: str, tls: dict[str, str]) -> SchedulerAddress:
     return SchedulerAddress(check_address(address, security), security)
 
 
-def ask(scheduler: SchedulerAddress, request: Callable[[Cluster[Async]], Awaitable[T]]) -> T:
-    """Connect to a cluster, without installing anything on it, and return the result of `request`."""
+def ask(scheduler: SchedulerAddress | None, request: Callable[[Cluster[Async]], Awaitable[T]]) -> T:
+    """Connect to a cluster (None: the local one) without starting or installing anything, and run `request`."""
     import asyncio
 
     from superlearner.cluster.local.running import connect

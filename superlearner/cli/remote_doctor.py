@@ -40,14 +40,10 @@ async def examine_cluster(scheduler: SchedulerAddress) -> list[Check]:
         checks.append(Check("control plane", ok=False, found=error.what(), advice=error.next_step()))
     except OSError as error:
         reason = str(error) or "timed out"
-        if checks:
-            checks.append(
-                Check("cluster", ok=False, found=reason, advice="look for a blocked worker in Dask's logs")
-            )
-        else:
-            checks.append(
-                Check("scheduler", ok=False, found=reason, advice="check the address and the TLS options")
-            )
+        advice = (
+            "look for a blocked worker in Dask's logs" if checks else "check the address and the TLS options"
+        )
+        checks.append(Check("cluster" if checks else "scheduler", ok=False, found=reason, advice=advice))
     return checks
 
 

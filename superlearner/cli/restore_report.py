@@ -39,14 +39,14 @@ class RestoreReport:
         self.before_crash: dict[str, float | None] = {}
         self.damaged_journals: list[str] = []
 
-    def collect(self, look: Callable[[], ClusterSnapshot]) -> None:
+    def collect(self, take_snapshot: Callable[[], ClusterSnapshot]) -> None:
         """Wait until the sandboxes have started or failed, and find out with which state."""
         from superlearner.cluster.storage.connection_file import journal_path, state_path
         from superlearner.cluster.storage.journal import read_newest_run
 
         self.not_restored = unreadable(state_path())
         self.damaged_journals = sorted(_damaged_journals() - self._earlier_journals)
-        for info in _settled(look):
+        for info in _settled(take_snapshot):
             if info.status in _STARTING:
                 self.starting.append(info.id)
             elif info.status not in _DOWN:
@@ -74,7 +74,7 @@ class RestoreReport:
                 self.state_lost[id] = f"{why}; it started with its initial state"
 
     def as_json(self) -> dict[str, Any]:
-        """Return the report for programs."""
+        """Return the report as JSON fields."""
         return {
             "restored": len(self.restored),
             "starting": self.starting,
@@ -107,11 +107,11 @@ class RestoreReport:
             )
 
 
-def _settled(look: Callable[[], ClusterSnapshot]) -> list[SandboxInfo]:
+def _settled(take_snapshot: Callable[[], ClusterSnapshot]) -> list[SandboxInfo]:
     """Return the sandboxes once none is starting, or after `_WAIT` seconds."""
     began, announced = time.monotonic(), False
     while True:
-        infos, waited = list(look().sandboxes()), time.monotonic() - began
+        infos, waited = list(take_snapshot().sandboxes()), time.monotonic() - began
         if waited >= _WAIT or all(info.status not in _STARTING for info in infos):
             return infos
         if waited >= _QUIET and not announced:
@@ -120,10 +120,12 @@ def _settled(look: Callable[[], ClusterSnapshot]) -> list[SandboxInfo]:
         time.sleep(0.05 + waited / 10)
 
 
-def unreadable(path: str | Path) -> dict[str, str]:
-    """Return why each sandbox and group cannot be brought back, by its name."""
+def unreadable(path: str | Path | None) -> dict[str, str]:
+    """Return why each sandbox and group cannot be restored, by name."""
     from superlearner.cluster.storage.state_dir import StateDirectory
 
+    if path is None:
+        return {}
     directory = StateDirectory(path)
     with suppress(FileNotFoundError):  # no cluster has run yet
         directory.load_sandboxes()
@@ -154,7 +156,7 @@ def _before_crash(stored: dict[str, float | None]) -> dict[str, float | None]:
 
 
 def state_ages(before_end: dict[str, float | None], end: str = "crash") -> list[str]:
-    """Say how old each restored state is: first those without one, then the oldest.
+    """Return a line with the age of each restored state: first those without one, then the oldest.
 
     >>> state_ages({"hall": 0.0, "shop": 4.2, "till": None})
     ['till: no state was stored; it starts from scratch', 'shop: state stored 4.2 s before the crash', \
@@ -162,7 +164,7 @@ def state_ages(before_end: dict[str, float | None], end: str = "crash") -> list[
     """
     from superlearner.views.text import numbers as fmt
 
-    def said(id: str, age: float | None) -> str:
+    def line(id: str, age: float | None) -> str:
         if age is None:
             return f"{id}: no state was stored; it starts from scratch"
         before = f"{fmt.seconds(age)} before" if age else "at the last heartbeat before"
@@ -170,4 +172,4 @@ def state_ages(before_end: dict[str, float | None], end: str = "crash") -> list[
 
     oldest = sorted(before_end.items(), key=lambda one: (one[1] is not None, -(one[1] or 0.0), one[0]))
     more = [f"and {len(oldest) - _SHOWN} more, stored later"] if len(oldest) > _SHOWN else []
-    return [said(*one) for one in oldest[:_SHOWN]] + more
+    return [line(*one) for one in oldest[:_SHOWN]] + more

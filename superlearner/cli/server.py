@@ -10,8 +10,7 @@ from typing import Any
 
 from superlearner._util.simulated_mode import simulated_mode
 
-#: What stands before the address in the line that is written to stderr once JupyterLab listens there. (Its own
-#: log tells the address before that, so whoever goes there at once may be refused.)
+#: Prefixes the address on stderr once JupyterLab listens. Its own log has the address before it accepts connections.
 LISTENS = "superlearner: JupyterLab listens at "
 
 
@@ -56,7 +55,7 @@ def without_dashboard(_handler: Any, config: dict[str, Any]) -> dict[str, Any]:
 def hold_port(server: Any) -> None:
     """Bind the port that Jupyter has found free, or another one if it was taken since.
 
-    Jupyter itself binds it only later, and ends if another server that started at the same moment was faster, as
+    Jupyter itself binds it only later, and exits if another server that started at the same moment was faster, as
     happens in a class on one machine.
     """
     try:

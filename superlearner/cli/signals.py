@@ -14,10 +14,9 @@ _STOPPING = tuple(getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGHU
 
 @contextmanager
 def stops_cleanly() -> Iterator[None]:
-    """Raise `KeyboardInterrupt` in the block at the first signal that asks to stop, and ignore those that follow.
+    """Raise `KeyboardInterrupt` in the block at the first stop signal, and ignore later ones.
 
-    An impatient second Ctrl-C would otherwise break off the clean-up and leave processes behind; everything
-    that the clean-up waits for has a time limit of its own.
+    A second Ctrl-C would otherwise abort the cleanup and leave processes behind. All its steps have timeouts.
     """
     asked = False
 
@@ -36,7 +35,7 @@ def stops_cleanly() -> Iterator[None]:
 
 
 def run_until_stopped(work: Coroutine[Any, Any, None]) -> None:
-    """Run a coroutine; the first signal that asks to stop cancels it, and raises `KeyboardInterrupt` at its end.
+    """Run a coroutine; the first stop signal cancels it, and `KeyboardInterrupt` is raised once it has finished.
 
     For use within `stops_cleanly`.
     """
@@ -57,10 +56,9 @@ def run_until_stopped(work: Coroutine[Any, Any, None]) -> None:
 
 
 async def asked_to_stop() -> None:
-    """Return at the first signal that asks to stop, and ignore those that follow; for use within `stops_cleanly`.
+    """Return at the first stop signal, and ignore later ones; for use within `stops_cleanly`.
 
-    An exception that is raised wherever an event loop just is may be caught there, as in the midst of a request that
-    has failed; nobody catches an event.
+    It waits for an event, because a request handler that happens to be running could swallow an exception.
     """
     loop, asked = asyncio.get_running_loop(), asyncio.Event()
 

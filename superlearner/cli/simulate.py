@@ -5,20 +5,20 @@ from __future__ import annotations
 import sys
 from collections import Counter
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 import click
 
 from superlearner.cli.output import json_option, print_json
 from superlearner.cli.page import page_options, write_page
+from superlearner.testing import Report, Schedule, shrink
+from superlearner.testing import simulate as play
+from superlearner.testing.model.schedule import MAX_SHOWN
 from superlearner.views.text import numbers as fmt
-
-if TYPE_CHECKING:
-    from superlearner.testing import Report, Schedule
 
 
 def read_numbers(_ctx: click.Context, _param: click.Parameter, value: str | None) -> tuple[int, ...] | None:
-    """Read numbers with commas between them."""
+    """Parse comma-separated numbers."""
     try:
         return None if value is None else tuple(map(int, filter(None, value.split(","))))
     except ValueError:
@@ -81,7 +81,7 @@ def simulate(
 
 
 class Size(NamedTuple):
-    """How large the cluster is; None: as the seed says."""
+    """The size of the cluster; None: chosen by the seed."""
 
     nodes: int | None
     sandboxes: int | None
@@ -91,9 +91,6 @@ class Size(NamedTuple):
 
 
 def _play_one(seed: int, size: Size, steps: tuple[int, ...] | None, *, trace: bool, as_json: bool) -> Report:
-    from superlearner.testing import Schedule
-    from superlearner.testing import simulate as play
-
     schedule = Schedule.generate(seed, *size)
     if steps is not None:
         if not set(steps) <= set(range(len(schedule.steps))):
@@ -112,9 +109,6 @@ def _play_one(seed: int, size: Size, steps: tuple[int, ...] | None, *, trace: bo
 
 
 def _play_many(seeds: range, size: Size, *, as_json: bool) -> None:
-    from superlearner.testing import Schedule
-    from superlearner.testing import simulate as play
-
     reports: list[Report] = []
     events: Counter[str] = Counter()
     steps = 0
@@ -128,21 +122,13 @@ def _play_many(seeds: range, size: Size, *, as_json: bool) -> None:
     failed = [_shrunk(report) for report in reports[:3]]
     if as_json:
         numbers = {"seeds": len(seeds), "steps": steps, "broken": [r.schedule.seed for r in reports]}
-        print_json(
-            {
-                "ok": not reports,
-                **numbers,
-                "events": events,
-                "shrunk": [_as_json(report, size) for report in failed],
-            }
-        )
+        shrunk = [_as_json(report, size) for report in failed]
+        print_json({"ok": not reports, **numbers, "events": events, "shrunk": shrunk})
     else:
         for report in failed:
             click.echo(f"{report}\nReplay: {_command(report.schedule, size)}\n")
         verdict = (
-            "all guarantees held"
-            if not reports
-            else f"{fmt.count(len(reports), 'seed')} violated a guarantee"
+            f"{fmt.count(len(reports), 'seed')} violated a guarantee" if reports else "all guarantees held"
         )
         click.echo(f"{fmt.count(len(seeds), 'seed')}, {steps:,} steps (simulated): {verdict}.")
         common = ", ".join(f"{count:,} {kind}" for kind, count in events.most_common(8))
@@ -151,10 +137,6 @@ def _play_many(seeds: range, size: Size, *, as_json: bool) -> None:
 
 
 def _shrunk(report: Report) -> Report:
-    from superlearner.testing import shrink
-    from superlearner.testing import simulate as play
-    from superlearner.testing.model.schedule import MAX_SHOWN
-
     if len(report.schedule.steps) > MAX_SHOWN:
         return report  # each try would take long, and thousands would be needed
     click.echo(
@@ -165,7 +147,7 @@ def _shrunk(report: Report) -> Report:
 
 def _command(schedule: Schedule, size: Size) -> str:
     """Return the command that replays a part of a seed's schedule."""
-    whole = type(schedule).generate(schedule.seed, *size).steps
+    whole = Schedule.generate(schedule.seed, *size).steps
     command = f"superlearner simulate --seed {schedule.seed}{size}"
     if schedule.steps == whole:
         return f"{command} --trace"

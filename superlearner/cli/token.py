@@ -4,16 +4,14 @@ from __future__ import annotations
 
 import time
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
 
 import click
 
+from superlearner.arsenal.access import LEVELS, Token
+from superlearner.arsenal.http.tokens import TokenFile, new_token, read, token_path, write
 from superlearner.cli.output import json_option, print_json
 from superlearner.errors import SuperlearnerError
 from superlearner.views.text import numbers as fmt
-
-if TYPE_CHECKING:
-    from superlearner.arsenal.access import Token
 
 _file = click.option(
     "--token-file",
@@ -35,10 +33,8 @@ def token() -> None:
 
 
 def _read(path: Path | None) -> tuple[Path, list[Token]]:
-    from superlearner.arsenal.http.tokens import TokenFile, read, token_path
-
     where = path or token_path()
-    TokenFile(where)  # one with a token of each access is made where there is none
+    TokenFile(where)  # creates it if it is missing
     return where, read(where)
 
 
@@ -48,9 +44,8 @@ def _read(path: Path | None) -> tuple[Path, list[Token]]:
 def list_tokens(token_file: Path | None, *, as_json: bool) -> None:
     """List the tokens, without their secrets."""
     _, tokens = _read(token_file)
-    rows: list[dict[str, Any]] = [{"name": t.name, "access": t.access, "expires": t.expires} for t in tokens]
     if as_json:
-        print_json(rows)
+        print_json([{"name": t.name, "access": t.access, "expires": t.expires} for t in tokens])
         return
     header = ("name", "access", "expires")
     click.echo(fmt.table(header, [(t.name, t.access, _until(t.expires)) for t in tokens]))
@@ -75,12 +70,7 @@ def show(name: str, token_file: Path | None) -> None:
 
 @token.command()
 @click.argument("name")
-@click.option(
-    "--access",
-    type=click.Choice(["read", "operate", "admin"]),
-    required=True,
-    help="The access level that it grants.",
-)
+@click.option("--access", type=click.Choice(LEVELS), required=True, help="The access level that it grants.")
 @click.option(
     "--hours",
     type=click.FloatRange(min=0, min_open=True),
@@ -89,8 +79,6 @@ def show(name: str, token_file: Path | None) -> None:
 @_file
 def add(name: str, access: str, hours: float | None, token_file: Path | None) -> None:
     """Create the token NAME and print its secret."""
-    from superlearner.arsenal.http.tokens import new_token, write
-
     where, tokens = _read(token_file)
     if any(one.name == name for one in tokens):
         raise NoToken(f"A token {name!r} already exists; nothing was changed.")
@@ -104,8 +92,6 @@ def add(name: str, access: str, hours: float | None, token_file: Path | None) ->
 @_file
 def remove(name: str, token_file: Path | None) -> None:
     """Remove the token NAME: it is rejected from the next request onwards."""
-    from superlearner.arsenal.http.tokens import write
-
     where, tokens = _read(token_file)
     kept = [one for one in tokens if one.name != name]
     if len(kept) == len(tokens):

@@ -273,7 +273,7 @@ def test_a_cluster_that_ends_with_its_command_keeps_its_sandboxes(own_folders, m
             raise KeyboardInterrupt
 
     monkeypatch.setattr("superlearner.cluster.local.launch.start_daemon", start)
-    monkeypatch.setattr("superlearner.cli.cluster.look", ClusterSnapshot)
+    monkeypatch.setattr("superlearner.cli.cluster.take_snapshot", ClusterSnapshot)
     with subprocess.Popen(["sleep", "1000"]) as cluster:
         command()
     assert [kept.spec.id for kept in directory.load_sandboxes()] == ["shop"]
@@ -383,7 +383,7 @@ def test_start_says_that_a_running_cluster_has_another_number_of_nodes(run, monk
     picture = ClusterSnapshot().changed(Rows(nodes={"alpha": node}), 1)
     running = ConnectionInfo("tls://x", os.getpid(), 0.0, ("alpha",), {})
     monkeypatch.setattr("superlearner.cluster.storage.connection_file.find_connection", lambda: running)
-    monkeypatch.setattr("superlearner.cli.cluster.look", lambda: picture)
+    monkeypatch.setattr("superlearner.cli.cluster.take_snapshot", lambda: picture)
     assert run("start", "--nodes", "1").stderr == ""
     assert (
         "The running cluster has 1 node, not 5; nothing was changed." in run("start", "--nodes", "5").stderr

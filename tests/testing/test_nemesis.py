@@ -17,7 +17,7 @@ import pytest
 import superlearner as sl
 from superlearner.cli import nemesis as command
 from superlearner.cli.demo import chaos
-from superlearner.cli.demo.steps import DemoFailed, Tale
+from superlearner.cli.demo.steps import DemoFailed, DemoLog
 from superlearner.cluster.client.chaos import Chaos
 from superlearner.cluster.client.chaos_schedule import ExecutedStep
 from superlearner.cluster.local.cluster import Cluster
@@ -300,7 +300,7 @@ def test_a_fault_that_there_is_not_is_refused_by_the_command(runner):
 
 
 def test_no_disk_is_filled_that_others_need(tmp_path: Path, monkeypatch, runner):
-    monkeypatch.setattr(command, "MOST_DISK", 1)
+    monkeypatch.setattr(command, "MAX_DISK", 1)
     done = runner("nemesis", "--disk", str(tmp_path))
     assert done.exit_code == 2
     assert "which would be filled up. Create a small one" in done.output
@@ -322,11 +322,11 @@ def runner():
 def test_the_chaos_demo_fails_unless_every_check_of_the_nemesis_holds(holds: bool | None):
     verdicts = [Verdict(NOTHING_LOST, holds=holds, why="write(3) is gone", broken=1)]
     trial = told(*verdicts, Verdict(ONCE, holds=True), Verdict(ONE_OWNER, holds=True))
-    tale = Tale(tell=print)
+    log = DemoLog(echo=print)
     with pytest.raises(DemoFailed, match=r"1 lost, 0 doubled, .* write\(3\) is gone"):
-        chaos.judge(tale, trial, began=0.0)
-    assert tale.counts["lost"] == 1
-    assert not tale.ok
+        chaos.judge(log, trial, began=0.0)
+    assert log.counts["lost"] == 1
+    assert not log.ok
 
 
 # -- What is left

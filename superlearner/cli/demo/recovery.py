@@ -1,14 +1,13 @@
 """``demo``: three nodes, a sandbox, three kills; every step is verified, every recovery is timed.
 
-Each recovery is timed by the client, from the kill to the first correct answer. The answer itself carries the
-proof of who gave it: the value, the pid of the process and the pid of the OS process.
+The client times each recovery, from the kill to the first correct reply. A reply identifies its source: it has the
+value, the pid of the process and the pid of the OS process.
 """
 
 from __future__ import annotations
 
 import os
 import signal
-import threading
 import time
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
@@ -16,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 import click
 import psutil
 
-from superlearner.cli.demo.steps import PATIENCE, Tale
+from superlearner.cli.demo.steps import STEP_TIMEOUT, DemoLog
 from superlearner.cli.history import event_table
 from superlearner.cli.output import json_option
 from superlearner.cli.signals import run_until_stopped, stops_cleanly
@@ -30,12 +29,9 @@ if TYPE_CHECKING:
 SANDBOX = "shop"
 
 
-def first_answer(sandbox: Sandbox, wanted: Callable[[dict[str, Any]], bool]) -> dict[str, Any]:
-    """Ask the counter for its report until it is a wanted one; return that, or the last one when patience ends.
-
-    Asking is safe to repeat: a report changes nothing.
-    """
-    deadline = time.monotonic() + PATIENCE
+def first_reply(sandbox: Sandbox, wanted: Callable[[dict[str, Any]], bool]) -> dict[str, Any]:
+    """Poll the counter's report until it is `wanted`; return that one, or the last one after `STEP_TIMEOUT`."""
+    deadline = time.monotonic() + STEP_TIMEOUT
     last: dict[str, Any] = {}
     while (left := deadline - time.monotonic()) > 0:
         try:
@@ -44,41 +40,41 @@ def first_answer(sandbox: Sandbox, wanted: Callable[[dict[str, Any]], bool]) -> 
             last = {"error": str(error)}
         if "error" not in last and wanted(last):
             return last
-        # The answer of the one that dies right now comes without delay: leave it a moment to be gone.
-        threading.Event().wait(0.002)
+        # A process that is about to die still replies immediately, so pause before the next attempt.
+        time.sleep(0.002)
     return last
 
 
-def perform(tale: Tale, nodes: int) -> None:
-    """Go through all steps on a cluster of its own, which is gone at the end."""
+def perform(log: DemoLog, nodes: int) -> None:
+    """Run all steps on a temporary cluster."""
     import superlearner as sl
 
     began = time.monotonic()
     with sl.Cluster(nodes=nodes) as cluster:
         names = [node.name for node in cluster.nodes() if node.status == "up"]
-        tale.verify(
+        log.verify(
             "the nodes are ready",
             began,
             f"{nodes} nodes up",
             ", ".join(names),
             ok=len(names) == nodes,
-            figure="start",
+            timing="start",
         )
         try:
-            sandbox = create(tale, cluster)
-            kill_process(tale, sandbox)
-            count_and_checkpoint(tale, sandbox)
-            kill_os_process(tale, sandbox)
-            kill_node(tale, cluster, sandbox)
+            sandbox = create(log, cluster)
+            kill_process(log, sandbox)
+            count_and_checkpoint(log, sandbox)
+            kill_os_process(log, sandbox)
+            kill_node(log, cluster, sandbox)
         finally:
-            tale.events = list(cluster.events(sandbox=SANDBOX))
-            tale.story = story(cluster.story(SANDBOX), title=SANDBOX, real=True)
+            log.events = list(cluster.events(sandbox=SANDBOX))
+            log.story = story(cluster.story(SANDBOX), title=SANDBOX, real=True)
         family = psutil.Process().children(recursive=True)
         closing = time.monotonic()
-    tale.nothing_left(family, closing)
+    log.nothing_left(family, closing)
 
 
-def create(tale: Tale, cluster: Cluster) -> Sandbox:
+def create(log: DemoLog, cluster: Cluster) -> Sandbox:
     """Create the sandbox and call both of its processes."""
     from superlearner.cli.demo_app import application
 
@@ -87,40 +83,40 @@ def create(tale: Tale, cluster: Cluster) -> Sandbox:
     greeting = sandbox.call("greeter", "world")
     value = [sandbox.call("counter", "increment") for _ in range(3)][-1]
     got = f"{greeting!r}, the counter is at {value} on node {sandbox.info().node}"
-    tale.verify(
+    log.verify(
         "the sandbox replies",
         began,
         "'hello world', 3",
         got,
         ok=(greeting, value) == ("hello world", 3),
-        figure="create",
+        timing="create",
     )
     return sandbox
 
 
-def kill_process(tale: Tale, sandbox: Sandbox) -> None:
+def kill_process(log: DemoLog, sandbox: Sandbox) -> None:
     """Kill the counter alone: its supervisor starts a fresh one, as in OTP."""
     before = sandbox.call("counter", "report")
     began = time.monotonic()
     sandbox.kill("counter")
-    after = first_answer(sandbox, lambda report: report["pid"] != before["pid"])
+    after = first_reply(sandbox, lambda report: report["pid"] != before["pid"])
     ok = (
         after.get("value") == 0
         and after.get("pid") not in {None, before["pid"]}
         and after.get("os_pid") == before["os_pid"]
     )
     expected = f"the value 0 from a new process in OS process {before['os_pid']}"
-    tale.verify(
+    log.verify(
         "a killed process is restarted by its supervisor",
         began,
         expected,
-        f"{told(after)}; before: {told(before)}",
+        f"{describe(after)}; before: {describe(before)}",
         ok=ok,
-        figure="process_restart",
+        timing="process_restart",
     )
 
 
-def count_and_checkpoint(tale: Tale, sandbox: Sandbox) -> None:
+def count_and_checkpoint(log: DemoLog, sandbox: Sandbox) -> None:
     """Count up, and copy the state to the other nodes."""
     began = time.monotonic()
     value = [sandbox.call("counter", "increment") for _ in range(5)][-1]
@@ -129,56 +125,56 @@ def count_and_checkpoint(tale: Tale, sandbox: Sandbox) -> None:
     holders = kept.nodes if kept else ()
     got = f"the counter is at {value}, replicas on {', '.join(holders) or 'no node'}"
     ok = value == 5 and len(set(holders)) >= 2
-    tale.verify(
-        "a checkpoint is taken", began, "5, replicas on 2 nodes or more", got, ok=ok, figure="checkpoint"
+    log.verify(
+        "a checkpoint is taken", began, "5, replicas on 2 nodes or more", got, ok=ok, timing="checkpoint"
     )
 
 
-def kill_os_process(tale: Tale, sandbox: Sandbox) -> None:
+def kill_os_process(log: DemoLog, sandbox: Sandbox) -> None:
     """Kill the sandbox's OS process: its instance restarts it from the checkpoint."""
     before = sandbox.call("counter", "report")
     began = time.monotonic()
     os.kill(before["os_pid"], signal.SIGKILL)
-    after = first_answer(sandbox, lambda report: report["os_pid"] != before["os_pid"])
+    after = first_reply(sandbox, lambda report: report["os_pid"] != before["os_pid"])
     ok = after.get("value") == 5 and after.get("os_pid") not in {None, before["os_pid"]}
-    tale.verify(
+    log.verify(
         "a killed OS process recovers with its state",
         began,
         "the value 5 from a new OS process",
-        f"{told(after)}; before: {told(before)}",
+        f"{describe(after)}; before: {describe(before)}",
         ok=ok,
-        figure="os_process_restart",
+        timing="os_process_restart",
     )
 
 
-def kill_node(tale: Tale, cluster: Cluster, sandbox: Sandbox) -> None:
+def kill_node(log: DemoLog, cluster: Cluster, sandbox: Sandbox) -> None:
     """Kill the node that the sandbox runs on: another one takes over, with the state."""
     before, report = sandbox.info(), sandbox.call("counter", "report")
     pid = next(node.pid for node in cluster.nodes() if node.name == before.node)
     assert pid is not None
     began = time.monotonic()
     os.kill(pid, signal.SIGKILL)
-    after = first_answer(sandbox, lambda fresh: fresh["os_pid"] != report["os_pid"])
-    answered = time.monotonic()
+    after = first_reply(sandbox, lambda fresh: fresh["os_pid"] != report["os_pid"])
+    replied = time.monotonic()
     now = sandbox.info()
     ok = after.get("value") == 5 and now.node != before.node and now.epoch > before.epoch
-    got = f"{told(after)} on node {now.node}, epoch {now.epoch}; before: node {before.node}, epoch {before.epoch}"
-    # The look at the registry comes after the answer and is no part of the recovery.
-    tale.verify(
+    got = f"{describe(after)} on node {now.node}, epoch {now.epoch}; before: node {before.node}, epoch {before.epoch}"
+    # The registry lookup follows the reply, and is not part of the recovery time.
+    log.verify(
         "another node takes over from a killed one",
         began,
         "the value 5 on another node in a higher epoch",
         got,
         ok=ok,
-        figure="node_failover",
-        ended=answered,
+        timing="node_failover",
+        ended=replied,
     )
 
 
-def told(report: dict[str, Any]) -> str:
-    """Say who answered what.
+def describe(report: dict[str, Any]) -> str:
+    """Describe a reply and its source.
 
-    >>> told({"value": 5, "pid": "<alpha.shop.7>", "os_pid": 42})
+    >>> describe({"value": 5, "pid": "<alpha.shop.7>", "os_pid": 42})
     'value 5 from <alpha.shop.7> in OS process 42'
     """
     if "error" in report or not report:
@@ -204,29 +200,29 @@ def demo(nodes: int, *, chaos: bool, as_json: bool) -> None:
     """
     from superlearner.cli.demo import chaos as demo_chaos
 
-    tale = Tale(tell=(lambda line: click.echo(line, err=True)) if as_json else click.echo)
+    log = DemoLog(echo=(lambda line: click.echo(line, err=True)) if as_json else click.echo)
     failure: SuperlearnerError | None = None
     with stops_cleanly():
         try:
             if chaos:
-                run_until_stopped(demo_chaos.perform(tale, nodes))
+                run_until_stopped(demo_chaos.perform(log, nodes))
             else:
-                perform(tale, nodes)
+                perform(log, nodes)
         except SuperlearnerError as error:
             failure = error
     if as_json:
-        tale.show_json(failure)
+        log.show_json(failure)
     elif chaos:
-        demo_chaos.show(tale)
+        demo_chaos.show(log)
     else:
-        show(tale)
+        show(log)
     if failure is not None:
         raise failure
 
 
-def show(tale: Tale) -> None:
-    """Print the story and the figures."""
-    click.echo(f"\n{tale.story or event_table(tale.events)}")
+def show(log: DemoLog) -> None:
+    """Print the story and the timings."""
+    click.echo(f"\n{log.story or event_table(log.events)}")
     click.echo("\nMeasured by the client, from the kill to the first correct reply:")
     for name in ("process_restart", "os_process_restart", "node_failover"):
-        click.echo(f"  {name.replace('_', ' '):<20}{fmt.seconds(tale.figures.get(name))}")
+        click.echo(f"  {name.replace('_', ' '):<20}{fmt.seconds(log.timings.get(name))}")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from dataclasses import asdict, dataclass, field
+from dataclasses import dataclass, field
 from typing import Any
 
 import psutil
@@ -15,7 +15,7 @@ from superlearner.errors import SuperlearnerError
 from superlearner.views.text import numbers as fmt
 
 #: Seconds that each recovery may take before its step counts as failed.
-PATIENCE = 20.0
+STEP_TIMEOUT = 20.0
 
 
 class DemoFailed(SuperlearnerError):
@@ -26,25 +26,24 @@ class DemoFailed(SuperlearnerError):
 
 @dataclass(slots=True)
 class DemoStep:
-    """One step of a demonstration, and whether what was seen is what was expected."""
+    """One step of a demo, with the expected and the actual result."""
 
     name: str
     ok: bool
-    #: From the fault to the first correct answer, or how long the step took where nothing was broken.
+    #: From the fault to the first correct reply; without a fault, the duration of the step.
     seconds: float
     expected: str
     got: str
 
 
 @dataclass(slots=True)
-class Tale:
-    """What has been shown so far."""
+class DemoLog:
+    """The steps and measurements of a demo so far."""
 
-    tell: Callable[[str], None]
+    echo: Callable[[str], None]
     steps: list[DemoStep] = field(default_factory=list)
     #: Seconds by name.
-    figures: dict[str, float] = field(default_factory=dict)
-    #: How many of something were counted, by name.
+    timings: dict[str, float] = field(default_factory=dict)
     counts: dict[str, int] = field(default_factory=dict)
     events: list[Event] = field(default_factory=list)
     story: str = ""
@@ -55,8 +54,8 @@ class Tale:
         return bool(self.steps) and all(step.ok for step in self.steps)
 
     def begin(self, what: str) -> float:
-        """Tell what comes now, for whoever waits; return the monotonic clock's time."""
-        self.tell(f"        …         {what}")
+        """Announce the next step, and return the monotonic time."""
+        self.echo(f"        …         {what}")
         return time.monotonic()
 
     def verify(
@@ -67,30 +66,20 @@ class Tale:
         got: str,
         *,
         ok: bool,
-        figure: str | None = None,
+        timing: str,
         ended: float | None = None,
     ) -> None:
-        """Record a step; raise `DemoFailed` when it did not show what was expected.
+        """Record a step, timed from `began` until `ended` or now; raise `DemoFailed` unless it is `ok`.
 
-        Parameters
-        ----------
-        name, expected, got
-            What is shown, as it should be and as it was.
-        began, ended
-            When what is measured began and ended, on the monotonic clock; None: it ends now.
-        ok
-            Whether `got` is as expected.
-        figure
-            The name under which its seconds are a figure of the demonstration.
+        Its duration is also stored under the name `timing`.
         """
         seconds = (time.monotonic() if ended is None else ended) - began
-        step = DemoStep(name, ok, seconds, expected, got)
-        self.steps.append(step)
-        if figure is not None and ok:
-            self.figures[figure] = round(seconds, 4)
+        self.steps.append(DemoStep(name, ok, seconds, expected, got))
+        if ok:
+            self.timings[timing] = round(seconds, 4)
         mark = "ok    " if ok else "FAILED"
         wrong = "" if ok else f" (expected {expected})"
-        self.tell(f"{mark}  {fmt.seconds(seconds):>8}  {name}: {got}{wrong}")
+        self.echo(f"{mark}  {fmt.seconds(seconds):>8}  {name}: {got}{wrong}")
         if not ok:
             raise DemoFailed(f"{name}: expected {expected}, got {got}.")
 
@@ -98,15 +87,15 @@ class Tale:
         """Verify that the processes of a cluster that was closed are gone."""
         left = [p.pid for p in family if p.is_running() and p.status() != psutil.STATUS_ZOMBIE]
         got = f"{len(family)} processes exited, {len(left)} left"
-        self.verify("nothing is left running", closing, "0 processes left", got, ok=not left, figure="stop")
+        self.verify("nothing is left running", closing, "0 processes left", got, ok=not left, timing="stop")
 
     def show_json(self, failure: SuperlearnerError | None) -> None:
         """Print the whole demonstration as one document."""
         document: dict[str, Any] = {
             "ok": self.ok and failure is None,
             "error": None if failure is None else str(failure),
-            "steps": [asdict(step) for step in self.steps],
+            "steps": self.steps,
             "events": [event.as_dict() for event in self.events],
-            "figures": {f"{name}_seconds": seconds for name, seconds in self.figures.items()},
+            "figures": {f"{name}_seconds": seconds for name, seconds in self.timings.items()},
         }
         print_json(document | ({"counts": self.counts} if self.counts else {}))
