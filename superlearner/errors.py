@@ -719,6 +719,7 @@ class MissedEvents(SuperlearnerError):
     """An event cannot be applied to a cluster snapshot because earlier events are missing."""
 
     code = "missed_events"
+    template = "Event {came} cannot be applied to the snapshot at event {seen}: events are missing, or it has no rows."
     advice = "Take a new snapshot with cluster.snapshot()."
     plain_advice = "Reload the snapshot."
 
@@ -726,12 +727,6 @@ class MissedEvents(SuperlearnerError):
     seen: int = 0
     #: The sequence number of the event that arrived.
     came: int = 0
-
-    def what(self) -> str:
-        return (
-            f"Event {self.came} cannot be applied to the snapshot at event {self.seen}: events are missing, or it "
-            "has no rows."
-        )
 
 
 @with_fields

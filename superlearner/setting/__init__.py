@@ -22,7 +22,7 @@ from superlearner.errors import InvalidSpec, did_you_mean
 from superlearner.setting import schema as schemas
 
 _MISSING = object()
-#: Warnings about settings that were given already: Python's own record of them.
+#: The registry of the warnings that were already issued.
 _warned: dict[str | tuple[str, type[Warning], int], int] = {}
 #: Settings in seconds, which may be written as Dask's durations, such as ``5s`` or ``200 ms``.
 _DURATIONS = frozenset(
@@ -34,7 +34,7 @@ _DURATIONS = frozenset(
 )
 
 
-#: A sentence for each value that stands where settings have a section: Dask replaces it by the defaults.
+#: A message for each section that was set to a plain value; Dask replaces such a value with the defaults.
 _no_sections: list[str] = []
 #: The values given to `overridden`, by key.
 _overrides: ContextVar[Mapping[str, Any]] = ContextVar("settings")
@@ -53,16 +53,13 @@ def _schema() -> dict[str, Any]:
 def _read(name: str) -> dict[str, Any]:
     import yaml
 
-    loader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)  # that in C takes a tenth of the time
+    loader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)  # the C loader is ten times as fast
     text = (Path(__file__).parent / name).read_text(encoding="utf-8")
     return dict(yaml.load(text, loader))  # noqa: S506 - both are safe
 
 
 def malformed_file(error: ValueError) -> InvalidSpec | None:
-    """Return the error for a file of settings that cannot be read, for which no program can import Dask.
-
-    None: `error` is not Dask's about such a file.
-    """
+    """If `error` is Dask's about a malformed configuration file, return a clearer one; otherwise None."""
     found = re.match(
         r"A dask config file at '(.+?)' is malformed\W*(?:original error message)?\W*(.+)",
         str(error),
@@ -78,7 +75,7 @@ def malformed_file(error: ValueError) -> InvalidSpec | None:
 
 @cache
 def _dask_config() -> Any:
-    """Return Dask's module of settings, which knows ours from now on; None where Dask is not installed."""
+    """Return `dask.config` with our defaults registered; None if Dask is not installed."""
     try:
         import dask.config
     except ModuleNotFoundError:  # as in a browser
@@ -120,7 +117,7 @@ def get(key: str) -> Any:
     if value is _MISSING and dask_config is not None:
         value = dask_config.get(f"superlearner.{key}", _MISSING)
     if value is _MISSING:
-        # Or a `with dask.config.set(...)` that was begun before this module was loaded took the defaults with it.
+        # Also after a `with dask.config.set(...)` around the import of this module, whose exit removes the defaults.
         value = _defaults()["superlearner"]
         for part in key.split("."):
             value = value[part]
@@ -172,13 +169,7 @@ def _seconds(key: str, text: str) -> float:
 
 
 def everything() -> dict[str, Any]:
-    """Return all settings, for another process that is to have the same.
-
-    Raises
-    ------
-    InvalidSpec
-        One has a value that it cannot have. One that does not exist is only warned of.
-    """
+    """Return all settings, for another process; warn about unknown ones, and raise `InvalidSpec` for invalid ones."""
     settings, unknown, wrong = judged()
     warn_unknown(unknown)
     refuse_wrong(wrong)
@@ -196,7 +187,7 @@ def judged() -> tuple[dict[str, Any], list[str], list[str]]:
     unknown = list(schemas.unknown(settings, schema, "superlearner"))
     try:
         wrong = list(schemas.wrong(_in_seconds(settings), schema, "superlearner"))
-    except InvalidSpec as error:  # a text that is no duration
+    except InvalidSpec as error:  # an invalid duration
         wrong = [str(error)]
     return settings, unknown, [*_no_sections, *wrong]
 
@@ -210,7 +201,7 @@ def warn_unknown(names: Iterable[str], where: str = "") -> None:
 
 
 def refuse_wrong(sentences: Iterable[str], where: str = "") -> None:
-    """Raise `InvalidSpec` if there is a sentence about a wrong value."""
+    """Raise `InvalidSpec` if there are any messages about invalid values."""
     if problems := " ".join(sentences):
         raise InvalidSpec(f"A setting{where} is invalid; nothing was started. {problems}")
 

@@ -205,7 +205,9 @@ class SandboxHandle(HasMode[Mode]):
     @awaitable_if_async
     def logs(self) -> str:
         """Return the tail of the sandbox's standard output and standard error."""
-        return self._session.run(self._on_instance("logs"))
+        return self._session.run(
+            self._request("instance", "logs", ((), {}), INSPECT_TIMEOUT, idempotent=True)
+        )
 
     @awaitable_if_async
     def trace(self, duration: float = 2.0) -> list[TraceEvent]:
@@ -424,7 +426,7 @@ class SandboxHandle(HasMode[Mode]):
         """
         if not isinstance(version, int | None):
             raise InvalidSpec(f"version={version!r} must be a version number; nothing was changed.")
-        return self._session.run(self._roll_back(version))
+        return self._session.run(self._change_version("roll_back", version=version, timeout=60.0))
 
     @awaitable_if_async
     def restart(self) -> SandboxInfo:
@@ -502,22 +504,17 @@ class SandboxHandle(HasMode[Mode]):
 
     def _reload(self, app: Any, *classes: type, timeout: float = 60.0) -> Coroutine[Any, Any, Any]:
         body, application = map(validation.serialized_application, (((app, *classes), {}), app))
-        return self._send_reload(body=body, application=application, timeout=timeout)
-
-    async def _send_reload(self, **fields: Any) -> Any:
-        status, answer = await self._session.transport.ask("reload", sandbox=self.id, **fields)
-        return self._reload_result(status, answer)
+        return self._change_version("reload", body=body, application=application, timeout=timeout)
 
     async def _prepare_reload(self, new_app: Any) -> list[Any]:
         """Return the application, and the new classes of stored objects, which it may not all refer to."""
         found = [await self._new_version(new_app)]
-        with contextlib.suppress(
-            SuperlearnerError
-        ):  # the reload itself reports why the sandbox does not respond
+        with contextlib.suppress(SuperlearnerError):  # the reload reports why the sandbox does not respond
             found += changed_here(await self._request("command", "class_ids", ((), {}), INSPECT_TIMEOUT))
         return found
 
-    def _reload_result(self, status: int, answer: Any) -> Any:
+    async def _change_version(self, verb: str, **fields: Any) -> Any:
+        status, answer = await self._session.transport.ask(verb, sandbox=self.id, **fields)
         try:
             return unpack(status, answer, self.id)
         except NotDurable as error:
@@ -536,18 +533,6 @@ class SandboxHandle(HasMode[Mode]):
                 if (actor := with_class(payload.loads(stored, "the application"), new_app)) is not None:
                     return actor
         return to_send(new_app)
-
-    async def _roll_back(self, version: int | None) -> Any:
-        status, answer = await self._session.transport.ask(
-            "roll_back", sandbox=self.id, version=version, timeout=60.0
-        )
-        return self._reload_result(status, answer)
-
-    async def _on_instance(self, method: str) -> Any:
-        body = payload.dumps(((), {}))
-        return await self._session.transport.request(
-            "instance", self.id, method, body, timeout=INSPECT_TIMEOUT, idempotent=True
-        )
 
 
 def _notify_observers(operation: Operation) -> None:

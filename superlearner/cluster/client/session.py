@@ -22,12 +22,7 @@ from superlearner.cluster.client.state_warnings import StateWarnings
 from superlearner.cluster.client.transport import ClusterTransport
 from superlearner.cluster.storage.connection_file import ConnectionInfo, SchedulerAddress
 from superlearner.core.offers import Offer
-from superlearner.errors import (
-    ClusterClosed,
-    ClusterNotFound,
-    ClusterSilent,
-    InvalidSpec,
-)
+from superlearner.errors import ClusterClosed, ClusterNotFound, ClusterSilent, InvalidSpec
 from superlearner.sandbox.pickling.parcel import Payload
 
 T = TypeVar("T")

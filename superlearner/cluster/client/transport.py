@@ -393,9 +393,8 @@ class ClusterTransport:
         kind, plain = message
         if kind == "carry_out" and self._control is not None:
             self._offer_handlers.carry_out(self._control, *plain)
-        if kind != "event":
-            return
-        self.on_event(event_from_plain(plain))
+        elif kind == "event":
+            self.on_event(event_from_plain(plain))
 
     def on_event(self, event: Event) -> None:
         """Deliver a new event, once those before it are delivered."""

@@ -23,7 +23,7 @@ from superlearner.cluster.client.manager import Manager
 from superlearner.cluster.client.session import Session
 from superlearner.cluster.local import async_launch
 from superlearner.cluster.local.launch import stop_daemon
-from superlearner.cluster.storage.connection_file import ConnectionInfo, SchedulerAddress, find_connection
+from superlearner.cluster.storage.connection_file import SchedulerAddress, find_connection
 from superlearner.cluster.wire.addresses import is_gateway
 from superlearner.cluster.wire.names import NodesWanted, node_labels, node_names
 from superlearner.errors import ClusterNotFound, InvalidSpec
@@ -77,10 +77,7 @@ class Cluster(Manager[Mode]):
         if nodes is not None and n_workers is not None:
             raise InvalidSpec("nodes= and n_workers= are aliases; nothing was started. Pass only one.")
         names, labels = _names_and_labels(n_workers if nodes is None else nodes)
-
-        async def start() -> ConnectionInfo:
-            return await async_launch.start(names, detached=False, dashboard=dashboard, labels=labels)
-
+        start = partial(async_launch.start, names, detached=False, dashboard=dashboard, labels=labels)
         self._begin(Session(start, asynchronous=asynchronous, stop=stop_daemon))
 
     if TYPE_CHECKING:
@@ -290,10 +287,7 @@ def connect(
     else:
         keys = security or Security()
         address = foreign.check_address(target, keys)
-
-    async def join() -> SchedulerAddress:
-        return await foreign.install(address, keys, directory)
-
+    join = partial(foreign.install, address, keys, directory)
     cluster: Cluster[Mode] = Cluster.of(Session(join, asynchronous=asynchronous))
     cluster._dask = dask  # noqa: SLF001 - created here
     return cluster
@@ -312,10 +306,7 @@ def _connect_here(
         from superlearner.cluster.control import install as foreign
 
         there = scheduler_of(worker)
-
-        async def join() -> SchedulerAddress:
-            return await foreign.install(there.address, there.security)
-
+        join = partial(foreign.install, there.address, there.security)
         if asynchronous:
             return Cluster.of(Session(join, asynchronous=True))
         if asyncio._get_running_loop() is not None:  # noqa: SLF001 - returns None instead of raising
@@ -330,11 +321,7 @@ def _connect_here(
             "Pass cluster.scheduler_address to the sandbox and connect to it; call actors through proxies."
         )
         raise error
-    names, labels = _names_and_labels(nodes)
-
-    async def find() -> ConnectionInfo:
-        return await async_launch.find_or_start(names, labels)
-
+    find = partial(async_launch.find_or_start, *_names_and_labels(nodes))
     return Cluster.of(Session(find, asynchronous=asynchronous))
 
 

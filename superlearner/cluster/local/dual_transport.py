@@ -154,7 +154,7 @@ class DualTransport:
             case "promote":
                 return await self._promote(**kwargs)
             case "events":
-                return self._events(**kwargs)
+                return self._transports.log.since(kwargs.pop("since", 0), **kwargs)
             case "story":
                 events = [event for answer in await self._ask_both(verb, **kwargs) for event in answer]
                 return sorted(events, key=lambda event: event.at)
@@ -218,9 +218,6 @@ class DualTransport:
             except (NoConnection, ClusterClosed) as error:  # just lost: the next request reconnects
                 self._transports.missing = error.what()
         return answers
-
-    def _events(self, since: int = 0, **only: Any) -> list[Event]:
-        return self._transports.log.since(since, **only)
 
     async def _snapshot(self) -> ClusterSnapshot:
         local, *remote = await self._ask_both("snapshot")

@@ -64,18 +64,15 @@ class Guardian:
         self._connection: str | None = None
         self._restarts: list[float] = []
         self._stopping = False
-        self._wakeup, write = socket.socketpair()
+        self._wakeup, self._write = socket.socketpair()
         self._wakeup.setblocking(False)
-        write.setblocking(False)
-        self._write = write
+        self._write.setblocking(False)
 
     def run(self) -> int:
         """Run daemons until one exits normally or the owner exits; return the exit code."""
         signal.set_wakeup_fd(self._write.fileno(), warn_on_full_buffer=False)
         for number in (signal.SIGTERM, signal.SIGINT, signal.SIGCHLD):
-            signal.signal(
-                number, lambda _number, _frame: None
-            )  # the signal arrives as a byte in the loop below
+            signal.signal(number, lambda *_: None)  # `_watch` reads it from the wakeup socket
         try:
             while True:
                 code = self._run_daemon()

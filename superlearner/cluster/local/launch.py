@@ -14,8 +14,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Mapping, Sequence
-from functools import partial
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import IO
 
@@ -35,7 +34,7 @@ from superlearner.cluster.storage.connection_file import (
     state_path,
 )
 from superlearner.cluster.storage.state_dir import StateDirectory
-from superlearner.errors import SuperlearnerError
+from superlearner.errors import SuperlearnerError, with_fields
 
 #: Dask's ``distributed.nanny.pre-spawn-environ``. Set for the daemon, since forked workers would get it too late.
 _ENVIRONMENT = {
@@ -55,20 +54,16 @@ class DaemonFailed(SuperlearnerError):
     advice = "`superlearner doctor` lists what this machine lacks."
 
 
+@with_fields
 class AlreadyRuns(DaemonFailed):
     """The shared local cluster is already running; no other was started."""
 
     code = "already_runs"
+    template = "A local cluster is already running (process {pid}); no new one was started."
     advice = "connect() to it, or stop it with `superlearner stop`."
     plain_advice = "Use it, or stop it with `superlearner stop`."
 
-    def __init__(self, pid: int = 0) -> None:
-        super().__init__(pid)
-        self.pid = pid
-
-    def what(self) -> str:
-        """Say what happened."""
-        return f"A local cluster is already running (process {self.pid}); no new one was started."
+    pid: int = 0
 
 
 def start_daemon(
@@ -89,53 +84,22 @@ def start_daemon(
 
     On failure no process is left, and the message of `DaemonFailed` ends with the daemon's output.
     """
-    begin = partial(
-        _start,
-        nodes,
-        labels=labels or {},
-        dashboard=dashboard,
-        timeout=timeout,
-        abort=abort,
-        meanwhile=meanwhile,
-    )
-    if not detached:
-        return begin(detached=False)
-    # If two processes start it at the same time, the second waits, and then finds the first one's cluster.
-    with locked(state_dir() / STARTING, wait=True, abort=abort):
-        before = read_connection(connection_path())
-        if before is not None and before.alive:
-            raise AlreadyRuns(before.pid)
-        started = begin(detached=True)
-        if before is not None:
-            # It has exited, even if it ran in another container: the new daemon holds the journal's lock.
-            before.forget()
-        return started
-
-
-def _start(
-    nodes: Sequence[str] | None,
-    *,
-    detached: bool,
-    labels: Mapping[str, Mapping[str, str]],
-    dashboard: bool | int | None,
-    timeout: float | None,
-    abort: int | None,
-    meanwhile: Callable[[], object],
-) -> ConnectionInfo:
-    ready_read, ready_write = os.pipe()
-    settings = {
-        "nodes": nodes if nodes is None else list(nodes),
-        "labels": {name: dict(own) for name, own in labels.items()},
-        "path": str(connection_path()) if detached else None,
-        "dashboard": dashboard,
-        "journal": str(journal_path()) if detached else None,
-        "state": str(state_path()) if detached else None,
-        "ready": ready_write,
-        # If they are not loaded, the daemon reads them itself; loading them first would delay its start.
-        "config": setting.everything() if setting.is_loaded() else None,
-    }
-    log = tempfile.TemporaryFile()  # noqa: SIM115 - the daemon's stderr, for its lifetime
-    with log:
+    with (
+        _starting_shared(abort) if detached else contextlib.nullcontext(),
+        tempfile.TemporaryFile() as log,  # the daemon's stderr, for its lifetime
+    ):
+        ready_read, ready_write = os.pipe()
+        settings = {
+            "nodes": nodes if nodes is None else list(nodes),
+            "labels": {name: dict(own) for name, own in (labels or {}).items()},
+            "path": str(connection_path()) if detached else None,
+            "dashboard": dashboard,
+            "journal": str(journal_path()) if detached else None,
+            "state": str(state_path()) if detached else None,
+            "ready": ready_write,
+            # If they are not loaded, the daemon reads them itself; loading them first would delay its start.
+            "config": setting.everything() if setting.is_loaded() else None,
+        }
         daemon = subprocess.Popen(
             [sys.executable, "-m", "superlearner.cluster.local.guardian", json.dumps(settings)],
             # An owned daemon stops when its standard input closes, which happens however the owner exits.
@@ -158,8 +122,21 @@ def _start(
             raise
         finally:
             os.close(ready_read)
-    _daemons[connection.pid] = daemon
+        _daemons[connection.pid] = daemon
     return connection
+
+
+@contextlib.contextmanager
+def _starting_shared(abort: int | None) -> Iterator[None]:
+    """Start the shared cluster in the block; of two concurrent starts, the second waits and raises `AlreadyRuns`."""
+    with locked(state_dir() / STARTING, wait=True, abort=abort):
+        before = read_connection(connection_path())
+        if before is not None and before.alive:
+            raise AlreadyRuns(before.pid)
+        yield
+        if before is not None:
+            # It has exited, even if it ran in another container: the new daemon holds the journal's lock.
+            before.forget()
 
 
 #: Daemons started by this process, which must reap them and hold the standard input of owned ones.
