@@ -35,6 +35,10 @@ def _limit(timeout: float | None, grace: float) -> float | None:
     return timeout + grace
 
 
+async def _as_coroutine(function: Callable[..., Any], *args: Any) -> Any:
+    return function(*args)
+
+
 class Runtime:
     """Runs an application: ``with Runtime(app) as rt: rt.call("counter", "increment")``.
 
@@ -200,13 +204,13 @@ class Runtime:
 
     def _kill(self) -> None:
         if self._thread is not None:
-            self._thread.end(self._die, self._write_off)
+            self._thread.end(self._die, self._mark_all_dead)
 
     def _die(self) -> None:
         if self._engine is not None:
             self._engine.root.die("killed")
 
-    def _write_off(self, blocking: Blocking) -> None:
+    def _mark_all_dead(self, blocking: Blocking) -> None:
         if self._engine is not None:
             self._engine.mark_all_dead(blocking)
 
@@ -246,15 +250,12 @@ class Runtime:
     def _call_now(self, work: Callable[[AsyncRuntime], Any], what: str, patience: float | None = None) -> Any:
         # Needs no task, and returns immediately: a handler that blocks right afterwards does not delay the caller.
         if self.asynchronous:
-            return self._call_async(work)
+            return _as_coroutine(self._call_if_running, work)
         thread = self._running
         try:
             return thread.result(thread.call(lambda: self._call_if_running(work), what), patience)
         except LoopBlocked:
             return None  # the message arrives when the event loop continues
-
-    async def _call_async(self, work: Callable[[AsyncRuntime], Any]) -> Any:
-        return self._call_if_running(work)
 
     def _call_if_running(self, work: Callable[[AsyncRuntime], Any]) -> Any:
         engine = self._started
@@ -386,24 +387,20 @@ class Runtime:
 
     def tree(self) -> Any:
         """Return the supervision tree, as the root's `ProcessInfo`; works after it has exited."""
-        if self.asynchronous:
-            return self._started.tree()
-        try:
-            return self._submit(self._started.tree, "tree")
-        except NoProcess:
-            return process_info(self._started.root)
+        return self._inspect(lambda: self.tree_now, "tree")
 
     def events(self, since: int = 0, kind: str | None = None) -> Any:
         """Return the events after number `since`, oldest first; works after the application has exited."""
-        if self.asynchronous:
-            return self._events(since, kind)
-        try:
-            return self._submit(lambda: self._events(since, kind), "events")
-        except NoProcess:
-            return self._log.since(since, kind=kind)
+        return self._inspect(lambda: self._log.since(since, kind=kind), "events")
 
-    async def _events(self, since: int, kind: str | None) -> list[Event]:
-        return self._log.since(since, kind=kind)
+    def _inspect(self, read: Callable[[], Any], what: str) -> Any:
+        """Call `read` on the event loop or, if that has stopped, in this thread."""
+        if self.asynchronous:
+            return _as_coroutine(read)
+        try:
+            return self._submit(lambda: _as_coroutine(read), what)
+        except NoProcess:
+            return read()
 
     @property
     def handled(self) -> int:
@@ -418,7 +415,7 @@ class Runtime:
         """
         if self.asynchronous:
             return snapshots.take(self._started.kernel)
-        return self._submit(self._take_snapshot, "snapshot")
+        return self._submit(lambda: _as_coroutine(lambda: snapshots.take(self.kernel)), "snapshot")
 
     @property
     def tree_now(self) -> ProcessInfo:
@@ -429,9 +426,6 @@ class Runtime:
     def falling(self) -> bool:
         """Whether part of the tree is shutting down, or a child's exit is unhandled, so no snapshot can be taken."""
         return self._engine is not None and snapshots.falling(self._engine.kernel)
-
-    async def _take_snapshot(self) -> Any:
-        return snapshots.take(self._started.kernel)
 
     # -- Supervisors --------------------------------------------------------------------------------
 

@@ -9,10 +9,8 @@ from superlearner.errors import Unsupported
 from superlearner.otp._pid import Pid
 from superlearner.otp._processes.kernel import Kernel
 from superlearner.otp._processes.process import (
-    _NOT_A_MESSAGE,
     CALL,
     CAST,
-    INFO,
     SYSTEM,
     TRACED,
     Entry,
@@ -59,15 +57,12 @@ class FunctionProcess(Process):
         self.status = "running"
         self.current = self.behaviour
         self.set_outcome(("ok", None))
-        self.run_async(self._main(), self._returned)
+        self.run_async(self._main(), lambda _: self.die("normal"))
 
     async def _main(self) -> None:
         result = self._function(*self._args)
         if is_async(result):
             await result
-
-    def _returned(self, result: None) -> None:
-        self.die("normal")
 
     def crash(self, error: BaseException) -> None:
         """Exit with the exception raised by the function."""
@@ -91,12 +86,8 @@ class FunctionProcess(Process):
     def _as_message(self, entry: Entry) -> Any:
         # Without a server loop, a process receives calls and casts as tuples, as in OTP, and may use reply().
         kind, payload = entry[1].entry if entry[0] == TRACED else entry
-        match kind:
-            case _ if kind == INFO:
-                return payload
-            case _ if kind == CAST:
-                return ("$gen_cast", payload)
-            case _ if kind == CALL:
-                return ("$gen_call", payload, payload.request)
-            case _:
-                return _NOT_A_MESSAGE
+        if kind == CAST:
+            return ("$gen_cast", payload)
+        if kind == CALL:
+            return ("$gen_call", payload, payload.request)
+        return super()._as_message(entry)

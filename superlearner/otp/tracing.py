@@ -8,11 +8,12 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Iterable, Mapping
-from typing import TYPE_CHECKING, Any, Literal
+from typing import Any, Literal
 
 from superlearner._util.clocks import unix_time
 from superlearner._util.immutable import immutable
 from superlearner.otp._pid import Pid
+from superlearner.otp._processes.kernel import Kernel, label
 from superlearner.otp._processes.process import (
     CALL,
     CAST,
@@ -24,10 +25,7 @@ from superlearner.otp._processes.process import (
     Sender,
     current,
 )
-from superlearner.otp.messages import safe_repr
-
-if TYPE_CHECKING:
-    from superlearner.otp._processes.kernel import Kernel
+from superlearner.otp.messages import short_repr
 
 _FORMS = {CALL: "call", CAST: "cast", INFO: "info", SYSTEM: "system"}
 
@@ -186,16 +184,14 @@ class Tracer:
             payload = payload.request
         elif entry[0] == SYSTEM:
             payload = getattr(payload[0], "__name__", "").strip("_")
-        event = TraceEvent(kind, clock, str(pid), str(peer), form, _short(payload), id, unix_time())
+        event = TraceEvent(kind, clock, str(pid), str(peer), form, short_repr(payload, 200), id, unix_time())
         for collector in tuple(self.collectors):  # a full one removes itself
             collector.add(event)
 
 
 def _names(kernel: Kernel) -> dict[str, str]:
     """Return the names of the live processes, by pid."""
-    return {
-        str(process.pid): next(iter(process.names), str(process.id)) for process in kernel.processes.values()
-    }
+    return {str(process.pid): label(process) for process in kernel.processes.values()}
 
 
 async def take_trace(kernel: Kernel, duration: float, limit: int) -> Messages:
@@ -227,8 +223,3 @@ def end_collecting(kernel: Kernel, collector: Collector) -> None:
         tracer.collectors.remove(collector)
         if not tracer.collectors and not tracer.permanent:
             kernel.tracer = None
-
-
-def _short(value: Any) -> str:
-    text = safe_repr(value)
-    return text if len(text) <= 200 else text[:197] + "..."

@@ -61,9 +61,7 @@ class ClassPickle:
         self._context, self._contents = self._hashed(), _contents(self._mutable)
         if self._context[0] == b"list":
             raise TypeError(cls)  # they have no hash
-        new_pickler(_SmallFile()).dump(
-            cls
-        )  # gives a new version to what another thread has changed meanwhile
+        new_pickler(_SmallFile()).dump(cls)  # versions what another thread has changed meanwhile
 
     def _watch(self, obj: Any, pickler: Any) -> None:
         kind = type(obj)
@@ -164,9 +162,7 @@ def dump_reusing(value: Any, new_pickler: NewPickler, buffers: Any, callback: An
 
     if type(value) not in identity.records or pickler.is_by_name(type(value)):
         pickler.before_first_class = restart
-    elif known := _current(
-        type(value), kind, new_pickler
-    ):  # its own class comes first, so no restart is needed
+    elif known := _current(type(value), kind, new_pickler):  # its own class comes first: no restart needed
         known.prime(pickler, file)
     try:
         pickler.dump(value)

@@ -143,9 +143,8 @@ def _variables(cls: type, by_name: Callable[[Any], bool] = is_installed) -> dict
         if type(value) is CACHED and by_name(sys.modules.get(value.__module__, value.__wrapped__)):
             return
         for number, part in enumerate((value,) if type(value) is ModuleType else functions_in(value)):
-            if (
-                id(part) not in seen and not by_name(part) and not is_single_dispatch(part)
-            ):  # its closure is not sent
+            # A dispatcher's closure is not sent.
+            if id(part) not in seen and not by_name(part) and not is_single_dispatch(part):
                 seen.add(id(part))
                 enter(f"{path}/{number}", part)
 

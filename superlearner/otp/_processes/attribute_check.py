@@ -49,7 +49,7 @@ class AttributeCheck:
         changed = [name for name, value in vars(process.server).items() if self._has_changed(name, value)]
         if changed:
             # After several messages it is unknown which of them changed the attributes.
-            self._tell(changed, process.current if handled <= self._checked_at + 1 else None)
+            self._report(changed, process.current if handled <= self._checked_at + 1 else None)
             self.due = math.inf
             self._initial = self._lengths = {}
         else:
@@ -61,7 +61,7 @@ class AttributeCheck:
             return True
         return isinstance(value, _CONTAINERS) and len(value) != self._lengths.get(name)
 
-    def _tell(self, names: list[str], handler: str | None) -> None:
+    def _report(self, names: list[str], handler: str | None) -> None:
         process = self._process
         detail = {"class": process.behaviour, "attributes": names, "handler": handler}
         process.kernel.record("state_on_self", process, detail=detail)

@@ -114,8 +114,8 @@ class RemoteProcess:
 class CallbackWatcher:
     """A watcher outside this runtime."""
 
-    def __init__(self, tell: OnDown) -> None:
-        self._tell = tell
+    def __init__(self, callback: OnDown) -> None:
+        self._callback = callback
 
     def on_down(self, ref: Ref, pid: Pid, reason: Any) -> None:
-        self._tell(pid, reason)
+        self._callback(pid, reason)

@@ -72,7 +72,7 @@ class Kernel:
         self.processes: dict[Pid, Process] = {}
         #: Called when the tree has changed without an event, for example when a process is suspended or a child
         #: deleted.
-        self.on_change: Callable[[], None] = _ignore
+        self.on_change: Callable[[], None] = lambda: None
         self.handled = 0
         self.tracer: Tracer | None = None if tracer is None else tracer(self)
         #: By path in the tree: loaders of the states to restore at the first start, and the children to restart.
@@ -402,11 +402,11 @@ class Kernel:
         process.watchers[ref] = watcher
         return ref
 
-    def watch(self, target: Any, tell: OnDown) -> Callable[[], None]:
-        """Call `tell` when `target` exits; return a function that cancels the watch."""
+    def watch(self, target: Any, on_down: OnDown) -> Callable[[], None]:
+        """Call `on_down` when `target` exits; return a function that cancels the watch."""
         process = self.find(target)
         ref = Ref(f"#Ref<{self._ref()}>")
-        process.watchers[ref] = CallbackWatcher(tell)
+        process.watchers[ref] = CallbackWatcher(on_down)
         return partial(process.unwatch, ref)
 
     def send_after(self, target: Any, message: Any, delay: float) -> Timer:
@@ -470,10 +470,6 @@ def _refuse_sender(target: Any) -> None:
     """Reject the `sender` of a call as an address: it would never resolve to a process."""
     if isinstance(target, Sender):
         raise InvalidSpec("A sender is the caller of a call, not an address. Use sender.pid.")
-
-
-def _ignore() -> None:
-    pass
 
 
 def _expire(future: asyncio.Future[Any], target: Any, timeout: float) -> None:

@@ -43,7 +43,7 @@ from superlearner.otp.messages import (
     exit_reason,
     normalize_reason,
     one_line,
-    safe_repr,
+    short_repr,
 )
 
 #: Maximum number of messages that a process handles before it yields to others.
@@ -350,7 +350,7 @@ class ServerProcess(Process):
         return True
 
     def _bad_return(self, handler: str, result: Any, allowed: str, message: Any) -> None:
-        self.crash(BadReturn(f"{self.behaviour}.{handler}", shortened(result), allowed), message)
+        self.crash(BadReturn(f"{self.behaviour}.{handler}", short_repr(result), allowed), message)
 
     # -- Exit -------------------------------------------------------------------------------------
 
@@ -430,8 +430,3 @@ def is_invalid_state(result: Any) -> bool:
         or isinstance(result, _NO_STATES)
         or (isinstance(result, type) and issubclass(result, _NO_STATES))
     )
-
-
-def shortened(value: Any) -> str:
-    text = safe_repr(value)
-    return text if len(text) <= 80 else text[:77] + "..."

@@ -153,9 +153,6 @@ class AsyncRuntime:
 
         return await self.kernel.system(target, replace, timeout)
 
-    async def tree(self) -> ProcessInfo:
-        return process_info(self.root)
-
     async def processes(self) -> list[ProcessInfo]:
         return [process_info(process) for process in self.kernel.processes.values()]
 

@@ -228,23 +228,23 @@ class LoopThread:
             return False
         return True
 
-    def end(self, kill: Callable[[], None], write_off: Callable[[Blocking], None]) -> None:
+    def end(self, kill: Callable[[], None], mark_all_dead: Callable[[Blocking], None]) -> None:
         """Stop the thread: call `kill` on its event loop, and interrupt code that blocks the loop.
 
         Code that waits outside of Python cannot be interrupted. Then `mark_all_dead` is called in another thread, and
         this thread is abandoned; it closes its event loop when that code returns.
         """
         self.close()
-        _run_in_thread(lambda: self._end(kill, write_off))
+        _run_in_thread(lambda: self._end(kill, mark_all_dead))
         self.wait()
 
-    def _end(self, kill: Callable[[], None], write_off: Callable[[Blocking], None]) -> None:
+    def _end(self, kill: Callable[[], None], mark_all_dead: Callable[[Blocking], None]) -> None:
         if not self._begun.wait(_INTERRUPT_LIMIT):  # interrupted before it could start
             self._abandon()
             return
         self._post(lambda: self._task.cancel() if self._abandoned else kill())
         if (left := self.unblock(self.over, UNWIND_TIME)) is not None:
-            write_off(left)
+            mark_all_dead(left)
             self._abandon()
 
 

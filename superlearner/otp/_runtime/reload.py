@@ -23,13 +23,13 @@ from superlearner.otp._processes.attribute_check import AttributeCheck
 from superlearner.otp._processes.class_host import ClassHost
 from superlearner.otp._processes.kernel import label
 from superlearner.otp._processes.process import Process, discard, is_async
-from superlearner.otp._processes.server import ServerProcess, is_invalid_state, shortened
+from superlearner.otp._processes.server import ServerProcess, is_invalid_state
 from superlearner.otp._processes.supervision import SupervisorProcess, SupervisorRequest
 from superlearner.otp._state import snapshot as snapshots
 from superlearner.otp._state.conversion import ConversionError, converted
 from superlearner.otp.application import APPLICATION_ERRORS, as_application, bare_class
 from superlearner.otp.genserver import GenServer
-from superlearner.otp.messages import Ignore, NoReply, Stop, exit_reason, find_error, one_line
+from superlearner.otp.messages import Ignore, NoReply, Stop, exit_reason, find_error, one_line, short_repr
 from superlearner.otp.supervisor import Supervisor
 
 _NEW_STATE = "the new state (a state of None is NoReply(None)), or Stop(reason) to keep the old code"
@@ -284,7 +284,7 @@ async def _convert_state(process: ServerProcess, spec: Any, *, convert: bool) ->
         raise ReloadFailed(process.id, result.reason) from find_error(result.reason)
     if is_invalid_state(result):
         handler = f"{spec.start.__name__}.code_change"
-        raise ReloadFailed(process.id, BadReturn(handler, shortened(result), _NEW_STATE))
+        raise ReloadFailed(process.id, BadReturn(handler, short_repr(result), _NEW_STATE))
     return spec, server, result
 
 
