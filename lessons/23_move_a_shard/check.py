@@ -94,6 +94,11 @@ def settle(run):
     run.sleep(0.1)
 
 
+def first_move(run):
+    configure(run, "beta", "gamma")
+    settle(run)
+
+
 def old_requests(run):
     for customer, show in (("ann", "jazz"), ("bob", "jazz"), ("ann", "rock"), ("ann", "jazz")):
         buy(run, customer, show)
@@ -219,7 +224,8 @@ def features(run):
     return {feature for feature, present in found.items() if present}
 
 
-HANDOVER_SUITE = Suite(handover_network, LINK_FAULTS, runs=25, features=features)
+FIRST_MOVE = DirectedRun("the first configuration moves both shows", first_move)
+HANDOVER_SUITE = Suite(handover_network, (*LINK_FAULTS, FIRST_MOVE), runs=25, features=features)
 RESTART_SUITE = Suite(restart_network, (*LINK_FAULTS, *CRASHES), runs=16, features=features)
 
 # -- The questions
@@ -449,6 +455,13 @@ HANDOVER = exercise(
             "A call was never answered.",
             "Reply to every configuration, even an old one, and give a retry its ticket again.",
             {"return latest[customer][1]": 'return latest[customer][1] if serial > 1 else "not here"'},
+        ),
+        Mistake(
+            "unconfirmed",
+            broke("acknowledges"),
+            "A configuration got the wrong reply.",
+            'Reply "ok" to every configuration, even to one that you ignore.',
+            {'return Reply("ok", state)': "return Reply(number, state)"},
         ),
         BAD_STATUS,
         FLOOD,

@@ -36,12 +36,15 @@ class Client:
             await asyncio.sleep(0.1)
 
     async def configure(self, number, owners):
+        """Send a configuration to every server; return "ok", or the first other reply."""
+
         async def tell(server):
             while True:
                 with suppress(CallTimeout):
                     return await call(server, ("configure", number, owners), timeout=0.3)
 
-        await asyncio.gather(*map(tell, self.servers))
+        replies = await asyncio.gather(*map(tell, self.servers))
+        return next((reply for reply in replies if reply != "ok"), "ok")
 
 
 def _request(chance, number):
@@ -118,6 +121,14 @@ def servers_of(record, show):
 
 
 # -- Safety
+
+
+def acknowledges(run):
+    """Require that a server replies "ok" to every configuration."""
+    if (request := run.returned) is not None and request.kind == "configure":
+        assert request.value == "ok", (
+            f'A server replied {text_of(request.value)} to configuration {request.argument[0]}, instead of "ok".'
+        )
 
 
 def one_owner(run):
@@ -228,6 +239,7 @@ def _network(server, build, *, disk):
             sells_once,
             tickets_in_order,
             keeps_sales,
+            acknowledges,
         ],
         eventually=[shards_arrive, clients_are_answered],
         sometimes=[a_show_moves],
