@@ -47,9 +47,10 @@ class Plan:
 
         valid = supported(simulated=self.simulated)
         if unknown := [name for name in self.faults if name not in valid]:
-            raise click.BadParameter(
-                f"{unknown[0]!r} is not one of: {', '.join(valid)}.", param_hint="--faults"
-            )
+            problem = f"{unknown[0]!r} is not one of: {', '.join(valid)}."
+            if unknown[0] in supported(simulated=not self.simulated):
+                problem += f" It needs {'a real cluster' if self.simulated else '--simulated'}."
+            raise click.BadParameter(problem, param_hint="--faults")
         faults = (*(self.faults or valid), *["fill_disk"] * (self.disk is not None))
         return FaultSchedule.generate(seed, self.seconds, faults, simulated=self.simulated)
 
@@ -147,15 +148,21 @@ def nemesis(
     """
     if simulated and (state or disk):
         raise click.UsageError("--state and --disk need a real cluster; omit --simulated.")
-    names = tuple(filter(None, faults.split(",")))
+    names = tuple(faults.replace(",", " ").split())
     plan = Plan(seconds or (30.0 if simulated else 5.0), names, state, disk, simulated, steps)
     chosen = range(first, first + seeds) if seed is None else range(seed, seed + 1)
     trials: list[NemesisReport] = []
-    with click.progressbar(chosen, label="Breaking", file=sys.stderr) as row:
-        for number in row:
-            trials.append(trial := plan.play(number))
-            if trial.verdict is not True and not as_json:
-                click.echo(f"\n{_failure_text(trial, plan)}\n")
+    plan.schedule(first)  # reports invalid faults before the progress bar
+    try:
+        with click.progressbar(chosen, label="Running seeds", file=sys.stderr) as row:
+            for number in row:
+                trials.append(trial := plan.play(number))
+                if trial.verdict is not True and not as_json:
+                    click.echo(f"\n{_failure_text(trial, plan)}\n")
+    except KeyboardInterrupt:
+        if trials:
+            click.echo(f"Interrupted after {_sentence(trials)}", err=True)
+        raise
     if as_json:
         print_json(_summary(trials, plan))
     else:

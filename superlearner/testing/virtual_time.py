@@ -5,7 +5,6 @@ from __future__ import annotations
 import heapq
 from collections import deque
 from collections.abc import Callable, Coroutine, Generator
-from functools import partial
 from typing import Any
 
 from superlearner.errors import SuperlearnerError
@@ -76,14 +75,15 @@ class Promise:
         self._then: list[Callable[[], object]] = []
 
     def resolve(self, value: Any = None) -> None:
-        """Set the value; only the first value or error counts."""
-        self._finish(value, None)
+        """Set the value."""
+        self.finish(value, None)
 
     def fail(self, error: BaseException) -> None:
         """Set the error."""
-        self._finish(None, error)
+        self.finish(None, error)
 
-    def _finish(self, value: Any, error: BaseException | None) -> None:
+    def finish(self, value: Any, error: BaseException | None) -> None:
+        """Set the error, or else the value; only the first outcome counts."""
         if not self.done:
             self.done, self._value, self._error = True, value, error
             then, self._then = self._then, []
@@ -122,6 +122,12 @@ class Task(Promise):
         process.tasks[self] = None
         self._go_on()
 
+    def listed_in(self, tasks: dict[Task, Any], value: Any = None) -> Task:
+        """Keep this task in a dict until it is done; return it."""
+        tasks[self] = value
+        self.then(lambda: tasks.pop(self))
+        return self
+
     def _go_on(self) -> None:
         if self.done or self._cancelled or not self._process.alive:
             return
@@ -129,9 +135,9 @@ class Task(Promise):
         try:
             waits_for = self._work.send(None)
         except StopIteration as stop:
-            self._end(partial(self.resolve, stop.value))
+            self._end(stop.value, None)
         except EXPECTED as error:
-            self._end(partial(self.fail, error))
+            self._end(None, error)
         else:
             self._running = False
             if self._cancelled:
@@ -139,10 +145,10 @@ class Task(Promise):
             else:
                 waits_for.then(self._go_on)
 
-    def _end(self, callback: Callable[[], None]) -> None:
+    def _end(self, value: Any, error: BaseException | None) -> None:
         self._running = False
         self._process.tasks.pop(self, None)
-        callback()
+        self.finish(value, error)
 
     def cancel(self) -> None:
         """Stop the coroutine; waiting for it then fails."""

@@ -10,6 +10,7 @@ import pytest
 from click.testing import CliRunner
 
 from superlearner.cli import main
+from superlearner.cli.nemesis import Plan
 from superlearner.cluster.control.driver import ControlDriver
 from superlearner.cluster.node.agent import NodeAgent
 from superlearner.cluster.node.replicator import Replicator
@@ -19,7 +20,9 @@ from superlearner.errors import InvalidSpec
 from superlearner.otp._state.references import SharingCheck
 from superlearner.testing.nemesis import runner
 from superlearner.testing.nemesis.fault_schedule import FaultSchedule, supported
+from superlearner.testing.nemesis.invariants import REPLICAS_EXIST, STARTS
 from superlearner.testing.nemesis.ledger import LedgerClient
+from superlearner.testing.nemesis.report import NemesisReport
 from superlearner.testing.nemesis.runner import FINISHES, LEFT, LIVENESS, READABLE, simulate_nemesis
 from superlearner.testing.nemesis.table import SAME_AS_DICT, TableClient
 
@@ -38,17 +41,18 @@ def test_a_seed_gives_the_same_history_every_time():
 
 
 def test_each_supported_fault_is_drawn_and_only_one_node_is_ever_killed():
-    schedule = FaultSchedule.generate(4, 300.0, simulated=True)
+    schedule = FaultSchedule.generate(4, 3000.0, simulated=True)
     assert {step.verb for step in schedule.steps} == set(supported(simulated=True))
-    assert {step.args for step in schedule.steps if step.verb == "kill_node"} == {("beta",)}
-    with pytest.raises(InvalidSpec, match="no fault 'fill_disk'"):
+    assert {step.args for step in schedule.steps if step.verb == "kill_node"} == {("alpha",)}
+    with pytest.raises(InvalidSpec, match="'fill_disk' needs a real cluster"):
         FaultSchedule.generate(4, faults=["fill_disk"], simulated=True)
 
 
 @pytest.mark.parametrize(
     ("words", "said"),
     [
-        ("--faults kill_scheduler", "'kill_scheduler' is not one of"),
+        ("--faults kill_scheduler", "It needs a real cluster"),
+        ("--faults burn", "'burn' is not one of"),
         ("--state 8", "need a real cluster"),
         ("--seed 1 --steps 999", "The last step is"),
     ],
@@ -56,6 +60,16 @@ def test_each_supported_fault_is_drawn_and_only_one_node_is_ever_killed():
 def test_the_command_refuses_what_a_simulation_cannot_run(words: str, said: str):
     done = nemesis("--simulated", *words.split())
     assert (done.exit_code, said in done.stderr) == (2, True), done.output
+
+
+def test_an_interrupt_reports_the_seeds_so_far(monkeypatch):
+    def play(_plan, seed):
+        if seed:
+            raise KeyboardInterrupt
+        return NemesisReport(FaultSchedule(seed, simulated=True), ())
+
+    monkeypatch.setattr(Plan, "play", play)
+    assert "Interrupted after 1 seed" in nemesis("--simulated").stderr
 
 
 def test_an_error_of_a_workload_is_a_verdict(monkeypatch):
@@ -100,6 +114,33 @@ async def replicate_the_previous_state(self, version, peers, *, real=Replicator.
     return await real(self, replace(previous, epoch=version.epoch, seq=version.seq), peers, **options)
 
 
+async def count_a_timeout_as_stored(self, version, peers, *, real=Replicator.replicate, **options):
+    """The replicator counts the peers that have timed out, if no other has confirmed."""
+    copies = await real(self, version, peers, **options)
+    silent = tuple(peer[0] for peer in peers if not self._peers.silent.choose((peer,), needed=False))
+    return copies if copies.nodes else replace(copies, nodes=silent)
+
+
+async def fetch_the_first_replica(self, sandbox, sources, *, real=Replicator.fetch):
+    """The replicator asks no other node if its own has a replica, however old."""
+    return await real(self, sandbox, ()) or await real(self, sandbox, sources)
+
+
+async def fetch_the_oldest_replica(self, sandbox, sources, *, real=Replicator.fetch):
+    """The replicator sorts the replicas the wrong way."""
+    return sorted(await real(self, sandbox, sources))[:1]
+
+
+async def give_up_on_a_silent_holder(self, sandbox, sources, *, real=Replicator.fetch):
+    """The replicator fetches nothing unless all holders respond."""
+    try:
+        for _, address in sources:
+            await self._peers.ask(address, "running")
+    except OSError:
+        sources = ()
+    return await real(self, sandbox, sources)
+
+
 def ignore_the_order_to_rejoin(self, verb, number, *, real=NodeAgent.on_lease):
     """The agent of a node that was declared lost does not fence itself."""
     if verb == "granted":
@@ -119,30 +160,36 @@ async def forget_to_stop(self, instruction, method, *args, real=ControlDriver._r
     return await real(self, instruction, method, *args)
 
 
-#: Each bug with the method that it replaces, the seed whose schedule finds it, and the guarantee that it violates.
+#: Each bug with the method that it replaces, a seed and a duration that find it, and the guarantee that it violates.
 PLANTED = [
-    (acknowledge_before_replicating, Replicator, "replicate", 2, NOTHING_LOST),
-    (replicate_the_previous_state, Replicator, "replicate", 3, NOTHING_LOST),
-    (ignore_the_order_to_rejoin, NodeAgent, "on_lease", 8, LIVENESS),
-    (forget_to_resume, ControlDriver, "_send_order", 3, READABLE),
-    (forget_to_stop, ControlDriver, "_retry_until_done", 0, LEFT),
+    (acknowledge_before_replicating, Replicator, "replicate", 3, 5.0, NOTHING_LOST),
+    (replicate_the_previous_state, Replicator, "replicate", 3, 5.0, NOTHING_LOST),
+    (count_a_timeout_as_stored, Replicator, "replicate", 4, 10.0, REPLICAS_EXIST),
+    (fetch_the_first_replica, Replicator, "fetch", 4, 10.0, STARTS),
+    (fetch_the_oldest_replica, Replicator, "fetch", 4, 10.0, STARTS),
+    (give_up_on_a_silent_holder, Replicator, "fetch", 2, 20.0, STARTS),
+    (ignore_the_order_to_rejoin, NodeAgent, "on_lease", 7, 5.0, LIVENESS),
+    (forget_to_resume, ControlDriver, "_send_order", 1, 5.0, READABLE),
+    (forget_to_stop, ControlDriver, "_retry_until_done", 0, 5.0, LEFT),
 ]
-SECONDS = 5.0
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("bug", "part", "method", "seed", "guarantee"), PLANTED, ids=[row[0].__name__ for row in PLANTED]
-)
+@pytest.mark.parametrize("planted", PLANTED, ids=lambda row: row[0].__name__)
 @pytest.mark.usefixtures("fixed_workloads")
-def test_a_planted_bug_is_caught(bug, part, method, seed, guarantee, monkeypatch):
-    schedule = FaultSchedule.generate(seed, SECONDS, simulated=True)
-    assert simulate_nemesis(schedule).verdict is True
-    monkeypatch.setattr(part, method, bug)
-    report = simulate_nemesis(schedule)
-    assert guarantee in [verdict.promise for verdict in report.verdicts if verdict.holds is False], str(
-        report
-    )
+def test_a_planted_bug_is_caught(planted, monkeypatch):
+    bug, part, method, first, seconds, guarantee = planted
+
+    def violates(schedule: FaultSchedule) -> bool:
+        return (guarantee, False) in [(one.promise, one.holds) for one in simulate_nemesis(schedule).verdicts]
+
+    # Later seeds run only if a change has shifted the timing.
+    schedules = (FaultSchedule.generate(seed, seconds, simulated=True) for seed in range(first, first + 20))
+    with monkeypatch.context() as patch:
+        patch.setattr(part, method, bug)
+        found = next(filter(violates, schedules), None)
+    assert found is not None
+    assert simulate_nemesis(found).verdict is True
 
 
 @pytest.mark.slow
@@ -156,15 +203,15 @@ def test_a_durable_dict_that_overlooks_a_shared_value_is_caught(monkeypatch):
 @pytest.mark.slow
 @pytest.mark.usefixtures("fixed_workloads")
 def test_the_command_shrinks_a_failure_and_its_printed_command_reproduces_it(monkeypatch):
-    bug, part, method, seed, _ = PLANTED[-1]
+    bug, part, method, seed, seconds, _ = PLANTED[-1]
     monkeypatch.setattr(part, method, bug)
-    done = nemesis("--simulated", "--seed", str(seed), "--seconds", str(SECONDS))
+    done = nemesis("--simulated", "--seed", str(seed), "--seconds", str(seconds))
     assert done.exit_code == 1
     (command,) = [line for line in done.stdout.splitlines() if line.startswith("Reproduce: ")]
     words = shlex.split(command.removeprefix("Reproduce: superlearner nemesis "))
     assert words[-2] == "--steps"
     assert (
-        FaultSchedule.generate(seed, SECONDS, simulated=True).steps[int(words[-1])].verb == "migrate_sandbox"
+        FaultSchedule.generate(seed, seconds, simulated=True).steps[int(words[-1])].verb == "migrate_sandbox"
     )
     assert "(simulated): a guarantee was violated" in done.stdout
     assert nemesis(*words).stdout == done.stdout

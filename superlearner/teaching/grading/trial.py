@@ -144,7 +144,7 @@ class Trial:
         With a `label`, an exception is recorded under it like a reply; without one, it aborts the script. A result of
         None also aborts it, as a missing ``return``, unless `returns` is false.
         """
-        from superlearner.testing.virtual.redirect import redirected
+        from superlearner.testing.virtual.environment import redirected
         from superlearner.testing.virtual.runaway_handlers import time_limit
 
         def limited() -> Any:

@@ -25,12 +25,7 @@ from superlearner.testing.virtual.cluster import Simulation, VirtualCluster, Vir
 from superlearner.testing.virtual.environment import SimulatedEnvironment, entered
 from superlearner.testing.virtual.host_loop import FREE_READINGS, POLL_TIME
 from superlearner.testing.virtual.interrupts import between_steps
-from superlearner.testing.virtual.runaway_handlers import (
-    LIMIT,
-    NeverEnds,
-    handlers,
-    time_limit,
-)
+from superlearner.testing.virtual.runaway_handlers import LIMIT, NeverEnds, handlers, time_limit
 from superlearner.testing.virtual.world import World
 
 #: The virtual time at which each scenario starts, whether or not a recording was set up before.

@@ -34,13 +34,10 @@ class Channel:
         self._end.send((self._number, *message))
         return promise
 
-    def _on_answer(self, message: tuple[int, bool, Any]) -> None:
-        number, well, value = message
-        promise = self._pending.pop(number, None)
-        if promise is not None and well:
-            promise.resolve(value)
-        elif promise is not None:
-            promise.fail(value)
+    def _on_answer(self, message: tuple[int, Any, Exception | None]) -> None:
+        number, value, error = message
+        if (promise := self._pending.pop(number, None)) is not None:
+            promise.finish(value, error)
 
     def _on_close(self) -> None:
         pending, self._pending = self._pending, {}
@@ -82,9 +79,7 @@ class ChannelPool:
 
     def abandon(self, address: str) -> None:
         """Fail all requests to an address now."""
-        opening = self._opening.pop(address, None)
-        if opening is not None:
+        if (opening := self._opening.pop(address, None)) is not None:
             opening.fail(ConnectionError("the node is gone"))
-        channel = self._open.pop(address, None)
-        if channel is not None:
+        if (channel := self._open.pop(address, None)) is not None:
             channel.abort()

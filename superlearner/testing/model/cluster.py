@@ -48,7 +48,7 @@ class Parts:
 
 
 class SimulatedCluster:
-    """One simulation run.
+    """One run of a `schedule`; `parts` replaces parts of the real system.
 
     >>> from superlearner.testing.model.schedule import Schedule, Step
     >>> create = Step(1.0, "create", ("ann", "shop", "auto", "permanent", 2))
@@ -56,13 +56,6 @@ class SimulatedCluster:
     >>> cluster.run()
     >>> cluster.plane.state.sandboxes["shop"].status
     'running'
-
-    Parameters
-    ----------
-    schedule
-        The nodes, and the steps of the run.
-    parts
-        The parts of the real system; None: all of them.
     """
 
     def __init__(self, schedule: Schedule, parts: Parts | None = None) -> None:
@@ -98,13 +91,7 @@ class SimulatedCluster:
     # -- Running --
 
     def run(self) -> None:
-        """Play the schedule, end all faults, and wait until the cluster is stable.
-
-        Raises
-        ------
-        Violation
-            An invariant was broken.
-        """
+        """Play the schedule, end all faults, and wait until the cluster is stable; or raise a `Violation`."""
         for step in self.schedule.steps:
             self.virtual_time.at(step.at, getattr(self.faults, step.verb), *step.args)
         last = max((step.at for step in self.schedule.steps), default=0.0)
@@ -128,13 +115,7 @@ class SimulatedCluster:
                 raise Violation("the cluster becomes stable", f"it is still active after {self.steps} steps")
 
     def play(self, done: Callable[[], bool], seconds: float) -> None:
-        """Advance time until `done` returns True, by at most `seconds`.
-
-        Raises
-        ------
-        Violation
-            An invariant was broken.
-        """
+        """Advance time until `done` returns True, by at most `seconds`; or raise a `Violation`."""
         until = self.virtual_time.now + seconds
         while not done() and self.virtual_time.step(until):
             self.checks.after_step()

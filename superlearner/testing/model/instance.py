@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -182,10 +181,10 @@ class SimulatedInstance:
                 self._requests = "pass"
                 if self.answers:
                     node.cluster.checks.serving(self)
-                self._release(Promise.resolve)
+                self._release(None)
             case decisions.RefuseRequests():
                 self._requests = "refuse"
-                self._release(lambda waiting: waiting.fail(StaleEpoch(self.spec.id, self.epoch)))
+                self._release(StaleEpoch(self.spec.id, self.epoch))
             case decisions.FailRequests(reason):
                 self._fail(ProcessDied(reason, self.spec.id))
             case decisions.SettleReplies(mark, trouble):
@@ -220,11 +219,7 @@ class SimulatedInstance:
         return None
 
     def _spawn(self, steps: Steps[None]) -> Task:
-        task = self.node.process.spawn(self._run(steps))
-        if not task.done:
-            self._tasks[task] = None
-            task.then(lambda: self._tasks.pop(task, None))
-        return task
+        return self.node.process.spawn(self._run(steps)).listed_in(self._tasks)
 
     # -- The host --
 
@@ -311,22 +306,22 @@ class SimulatedInstance:
 
     def _reply(self, host: SimulatedHost, answer: Promise, value: int, *, durable: bool) -> None:
         if not durable:
-            self._answered(answer, partial(answer.resolve, (value, ())))
+            self._answered(answer, (value, ()))
             return
         self._gate.hold((answer, value))
         if host.commit.add_reply():
             self.node.process.call_later(0.0, self._take, host)
 
-    def _answered(self, answer: Promise, tell: Callable[[], None]) -> None:
+    def _answered(self, answer: Promise, value: Any = None, error: Exception | None = None) -> None:
         self._in_flight.pop(answer, None)
-        tell()
+        answer.finish(value, error)
         if not self._in_flight:
             self._idle.resolve()
 
-    def _release(self, tell: Callable[[Promise], None]) -> None:
+    def _release(self, error: Exception | None) -> None:
         waiting, self._waiting = self._waiting, []
         for promise in waiting:
-            tell(promise)
+            promise.finish(None, error)
 
     def _fail(self, error: Exception) -> None:
         self._gate.clear()
@@ -366,8 +361,8 @@ class SimulatedInstance:
             self._release_replies()
             return
         for answer, _ in self._gate.lost(mark):
-            self._answered(answer, partial(answer.fail, NotDurable(self.spec.id, trouble)))
+            self._answered(answer, error=NotDurable(self.spec.id, trouble))
 
     def _release_replies(self) -> None:
         for answer, value in self._gate.due():
-            self._answered(answer, partial(answer.resolve, (value, self._holders)))
+            self._answered(answer, (value, self._holders))

@@ -9,7 +9,6 @@ from collections import Counter, defaultdict
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from superlearner._util.immutable import immutable
 from superlearner.core.control.events import ControlEvent, NodeJoined, Quiesced, RestartRequested, TimerFired
 from superlearner.core.control.instructions import (
     AbandonNode,
@@ -42,25 +41,11 @@ STALE = "a store accepts no checkpoint from a stale epoch"
 
 
 class Violation(Exception):
-    """An invariant is broken.
-
-    Parameters
-    ----------
-    invariant
-        The invariant, as a sentence.
-    what
-        How it was broken.
-    """
+    """An `invariant`, given as a sentence, is broken; `what` says how."""
 
     def __init__(self, invariant: str, what: str) -> None:
         super().__init__(f"{invariant}: {what}")
         self.invariant, self.what = invariant, what
-
-
-@immutable
-class _AcknowledgedWrite:
-    written: WriteResult
-    at: float
 
 
 class Checks:
@@ -68,7 +53,8 @@ class Checks:
 
     def __init__(self, cluster: SimulatedCluster) -> None:
         self._cluster = cluster
-        self._acks: defaultdict[str, list[_AcknowledgedWrite]] = defaultdict(list)
+        #: By sandbox: the acknowledged writes, with their times.
+        self._acks: defaultdict[str, list[tuple[WriteResult, float]]] = defaultdict(list)
         #: By destroyed or reset sandbox: its last epoch; later writes of that epoch or older ones do not count.
         self._over: dict[str, int] = {}
         #: By sandbox: its highest epoch in the registry. By (sandbox, epoch): its node.
@@ -218,7 +204,7 @@ class Checks:
     def acknowledged(self, written: WriteResult) -> None:
         """Record a reply to a durable call: its write must not be lost."""
         if written.holders and written.epoch > self._over.get(written.sandbox, 0):
-            self._acks[written.sandbox].append(_AcknowledgedWrite(written, self._cluster.virtual_time.now))
+            self._acks[written.sandbox].append((written, self._cluster.virtual_time.now))
 
     def serving(self, instance: SimulatedInstance) -> None:
         """Check an instance that begins to serve: it must have restored the right checkpoint."""
@@ -235,16 +221,19 @@ class Checks:
 
     def has_acknowledged_writes(self, instance: SimulatedInstance) -> None:
         """Check that the state that callers can see has every acknowledged write."""
-        for ack in self._acks.get(instance.spec.id, ()):
-            if ack.written.value > instance.value and instance.answers:
+        for written, at in self._acks.get(instance.spec.id, ()):
+            if written.value > instance.value and instance.answers:
                 missing = f"is not in epoch {instance.epoch} on {instance.node.address}: {instance.value}"
-                if kept := [address for address in ack.written.holders if self._has_it(address, ack)]:
-                    raise Violation(DURABLE, f"{ack.written}, which {kept} had, {missing}")
-                raise Violation(FORWARD, f"{ack.written} {missing}")
+                if kept := [address for address in written.holders if self._has_it(address, at)]:
+                    raise Violation(DURABLE, f"{written}, which {kept} had, {missing}")
+                raise Violation(FORWARD, f"{written} {missing}")
 
-    def _has_it(self, address: str, ack: _AcknowledgedWrite) -> bool:
+    def _has_it(self, address: str, acknowledged_at: float) -> bool:
         """Return whether a holder still has a write: it is neither dead nor declared lost; cut links do not count."""
-        return self._cluster.find_node(address) is not None and self._given_up.get(address, -1.0) < ack.at
+        return (
+            self._cluster.find_node(address) is not None
+            and self._given_up.get(address, -1.0) < acknowledged_at
+        )
 
     def restarted_in_place(self, instance: SimulatedInstance, ended_at: float) -> None:
         """Check the restart intensity of an instance that has restarted its host."""

@@ -7,7 +7,6 @@ simulated machine.
 from __future__ import annotations
 
 import random
-from collections.abc import Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
@@ -79,7 +78,7 @@ class SimulatedNode:
             except OSError:
                 continue  # a worker retries until it reaches its scheduler
             stream.on_message = self._on_order
-            stream.on_close = self._on_scheduler_gone
+            stream.on_close = lambda: self.process.spawn(self._tear_down())
             self._stream = stream
         self._join()
         SimulatedRenewer(self)
@@ -95,11 +94,8 @@ class SimulatedNode:
         if self._stream is not None:
             self._stream.send((kind, fields), twice=True)
 
-    def _on_scheduler_gone(self) -> None:
-        """Close the worker, as Dask does when the scheduler is lost; its nanny starts the next one."""
-        self.process.spawn(self._tear_down())
-
     async def _tear_down(self) -> None:
+        """Close the worker, as Dask does when the scheduler is lost; its nanny starts the next one."""
         self.lease.end()
         stops = [self.process.spawn(instance.stop()) for instance in list(self.instances.values())]
         for stop in stops:
@@ -163,12 +159,8 @@ class SimulatedNode:
                 self._peers.abandon(address)
 
     def _begin(self, order: StartInstance) -> None:
-        if order.incarnation != self.incarnation:
-            return  # ordered for an earlier incarnation
-        task = self.process.spawn(self._start(order))
-        if not task.done:
-            self._starts[task] = None
-            task.then(lambda: self._starts.pop(task, None))
+        if order.incarnation == self.incarnation:  # else it was ordered for an earlier one
+            self.process.spawn(self._start(order)).listed_in(self._starts)
 
     async def _start(self, order: StartInstance) -> None:
         who = {"sandbox": order.spec.id, "node": self.name, "epoch": order.epoch, "cause": order.cause}
@@ -270,12 +262,7 @@ class SimulatedNode:
     # -- Requests --
 
     def _accept(self, kind: str, end: ConnectionEnd) -> None:
-        kinds: dict[str, Callable[..., Any]] = {
-            "peer": self._peer,
-            "commands": self._command,
-            "calls": self._call,
-        }
-        serve = kinds[kind]
+        serve: Any = {"peer": self._peer, "commands": self._command, "calls": self._call}[kind]
 
         def take(message: tuple[Any, ...]) -> None:
             number, *words = message
@@ -284,15 +271,16 @@ class SimulatedNode:
         end.on_message = take
 
     async def _answer(self, end: ConnectionEnd, number: int, work: Any, *, fenced: bool) -> None:
+        answer: tuple[int, Any, Exception | None]
         try:
-            answer = (number, True, await work)
+            answer = (number, await work, None)
         except EXPECTED as error:
-            answer = (number, False, error)
+            answer = (number, None, error)
         if fenced and not isinstance(answer[2], StaleEpoch) and not await self.holds_lease():
             # The request was handled, but the node was fenced before the response: the caller cannot know the result.
-            answer = (number, False, LeaseExpired())
-        if isinstance(answer[2], WriteResult):
-            self.cluster.checks.acknowledged(answer[2])
+            answer = (number, None, LeaseExpired())
+        if isinstance(answer[1], WriteResult):
+            self.cluster.checks.acknowledged(answer[1])
         end.send(answer)
 
     async def _peer(self, verb: str, *words: Any) -> Any:

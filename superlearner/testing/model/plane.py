@@ -158,9 +158,9 @@ class SimulatedPlane:
     async def _serve(self, end: ConnectionEnd, number: int, verb: str, *words: Any) -> None:
         try:
             value = await (self._lookup(*words) if verb == "lookup" else self._ask(verb, *words))
-            end.send((number, True, value))
+            end.send((number, value, None))
         except EXPECTED as error:
-            end.send((number, False, error))
+            end.send((number, None, error))
 
     async def _ask(self, verb: str, *words: Any) -> Any:
         event = _REQUESTS[verb](*words, **self._cause(verb))
@@ -271,24 +271,15 @@ class SimulatedPlane:
         self, cause: str, before: list[Task], value: Any = None, error: Exception | None = None
     ) -> None:
         for task in before:
-            try:
+            with suppress(*EXPECTED):
                 await task
-            except EXPECTED:
-                continue
-        promise = self.waiting.pop(cause, None)
-        if promise is not None and error is None:
-            promise.resolve(value)
-        elif promise is not None and error is not None:
-            promise.fail(error)
+        if (promise := self.waiting.pop(cause, None)) is not None:
+            promise.finish(value, error)
 
     # -- Effects --
 
     def _spawn(self, effect: Coroutine[Promise, None, None], address: str) -> Task:
-        task = self.process.spawn(effect)
-        if not task.done:
-            self._effects[task] = address
-            task.then(lambda: self._effects.pop(task, None))
-        return task
+        return self.process.spawn(effect).listed_in(self._effects, address)
 
     async def _ask_until_answered(self, i: InstanceInstruction, *words: Any) -> Any:
         """Retry a request until the instance responds, a later order replaces it, or its node is lost."""
@@ -303,29 +294,16 @@ class SimulatedPlane:
     async def _stop(self, i: StopInstance) -> None:
         with suppress(LookupError):  # the instance is gone already
             await self._ask_until_answered(i, "stop", i.reason)
-        self.handle(InstanceStopped(i.sandbox, i.epoch, cause=i.cause, at=self.process.time()))
+        self._report(i, InstanceStopped, i.epoch)
 
     async def _restart(self, i: RestartInstance) -> None:
         try:
             started = await self._ask_until_answered(i, "restart", i.reason)
         except EXPECTED as error:
             reason = error.reason if isinstance(error, StartFailed) else type(error).__name__
-            failed = InstanceStartFailed(
-                i.sandbox, i.node, i.epoch, reason, cause=i.cause, at=self.process.time()
-            )
-            self.handle(failed)
-            return
-        self.handle(
-            InstanceRestarted(
-                i.sandbox,
-                i.epoch,
-                None,
-                i.reason,
-                *restored(started),
-                cause=i.cause,
-                at=self.process.time(),
-            )
-        )
+            self._report(i, InstanceStartFailed, i.node, i.epoch, reason)
+        else:
+            self._report(i, InstanceRestarted, i.epoch, None, i.reason, *restored(started))
 
     async def _quiesce(self, i: QuiesceInstance) -> None:
         self._orders[i.topic] = i
@@ -334,14 +312,12 @@ class SimulatedPlane:
         try:
             saved = await self.process.within(MOVE_TIMEOUT, asked)
         except EXPECTED as error:
-            failed = QuiesceFailed(
-                i.sandbox, i.epoch, type(error).__name__, cause=i.cause, at=self.process.time()
-            )
-            self.handle(failed)
-            return
-        self.handle(
-            Quiesced(i.sandbox, i.epoch, saved["seq"], saved["size"], cause=i.cause, at=self.process.time())
-        )
+            self._report(i, QuiesceFailed, i.epoch, type(error).__name__)
+        else:
+            self._report(i, Quiesced, i.epoch, saved["seq"], saved["size"])
+
+    def _report(self, i: Any, outcome: Callable[..., ControlEvent], *fields: Any) -> None:
+        self.handle(outcome(i.sandbox, *fields, cause=i.cause, at=self.process.time()))
 
     async def _tell(self, i: ResumeInstance | SetPeers, *words: Any) -> None:
         self._orders[i.topic] = i
@@ -349,10 +325,8 @@ class SimulatedPlane:
             await self._ask_until_answered(i, *words)
 
     async def _drop(self, address: str, i: DropCheckpoints) -> None:
-        try:
+        with suppress(*EXPECTED):  # the node is gone, and its replicas with it
             await self._commands.ask(address, "drop", i.sandbox, i.epoch)
-        except EXPECTED:
-            return  # the node is gone, and its replicas with it
 
 
 #: Reports with the same fields as those of a real node.

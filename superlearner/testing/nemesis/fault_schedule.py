@@ -8,13 +8,16 @@ from dataclasses import replace
 from typing import Any
 
 from superlearner._util.immutable import immutable
-from superlearner.core.fault_kinds import FAULTS, LASTING, Step
+from superlearner.core.fault_kinds import FAULTS, LASTING, Step, unavailable
 from superlearner.errors import InvalidSpec
 from superlearner.testing.model.schedule import NODES
 from superlearner.testing.nemesis.workload import COUNTER, REGISTER, SUBJECTS
 
 #: Clock steps in seconds: an NTP correction, a short sleep, another time zone, and another year.
 _STEPS = (1.0, 30.0, 7_200.0, 40_000_000.0)
+#: Typical durations of a fault in seconds, around the lease; in a simulation also beyond the timeouts between nodes.
+_DURATIONS = (0.3, 0.8, 1.6, 2.5)
+_SIMULATED_DURATIONS = (*_DURATIONS, 8.0)
 
 
 def supported(*, simulated: bool) -> tuple[str, ...]:
@@ -49,21 +52,28 @@ class FaultSchedule:
         seed: int,
         seconds: float = 5.0,
         faults: Sequence[str] | None = None,
-        nodes: Sequence[str] = NODES[:3],
+        nodes: Sequence[str] | None = None,
         *,
         simulated: bool = False,
     ) -> FaultSchedule:
-        """Generate a schedule with some of the `faults`: by default the `supported` ones."""
+        """Generate a schedule with some of the `faults`: by default the `supported` ones.
+
+        There are three `nodes` by default. A simulation has up to five, so that some lack a sandbox's replicas.
+        """
         valid = supported(simulated=simulated)
         if unknown := [one for one in faults or () if one not in valid and (simulated or one != "fill_disk")]:
-            raise InvalidSpec(
-                f"There is no fault {unknown[0]!r}; nothing was run. Valid faults: {', '.join(valid)}."
-            )
-        chosen = list(dict.fromkeys(valid if faults is None else faults))
-        steps = _draw(random.Random(seed), tuple(nodes), seconds, chosen)
-        if simulated:
-            steps = (_without_disks(step, nodes[seed % len(nodes)]) for step in steps)
-        return cls(seed, tuple(nodes), seconds, tuple(steps), simulated)
+            problem = unavailable(unknown[0], "virtual" if simulated else "real")
+            raise InvalidSpec(f"{problem}; nothing was run. Valid faults: {', '.join(valid)}.")
+        rng = random.Random(seed)
+        nodes = NODES[: 3 + simulated * (seed % 3)] if nodes is None else tuple(nodes)
+        weights = {name: float(FAULTS[name].weight) for name in (valid if faults is None else faults)}
+        if not simulated:
+            return cls(seed, nodes, seconds, tuple(_draw(rng, nodes, seconds, weights, _DURATIONS)))
+        # Swarm testing: each seed favours a few faults, which otherwise would rarely pile up undisturbed.
+        weights = {name: weight * rng.choice((0.1, 1, 5)) for name, weight in weights.items()}
+        drawn = _draw(rng, nodes, seconds, weights, _SIMULATED_DURATIONS)
+        steps = (one for step in drawn for one in _simulated(rng, step, nodes[seed % len(nodes)]))
+        return cls(seed, nodes, seconds, tuple(steps), simulated)
 
     @property
     def origin(self) -> str:
@@ -79,31 +89,41 @@ class FaultSchedule:
         return "\n".join([self.title, *map(str, self.steps)])
 
 
-def _without_disks(step: Step, victim: str) -> Step:
-    """Aim a step that can kill a node at `victim`: without disks, only replicas preserve a state."""
+def _simulated(rng: random.Random, step: Step, victim: str) -> list[Step]:
+    """Adapt a step to a simulation. Only `victim` may be killed: without disks, only replicas preserve a state."""
     if step.verb == "kill_node":
-        return replace(step, args=(victim,))
+        return [replace(step, args=(victim,))]
     if step.verb == "drop" and "scheduler" in step.args:  # a node exits when it loses its scheduler
-        return replace(
-            step, args=("client" if "client" in step.args else victim, "scheduler", *step.args[2:])
-        )
-    return step
+        end = "client" if "client" in step.args else victim
+        return [replace(step, args=(end, "scheduler", *step.args[2:]))]
+    if step.verb == "partition" and rng.random() < 0.5:  # partial: the node keeps its lease and its clients
+        ((node,), others), lasts = step.args
+        return [Step(step.at, "cut", (node, other, lasts)) for other in others]
+    return [step]
 
 
-def _draw(rng: random.Random, nodes: tuple[str, ...], seconds: float, faults: list[str]) -> Iterator[Step]:
+def _draw(
+    rng: random.Random,
+    nodes: tuple[str, ...],
+    seconds: float,
+    weights: dict[str, float],
+    durations: tuple[float, ...],
+) -> Iterator[Step]:
     # Faults come in bursts, because most bugs need two of them at about the same time.
     at = rng.uniform(0.3, 0.8)
-    while at < seconds and faults:
-        fault = rng.choices(faults, [FAULTS[name].weight for name in faults])[0]
-        yield Step(round(at, 3), fault, _arguments(rng, fault, nodes))
+    while at < seconds and weights:
+        fault = rng.choices([*weights], [*weights.values()])[0]
+        yield Step(round(at, 3), fault, _arguments(rng, fault, nodes, durations))
         if fault == "kill_scheduler":
-            faults.remove(fault)
+            del weights[fault]
         at += rng.choice((0.01, 0.1, 0.5, 1.0, 1.5)) * rng.uniform(0.5, 1.5)
 
 
-def _arguments(rng: random.Random, fault: str, nodes: tuple[str, ...]) -> tuple[Any, ...]:
+def _arguments(
+    rng: random.Random, fault: str, nodes: tuple[str, ...], durations: tuple[float, ...]
+) -> tuple[Any, ...]:
     node, sandbox = rng.choice(nodes), rng.choice(SUBJECTS)
-    lasts = round(rng.choice((0.3, 0.8, 1.6, 2.5)) * rng.uniform(0.7, 1.3), 3)
+    lasts = round(rng.choice(durations) * rng.uniform(0.7, 1.3), 3)
     one, other = rng.sample((*nodes, "scheduler", "client"), 2)
     # Each fault draws only its own further arguments.
     arguments: dict[str, Callable[[], tuple[Any, ...]]] = {

@@ -15,7 +15,7 @@ from typing import Any
 from superlearner.core.checking.verdicts import Verdict
 from superlearner.core.spec import Checkpoint
 from superlearner.errors import SuperlearnerError
-from superlearner.testing.nemesis.workload import PATIENCE, large_message, pause
+from superlearner.testing.nemesis.workload import PATIENCE, RESTARTS, Workload, large_message
 
 LEDGER = "ledger"
 WHOLE_CALLS = "concurrent calls are saved whole, and their large messages arrive intact"
@@ -52,28 +52,25 @@ class Ledger:
         return sorted(number for number in ended if (self.debited[number], self.credited[number]) != (1, 1))
 
 
-class LedgerClient:
-    """Creates the ledger of a run, calls it, and checks it; `cluster` has ``asynchronous=True``."""
+class LedgerClient(Workload):
+    """Sends bursts of transfers to a `Ledger`, and audits it."""
 
-    sandbox = LEDGER
+    sandbox, interval = LEDGER, PAUSE
 
     def __init__(self, cluster: Any) -> None:
-        self._cluster = cluster
-        self._ledger: Any = None
+        super().__init__(cluster)
         self._numbers = itertools.count(1)
         self._replies = self._overlapping = 0
         self._damaged: list[int] = []
 
     async def create(self) -> None:
         """Create the actor."""
-        options = {"checkpoint": Checkpoint(every=0.05), "max_restarts": 1000, "max_seconds": 1.0}
-        self._ledger = await self._cluster.actor(Ledger, name=LEDGER, max_concurrency=2 * BURST, **options)
+        options = {"checkpoint": Checkpoint(every=0.05), "max_concurrency": 2 * BURST, **RESTARTS}
+        self._ledger = await self._cluster.actor(Ledger, name=LEDGER, **options)
 
-    async def work(self, stop: asyncio.Event) -> None:
-        """Send bursts of transfers until `stop` is set."""
-        while not stop.is_set():
-            await asyncio.gather(*(self._transfer(next(self._numbers)) for _ in range(BURST)))
-            await pause(self._cluster, PAUSE)
+    async def step(self) -> None:
+        """Send a burst."""
+        await asyncio.gather(*(self._transfer(next(self._numbers)) for _ in range(BURST)))
 
     async def _transfer(self, number: int) -> None:
         message = large_message(number)

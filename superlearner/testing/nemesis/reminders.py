@@ -12,7 +12,7 @@ from superlearner.core.checking.verdicts import Verdict
 from superlearner.errors import SuperlearnerError
 from superlearner.otp.lowlevel import read_only
 from superlearner.sandbox.host.timers import call_later
-from superlearner.testing.nemesis.workload import PATIENCE, pause
+from superlearner.testing.nemesis.workload import PATIENCE, RESTARTS, Workload
 
 TIMERS = "each timer takes effect exactly once, and no read shows an effect that is lost"
 #: The delays that the timers cycle through, and the grace period for the last ones, in seconds.
@@ -39,31 +39,25 @@ class Reminders:
         return {number: ran for number, (due, ran) in self.timers.items() if ran or due <= time.time()}
 
 
-class RemindersClient:
+class RemindersClient(Workload):
     """Sets timers, and remembers every effect that it has read."""
 
-    sandbox = "reminders"
+    sandbox, interval = "reminders", 0.03
 
     def __init__(self, cluster: Any) -> None:
-        self._cluster = cluster
+        super().__init__(cluster)
+        self._numbers = itertools.count()
         self._seen: set[tuple[int, float]] = set()
 
     async def create(self) -> None:
         """Create the actor."""
-        self._actor = await self._cluster.actor(
-            Reminders, name=self.sandbox, durable=True, max_restarts=1000, max_seconds=1.0
-        )
+        self._actor = await self._cluster.actor(Reminders, name=self.sandbox, durable=True, **RESTARTS)
 
-    async def work(self, stop: asyncio.Event) -> None:
-        """Set timers and read their effects until `stop` is set."""
-        for number in itertools.takewhile(lambda _: not stop.is_set(), itertools.count()):
-            with suppress(SuperlearnerError, TimeoutError):
-                async with asyncio.timeout(PATIENCE):
-                    await self._actor.set(number)
-                    self._seen.update(
-                        (n, at) for n, ran in (await self._actor.effects()).items() for at in ran
-                    )
-            await pause(self._cluster, 0.03)
+    async def step(self) -> None:
+        """Set a timer, and read all effects."""
+        async with asyncio.timeout(PATIENCE):
+            await self._actor.set(next(self._numbers))
+            self._seen.update((n, at) for n, ran in (await self._actor.effects()).items() for at in ran)
 
     async def judge(self) -> Verdict:
         """Count the effects, once the last timers have run."""

@@ -21,13 +21,13 @@ class NemesisReport:
 
     schedule: FaultSchedule
     verdicts: tuple[Verdict, ...]
-    done: tuple[ExecutedStep, ...]
+    done: tuple[ExecutedStep, ...] = ()
     #: Unix time of the start. The times of operations are relative to it, those of events are Unix times.
-    began: float
-    operations: tuple[Operation, ...] = field(repr=False)
-    events: tuple[Event, ...] = field(repr=False)
-    recoveries: tuple[Recovery, ...] = field(repr=False)
-    windows: tuple[Window, ...] = field(repr=False)
+    began: float = 0.0
+    operations: tuple[Operation, ...] = field(default=(), repr=False)
+    events: tuple[Event, ...] = field(default=(), repr=False)
+    recoveries: tuple[Recovery, ...] = field(default=(), repr=False)
+    windows: tuple[Window, ...] = field(default=(), repr=False)
 
     @property
     def verdict(self) -> bool | None:
@@ -68,7 +68,7 @@ class NemesisReport:
             f"{len(self.operations)} operations: {self.count('ok')} succeeded, {self.count('failed')} refused, "
             f"{self.count('unknown')} unknown; {share:.0%} available, {lowest:.0%} in the worst second"
         )
-        recovered = "no faults" if typical is None else f"{typical:.3f} s median, {worst:.3f} s worst"
+        recovered = "not measured" if typical is None else f"{typical:.3f} s median, {worst:.3f} s worst"
         recovery = f"time to the first reply after a fault: {recovered}"
         head = f"{self.schedule.title} ({self.schedule.origin})"
         return "\n".join(map(str, [head, *self.done, *self.verdicts, totals, recovery]))

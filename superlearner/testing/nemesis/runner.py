@@ -25,7 +25,7 @@ from superlearner.cluster.client.manager import Manager
 from superlearner.cluster.client.session import Session
 from superlearner.cluster.local.cluster import Cluster
 from superlearner.cluster.storage.connection_file import ConnectionInfo
-from superlearner.core.checking.linearizability import Counter, Model, Register, linearizable
+from superlearner.core.checking.linearizability import Counter, Register, linearizable
 from superlearner.core.checking.operations import Operation
 from superlearner.core.checking.shrinking import shrink
 from superlearner.core.checking.verdicts import (
@@ -44,6 +44,7 @@ from superlearner.testing import leftovers
 from superlearner.testing.exploration.run import Scenario, play
 from superlearner.testing.nemesis import workload
 from superlearner.testing.nemesis.fault_schedule import FaultSchedule
+from superlearner.testing.nemesis.invariants import replicas_exist, starts_succeed
 from superlearner.testing.nemesis.ledger import LedgerClient
 from superlearner.testing.nemesis.reminders import RemindersClient
 from superlearner.testing.nemesis.report import NemesisReport
@@ -99,17 +100,20 @@ def simulate_nemesis(schedule: FaultSchedule) -> NemesisReport:
     """Run a schedule on a `VirtualCluster`, and check the result; the same schedule gives the same report."""
     reports = []
 
-    async def scenario(cluster: Manager[Async]) -> None:
-        reports.append(await Run(schedule, cluster, subjects=SUBJECTS).play())
+    async def scenario(cluster: Any) -> None:
+        stop = asyncio.Event()
+        replicas = asyncio.create_task(replicas_exist(cluster._session.simulation.plane, stop))  # noqa: SLF001
+        report = await Run(schedule, cluster, subjects=SUBJECTS).play()
+        stop.set()
+        verdicts = (*report.verdicts, await replicas, starts_succeed(report.events))
+        reports.append(replace(report, verdicts=verdicts))
 
     nodes: dict[str, dict[str, str]] = {name: {} for name in schedule.nodes}
     with dask.config.set({"superlearner.lease": LEASE}):
         failure = play(Scenario(scenario, nodes, schedule.seed, schedule.seconds + 5 * SETTLE), ()).failure
     if failure is None:
         return reports[0]
-    return NemesisReport(
-        schedule, (Verdict(FINISHES, holds=False, why=failure.details),), (), 0.0, (), (), (), ()
-    )
+    return NemesisReport(schedule, (Verdict(FINISHES, holds=False, why=failure.details),))
 
 
 def shrunk(report: NemesisReport) -> NemesisReport:
@@ -306,18 +310,15 @@ class Run:
             )
             for o in sorted(self.operations, key=lambda operation: operation.invoked)
         ]
-        models: dict[str, Model] = {
-            name: Register() if name == REGISTER else Counter() for name in self._subjects
-        }
         judged = []
-        for name, model in models.items():
+        for name in self._subjects:
             theirs = [o for o in operations if o.subject == name]
-            verdict = linearizable(theirs, model)
+            verdict = linearizable(theirs, Register() if name == REGISTER else Counter())
             judged.append(replace(verdict, promise=f"the {name} is linearizable"))
         judged.append(never_backwards(o for o in operations if o.subject != REGISTER))
         judged.append(one_owner(operations, self.events))
         judged += effects(operations, applied, workload.CHANGES)
-        if len(applied) < len(models):
+        if len(applied) < len(self._subjects):
             holds = None if self.cluster.real else False  # a real machine may just be slow
             judged.append(Verdict(READABLE, holds=holds, why=f"only for {', '.join(applied)}"))
         faults = [(at - self._began_at, what) for at, what in faults_in(self.events)]

@@ -12,14 +12,12 @@ from typing import Any, Self
 
 from superlearner._util.environ import variables_set
 from superlearner.core.checking.verdicts import Verdict
-from superlearner.errors import SuperlearnerError
 from superlearner.otp import GenServer, Reply, child, supervisor
+from superlearner.testing.nemesis.workload import RESTARTS, Workload
 
 ARCHIVE = "archive"
 #: Bytes of a block of the large state.
 BLOCK = 2**20
-#: Seconds between changes of the large state.
-PAUSE = 0.25
 WHOLE = "a large state is intact after every restore"
 
 
@@ -46,28 +44,25 @@ class Archive(GenServer):
         return Reply(changes, (changes, blocks))
 
 
-class LargeState:
+class LargeState(Workload):
     """The workload of an archive of `size` bytes, which changes constantly."""
 
-    sandbox = ARCHIVE
+    sandbox, interval = ARCHIVE, 0.25
 
     def __init__(self, cluster: Any, size: int) -> None:
-        self._cluster = cluster
+        super().__init__(cluster)
         self._blocks = max(1, size // BLOCK)
         self._answered = 0
 
     async def create(self) -> None:
         """Create the sandbox."""
         tree = supervisor([child(Archive, self._blocks, id=ARCHIVE, name=ARCHIVE)], max_restarts=0)
-        await self._cluster.create_sandbox(ARCHIVE, tree, max_restarts=1000, max_seconds=1.0)
+        await self._cluster.create_sandbox(ARCHIVE, tree, **RESTARTS)
 
-    async def work(self, stop: asyncio.Event) -> None:
-        """Change the archive until `stop` is set."""
-        while not stop.is_set():
-            with suppress(SuperlearnerError):
-                await self._cluster.sandbox(ARCHIVE).call(ARCHIVE, "change", timeout=5.0)
-                self._answered += 1
-            await asyncio.sleep(PAUSE)
+    async def step(self) -> None:
+        """Change the archive."""
+        await self._cluster.sandbox(ARCHIVE).call(ARCHIVE, "change", timeout=5.0)
+        self._answered += 1
 
     async def judge(self) -> Verdict:
         """Verify every block."""

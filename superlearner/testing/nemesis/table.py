@@ -9,13 +9,12 @@ import asyncio
 import random
 import zlib
 from collections.abc import MutableMapping
-from contextlib import suppress
 from typing import Any
 
 from superlearner.core.checking.verdicts import Verdict
 from superlearner.errors import SuperlearnerError
 from superlearner.otp.lowlevel import DurableDict
-from superlearner.testing.nemesis.workload import PATIENCE, pause
+from superlearner.testing.nemesis.workload import PATIENCE, RESTARTS, Workload
 
 SAME_AS_DICT = "a DurableDict equals a plain dict after every restore"
 #: The number of keys, and the size of a value in bytes.
@@ -69,31 +68,24 @@ class DurableTable(Table):
         return self.changes, digest, self.durable._log.pieces_left > 1  # noqa: SLF001 - for the report
 
 
-class TableClient:
+class TableClient(Workload):
     """Calls a `DurableTable`, and compares it with a `Table` on a plain dict."""
 
-    sandbox = "table"
+    sandbox, interval = "table", 0.02
 
     def __init__(self, cluster: Any) -> None:
-        self._cluster, self._plain = cluster, Table({})
+        super().__init__(cluster)
+        self._plain = Table({})
         self._sent = self._restores = self._interrupted = 0
         self._writing = False
         self._wrong: list[str] = []
 
     async def create(self) -> None:
         """Create the actor."""
-        await self._cluster.actor(
-            DurableTable, name=self.sandbox, durable=True, max_restarts=1000, max_seconds=1.0
-        )
+        await self._cluster.actor(DurableTable, name=self.sandbox, durable=True, **RESTARTS)
 
-    async def work(self, stop: asyncio.Event) -> None:
-        """Make changes sequentially until `stop` is set."""
-        while not stop.is_set():
-            with suppress(SuperlearnerError, TimeoutError):
-                await self._step(PATIENCE)
-            await pause(self._cluster, 0.02)
-
-    async def _step(self, patience: float) -> None:
+    async def step(self, patience: float = PATIENCE) -> None:
+        """Make a change in both."""
         self._sent += 1
         async with asyncio.timeout(patience):
             number, digest, writing = await (await self._cluster.actor(self.sandbox)).step()
@@ -111,7 +103,7 @@ class TableClient:
         """Restore the actor once more, and compare it."""
         try:
             await self._cluster.restart_sandbox(self.sandbox)
-            await self._step(10 * PATIENCE)
+            await self.step(10 * PATIENCE)
         except (SuperlearnerError, TimeoutError) as error:
             return Verdict(
                 SAME_AS_DICT, holds=False if self._wrong else None, why=f"it cannot be read: {error!r}"

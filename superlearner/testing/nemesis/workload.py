@@ -10,9 +10,12 @@ import asyncio
 import os
 import random
 import time
+from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Any
 
 from superlearner.core.checking.operations import Operation
 from superlearner.core.checking.verdicts import Verdict
@@ -35,25 +38,42 @@ PATIENCE, PAUSE = 2.0, 0.01
 LARGE, LARGE_EVERY = 2**21, 20
 #: How much longer the pauses are in a simulation, whose cost is the number of calls and not their duration.
 SIMULATED_PACE = 25
+#: The options with which a sandbox never exceeds its restart intensity.
+RESTARTS: dict[str, Any] = {"max_restarts": 1000, "max_seconds": 1.0}
+POISONED = "the nemesis has poisoned this checkpoint"
 
 
-class Workload(Protocol):
-    """A sandbox with its own client and verdict. It is constructed with an asynchronous cluster, real or simulated."""
+class Workload(ABC):
+    """A sandbox with its own client and verdict, on an asynchronous cluster, real or simulated."""
 
     sandbox: str
+    #: Seconds between two steps.
+    interval: float
 
+    def __init__(self, cluster: Any) -> None:
+        self._cluster = cluster
+
+    @abstractmethod
     async def create(self) -> None:
         """Create the sandbox."""
 
-    async def work(self, stop: asyncio.Event) -> None:
-        """Call it until `stop` is set, with a `pause` between calls."""
+    @abstractmethod
+    async def step(self) -> None:
+        """Call it; errors of the cluster and timeouts are ignored."""
 
+    @abstractmethod
     async def judge(self) -> Verdict:
         """Check its final state, after the cluster has recovered."""
 
+    async def work(self, stop: asyncio.Event) -> None:
+        """Take steps until `stop` is set."""
+        while not stop.is_set():
+            with suppress(SuperlearnerError, TimeoutError):
+                await self.step()
+            await _pause(self._cluster, self.interval)
 
-async def pause(cluster: Any, seconds: float) -> None:
-    """Wait between two calls of a workload."""
+
+async def _pause(cluster: Any, seconds: float) -> None:
     await asyncio.sleep(seconds if cluster.real else seconds * SIMULATED_PACE)
 
 
@@ -72,7 +92,7 @@ class Poison:
     def __setstate__(self, state: dict[str, str]) -> None:
         self.marker = state["marker"]
         if Path(self.marker).exists():
-            raise OSError("the nemesis has poisoned this checkpoint")
+            raise OSError(POISONED)
 
 
 class Remembering(GenServer):
@@ -137,16 +157,11 @@ register, counter = application(REGISTER), application(COUNTER)
 async def create(cluster: Any, name: str) -> None:
     """Create one of the sandboxes; their replies are durable."""
     if name == ACTOR:
-        await cluster.actor(RememberingActor, name=name, durable=True, max_restarts=1000, max_seconds=1.0)
+        await cluster.actor(RememberingActor, name=name, durable=True, **RESTARTS)
         return
-    await cluster.create_sandbox(
-        name,
-        f"{__name__}:{name}",
-        # The counter also takes checkpoints at intervals, to test them together with those for durable replies.
-        checkpoint=Checkpoint(every=None if name == REGISTER else 0.1, durability="reply"),
-        max_restarts=1000,
-        max_seconds=1.0,
-    )
+    # The counter also takes checkpoints at intervals, to test them together with those for durable replies.
+    checkpoint = Checkpoint(every=None if name == REGISTER else 0.1, durability="reply")
+    await cluster.create_sandbox(name, f"{__name__}:{name}", checkpoint=checkpoint, **RESTARTS)
 
 
 async def ask(
@@ -189,11 +204,8 @@ class Client:
         numbers: Callable[[], int],
         note: Callable[[Operation], None],
     ) -> None:
-        self.name = name
-        self._cluster = cluster
+        self.name, self._cluster, self._numbers, self._note = name, cluster, numbers, note
         self._chance = random.Random(f"{seed} {name}")
-        self._numbers = numbers
-        self._note = note
 
     async def work(self, stop: asyncio.Event, subjects: Sequence[str]) -> None:
         """Send requests until `stop` is set."""
@@ -201,31 +213,21 @@ class Client:
             subject = self._chance.choice(subjects)
             kind = self._chance.choice(KINDS[subject])
             await self.once(subject, kind, self._argument(kind))
-            await pause(self._cluster, PAUSE * self._chance.uniform(0.5, 1.5))
+            await _pause(self._cluster, PAUSE * self._chance.uniform(0.5, 1.5))
 
-    async def once(self, subject: str, kind: str, argument: Any = None) -> Operation:
-        """Send one request; return the recorded operation."""
+    async def once(self, subject: str, kind: str, argument: Any = None) -> None:
+        """Send one request, and record it."""
         number, invoked = self._numbers(), time.monotonic()
-        asked = {"kind": kind, "argument": argument, "subject": subject, "number": number}
+        asked = Operation(self.name, kind, argument, invoked=invoked, subject=subject, number=number)
         try:
             async with asyncio.timeout(2 * PATIENCE):
                 value, who = await ask(self._cluster, subject, kind, number, argument)
         except (SuperlearnerError, TimeoutError) as error:
             definite = isinstance(error, SuperlearnerError) and error.definite
             reason = getattr(error, "code", "call_timeout")
-            operation = Operation(
-                self.name,
-                invoked=invoked,
-                outcome="failed" if definite else "unknown",
-                reason=reason,
-                **asked,
-            )
+            self._note(replace(asked, outcome="failed" if definite else "unknown", reason=reason))
         else:
-            operation = Operation(
-                self.name, invoked=invoked, completed=time.monotonic(), value=value, by=who, **asked
-            )
-        self._note(operation)
-        return operation
+            self._note(replace(asked, completed=time.monotonic(), value=value, by=who))
 
     def _argument(self, kind: str) -> Any:
         few = self._chance.randrange(5)

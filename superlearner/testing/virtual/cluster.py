@@ -233,12 +233,12 @@ class VirtualSession(Session):
         super().__init__(
             asynchronous=asynchronous, runner=VirtualRunner(simulation, asynchronous=asynchronous)
         )
-        self._simulation = simulation
+        self.simulation = simulation
 
     @property
     def world(self) -> World:
         """The simulated world of the cluster."""
-        return self._simulation.world
+        return self.simulation.world
 
     @property
     def closed(self) -> bool:
@@ -247,21 +247,21 @@ class VirtualSession(Session):
 
     async def connect(self) -> ClusterTransport:
         """Start the cluster, and return a transport to it."""
-        return await self._simulation.open()
+        return await self.simulation.open()
 
     async def _on_client(self, work: Coroutine[Any, Any, T]) -> T:
         return await cast("Awaitable[T]", self.run(work))
 
     async def open(self) -> None:
         """Open, on the client's loop."""
-        if asyncio.get_running_loop() is self._simulation.loop:
+        if asyncio.get_running_loop() is self.simulation.loop:
             await super().open()
         else:
             await self._on_client(super().open())
 
     async def close(self) -> None:
         """Close, on the client's loop, and stop the cluster: an asynchronous program has no later chance to."""
-        if asyncio.get_running_loop() is self._simulation.loop:
+        if asyncio.get_running_loop() is self.simulation.loop:
             await super().close()
         else:
             await self._on_client(super().close())

@@ -285,6 +285,18 @@ def entered(environment: Environment) -> Iterator[None]:
             current.environment = before
 
 
+@contextmanager
+def redirected(output: TextIO) -> Iterator[None]:
+    """Send what this thread prints in the block to `output`; simulated code keeps its clock."""
+    environment = current.environment or Environment(output)
+    before, environment.output = environment.output, output
+    try:
+        with entered(environment):
+            yield
+    finally:
+        environment.output = before
+
+
 def _install() -> None:
     with _lock:
         _users.append(None)

@@ -45,6 +45,7 @@ class VirtualPlane(ControlDriver):
 
     address = f"{SCHEME}://{SCHEDULER_PLACE}"
     launcher: Nodes
+    requests: Requests
 
     def __init__(self, nodes: Nodes, world: World, loop: VirtualLoop) -> None:
         super().__init__()
@@ -121,7 +122,8 @@ class Nodes:
         self._world = world
         self._labels: dict[str, dict[str, str]] = {}
         self._processes: dict[str, SimulatedProcess] = {}
-        self._agents: dict[str, VirtualAgent] = {}
+        #: The agent of each node's latest process.
+        self.agents: dict[str, VirtualAgent] = {}
         self._lives = 0
 
     async def add(self, name: str, labels: Mapping[str, str] | None = None) -> None:
@@ -137,7 +139,7 @@ class Nodes:
         place, labels = f"{name}:{self._lives}", self._labels[name]
 
         async def live() -> None:
-            agent = self._agents[name] = VirtualAgent(self._world, loop, labels)
+            agent = self.agents[name] = VirtualAgent(self._world, loop, labels)
             await run_node(agent, VirtualNetwork(self._world, loop), place)
 
         loop.create_task(live()).add_done_callback(partial(_on_node_done, process))
@@ -175,7 +177,7 @@ class Nodes:
 
         async def renew() -> None:
             with suppress(OSError):  # a fault has broken its connection
-                await run_renewer(self._agents[name], VirtualNetwork(self._world, loop))
+                await run_renewer(self.agents[name], VirtualNetwork(self._world, loop))
 
         def unblock() -> None:
             self._world.time.post(0.0, loop.process.die)

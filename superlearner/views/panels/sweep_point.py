@@ -22,7 +22,7 @@ from superlearner.cluster.client.manager import Manager
 from superlearner.cluster.client.observer import Observer, observed_by
 from superlearner.errors import InvalidSpec
 from superlearner.testing.virtual.cluster import VirtualCluster
-from superlearner.testing.virtual.redirect import redirected
+from superlearner.testing.virtual.environment import redirected
 from superlearner.views.replay.recording import Recording
 
 #: The parameters that are settings in seconds.
