@@ -194,6 +194,13 @@ def test_an_acknowledged_request_is_forgotten_but_never_executed_again(steps):
     assert [memory.classify(id, b"x", 0.0) for id in ("bob.0", "ann.first", "0")] == ["new"] * 3
 
 
+def test_a_withdrawn_request_counts_as_new_again():
+    memory = RequestMemory(limit=2, age=60.0)
+    assert memory.classify("a", b"increment", now=0.0) == "new"
+    memory.withdraw("a")
+    assert memory.classify("a", b"increment", now=1.0) == "new"
+
+
 def test_only_a_stored_reply_is_evicted():
     memory = RequestMemory(limit=4, age=60.0)
     memory.classify("owed", b"x", 0.0)

@@ -6,6 +6,7 @@ import pickle
 import sys
 import threading
 import types
+import weakref
 from unittest import mock
 
 import numpy as np
@@ -13,9 +14,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from superlearner._util.garbage import gc_paused
 from superlearner.otp._classes import identity as _class_identity
 from superlearner.otp._classes import pickle_cache as _class_pickles
 from superlearner.otp._state import snapshot as _snapshot
+from superlearner.sandbox.pickling import payload
 
 NOTEBOOK = """
 import json
@@ -200,3 +203,17 @@ def test_a_class_that_can_no_longer_be_pickled_fails_as_without_the_cache():
     names["Shop"].lock = threading.Lock()
     with pytest.raises(TypeError, match="lock"):
         _snapshot.dumps(names["shop"])
+
+
+@pytest.mark.parametrize("dumps", [_snapshot.dumps, payload.dumps, payload.dumps_message])
+@pytest.mark.parametrize("wrap", [lambda shop: shop, lambda shop: [shop]], ids=["alone", "in a list"])
+def test_a_pickled_object_is_freed_without_a_garbage_collection(dumps, wrap):
+    """An idle process may never collect, and an unnamed actor lives for as long as its proxy."""
+    shop_class = notebook()["Shop"]
+    with gc_paused():
+        for _ in range(3):  # the class is pickled, then cached, then reused
+            shop = shop_class()
+            dumps(wrap(shop))
+            reference = weakref.ref(shop)
+            del shop
+            assert reference() is None

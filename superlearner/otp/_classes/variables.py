@@ -171,6 +171,8 @@ def _variables(cls: type, by_name: Callable[[Any], bool] = is_installed) -> dict
 
     for name, value in attributes(cls).items():
         add(name, cls, name, value)
+    # The two closures form a cycle, which would keep a pickler, and all that it has pickled, alive through `by_name`.
+    add = enter = None  # type: ignore[assignment]  # noqa: F811
     return found
 
 
