@@ -24,7 +24,7 @@ TRANSIENT = Recall(
     question="Lesson 3: when does a supervisor restart a transient child?",
     choices={"always": "After every exit.", "failure": "After a failure.", "never": "Never."},
     right="failure",
-    why="A transient child may finish its work and exit normally. Only a failure brings it back.",
+    why="A transient child may finish its work and exit normally. It is restarted only after a failure.",
 )
 
 
@@ -64,8 +64,8 @@ COUNT = Prediction(
     id="count",
     question="Two restarts are allowed, and the first of three children is killed. What does the supervisor do?",
     choices={
-        "all": "It restarts all three, and continues.",
-        "two": "It restarts two, and then gives up.",
+        "all": "It restarts all three and carries on.",
+        "two": "It restarts two and then gives up.",
         "none": "It gives up without restarting any of them.",
     },
     happened=prices_killed,
@@ -124,34 +124,34 @@ def stops(lines):
     return [line for line in lines if " exits" in line and not line.startswith(SUPERVISOR)]
 
 
-def ending(lines):
+def supervisor_exit(lines):
     """Return the supervisor's exit; empty if it is still running."""
     return next((line for line in lines if line.startswith(SUPERVISOR)), "")
 
 
 def name_taken(yours, _library):
-    return "NameTaken" in ending(yours)
+    return "NameTaken" in supervisor_exit(yours)
 
 
 def died_with_child(yours, library):
     reason = stops(yours)[0].partition(" ")[2]
-    return not ending(library) and ending(yours) == f"{SUPERVISOR} {reason}"
+    return not supervisor_exit(library) and supervisor_exit(yours) == f"{SUPERVISOR} {reason}"
 
 
 def missing_start(yours, library):
-    return not ending(yours) and len(starts(yours)) < len(starts(library))
+    return not supervisor_exit(yours) and len(starts(yours)) < len(starts(library))
 
 
 def extra_start(yours, library):
-    return not ending(library) and len(starts(yours)) > len(starts(library))
+    return not supervisor_exit(library) and len(starts(yours)) > len(starts(library))
 
 
 def still_running(yours, library):
-    return ending(library) and not ending(yours)
+    return supervisor_exit(library) and not supervisor_exit(yours)
 
 
 def orphans(yours, library):
-    return ending(yours) and ending(library) and len(stops(yours)) < len(stops(library))
+    return supervisor_exit(yours) and supervisor_exit(library) and len(stops(yours)) < len(stops(library))
 
 
 def wrong_order(yours, library):
@@ -159,7 +159,11 @@ def wrong_order(yours, library):
 
 
 def wrong_reason(yours, library):
-    return ending(yours) and ending(library) and set(yours) - set(library) == {ending(yours)}
+    return (
+        supervisor_exit(yours)
+        and supervisor_exit(library)
+        and set(yours) - set(library) == {supervisor_exit(yours)}
+    )
 
 
 def spared(yours, library):
@@ -172,7 +176,7 @@ def overdue(example):
         "overdue",
         differs(spared),
         "A child took longer than its shutdown time, but was not killed.",
-        "The limit is spec.shutdown seconds from your signal. Does another message start your timeout again?",
+        "The limit is spec.shutdown seconds after you send the signal. Does another message reset your timeout?",
         example,
     )
 
@@ -182,7 +186,7 @@ def other_difference(example):
         "differs",
         differs(),
         "Your supervisor and the library's behave differently.",
-        "Find the first entry in which the expected and the observed events differ. Which rule covers it?",
+        "Find the first entry in which the expected and observed events differ. Which rule of the lesson covers it?",
         example,
     )
 
@@ -200,22 +204,22 @@ def costs(seen):
 RULES = {
     "unnamed": "Every child is registered under its name.",
     "no-trap": "When a child exits, the supervisor keeps running.",
-    "missed": "Children are restarted as their restart type and the strategy demand.",
-    "needless": "Only the children that their restart type and the strategy name are restarted.",
-    "ignores-parent": "At its parent's signal, the supervisor exits with the same reason.",
-    "reason": "At its parent's signal, the supervisor exits with the same reason.",
+    "missed": "Children are restarted as their restart types and the strategy require.",
+    "needless": "A child is restarted only if its restart type and the strategy require it.",
+    "ignores-parent": "On an exit signal from its parent, the supervisor exits with the same reason.",
+    "reason": "On an exit signal from its parent, the supervisor exits with the same reason.",
     "orphans": "However the supervisor exits, it leaves no orphans.",
-    "hangs": "The supervisor continues as soon as a child has exited, and kills it after its shutdown time.",
+    "hangs": "The supervisor waits for a child only until it exits, and kills it if its shutdown time runs out.",
     "order": "Children are stopped one at a time in reverse list order, and started in list order.",
     "killed": "A child gets the signal 'shutdown', and is killed only after its own shutdown time.",
-    "overdue": "A child that still runs after its shutdown time is killed.",
+    "overdue": "A child that is still running after its shutdown time is killed.",
     "not-stopped": "Before a restart, all running children after the failed one are stopped.",
     "name-taken": "A child is started only after its previous process has exited.",
     "too-early": "Up to max_restarts restarts within the last max_seconds are allowed.",
-    "too-late": "With more than max_restarts restarts within the last max_seconds, the supervisor gives up.",
+    "too-late": "The supervisor gives up rather than exceed max_restarts restarts within max_seconds.",
     "differs": "Your supervisor causes the same starts and exits as the library's.",
 }
-#: The most starts and exits that are listed for one step.
+#: The maximum number of starts and exits listed for one step.
 LISTED = 12
 
 
@@ -227,7 +231,7 @@ def listed(lines, since=-1):
     """List starts and exits, with the time of those that come noticeably after `since`."""
     shown = [f"{line} at {at:.2f} s" if at > since + 0.005 else line for at, line in lines[:LISTED]]
     more = f", and {len(lines) - LISTED} more" if len(lines) > LISTED else ""
-    return (", ".join(shown) or "no start or exit") + more
+    return (", ".join(shown) or "no starts or exits") + more
 
 
 def mismatches(mistakes, seen):
@@ -304,8 +308,8 @@ def simpler(steps):
         for first in reversed(range(1, len(steps), size)):
             wait = round(sum(step.wait for step in steps[first - 1 : first + size]), 2)
             yield *steps[: first - 1], replace(steps[first - 1], wait=wait), *steps[first + size :]
-    struck = {name for step in later for name in step.names.split()}
-    idle = [worker for worker in start.workers if worker.name not in struck]
+    affected = {name for step in later for name in step.names.split()}
+    idle = [worker for worker in start.workers if worker.name not in affected]
     for dropped in (idle, *([worker] for worker in idle)):
         if 0 < len(dropped) < len(start.workers):
             yield replace(start, workers=tuple(one for one in start.workers if one not in dropped)), *later
@@ -344,7 +348,7 @@ PLAIN = tuple(map(Worker, NAMES[:3]))
 #: Later children need longer to clean up, so they exit first only if the supervisor waits for each.
 SLOW = tuple(Worker(name, cleanup=0.02 * place) for place, name in enumerate(NAMES[:3], 1))
 STUCK = (SLOW[0], Worker("seats", cleanup=60, shutdown=0.15), Worker("till", cleanup=0.2, shutdown=0.3))
-#: Each child cleans up within its own shutdown time, but no two of them do within one.
+#: Each child cleans up within its own shutdown time, but a shared deadline is too short for two.
 PUNCTUAL = tuple(Worker(name, cleanup=0.2, shutdown=0.3) for name in NAMES[:3])
 #: Another child dies while the printer is being stopped.
 OVERLAP = (
@@ -352,7 +356,7 @@ OVERLAP = (
     Exits(SUPERVISOR, "shutdown", wait=0.1),
     Exits("seats", "kill"),
 )
-#: The till needs a little longer than it may take, so it is killed only if its time limit is kept.
+#: The till needs slightly longer than its shutdown time, so it is killed only if that limit is enforced.
 OVERDUE = (*SLOW[:2], Worker("till", cleanup=0.4, shutdown=0.3))
 
 
@@ -364,13 +368,13 @@ def every_reason(restart, strategy="one_for_one", limit=()):
     return Start(workers, strategy, limit), *exits, SHUT_DOWN
 
 
-def at_random(number, strategy="one_for_one", limits=((),)):
+def random_tests(number, strategy="one_for_one", limits=((),)):
     """Yield tests that combine the conditions of the lesson, with children of every restart type."""
     cases = combined(number, stuck=(False, True), together=(False, True), overlap=(False, True), limit=limits)
     rng = random.Random(seeded(number))
     for case in cases:
         types = rng.sample(["permanent", "permanent", "transient", "transient", "temporary"], 5)
-        # No sum of these times falls on the start of a step, where the order of two events would be open.
+        # No sum of these times falls on the start of a step, where the order of events would be ambiguous.
         cleanups = rng.sample([0, 0.013, 0.031, 0.133, 60 if case["stuck"] else 0.047], 5)
         workers = tuple(map(Worker, NAMES, types, cleanups, rng.choices((0.171, 0.263), k=5)))
         steps = []
@@ -397,7 +401,7 @@ def at_random(number, strategy="one_for_one", limits=((),)):
         yield Start(workers, strategy, case["limit"]), *steps, *ends
 
 
-def plain_at_random(number):
+def random_stage_one_test(number):
     """Return a test of stage one: permanent children that do not trap exits."""
     rng = random.Random(seeded(number))
     alone = [Exits(rng.choice(NAMES), rng.choice(REASONS), 0.5) for _ in range(8)]
@@ -431,21 +435,21 @@ RESTART = stage(
         (Start(PLAIN), Exits("till"), Exits(SUPERVISOR, "kill")),
         (Start(PLAIN[:1]), *(Exits("prices", reason) for reason in REASONS), SHUT_DOWN),
         (Start(PLAIN), Exits("prices till", "kill"), Exits("prices seats till", "kill"), PARENT_FAILS),
-        plain_at_random(0),
+        random_stage_one_test(0),
     ),
     praise="Your supervisor restarted the same children as the library's, and left no orphans.",
     mistakes=(
         Mistake(
             "unnamed",
             differs(lambda yours, _: any("without its name" in line for line in yours)),
-            "A child runs without its name, so no client can find it.",
-            "Every start has to register the name, and so does every restart. Which option of spawn does that?",
+            "A child was not registered under its name, so no client can find it.",
+            "Register the name on every start, including restarts. Which option of spawn does that?",
             {", name=spec.name": ""},
         ),
         Mistake(
             "no-trap",
             differs(died_with_child),
-            "Your supervisor exited together with its child.",
+            "Your supervisor exited when its child did.",
             "Does it trap exits before it starts anything? And does it tell a child's signal from the parent's?",
             {"    trap_exit()\n": ""},
         ),
@@ -453,7 +457,7 @@ RESTART = stage(
             "missed",
             differs(missing_start),
             "A child should have been started, but was not.",
-            "A restarted child has a new pid. Is the new process linked, and do you remember its pid?",
+            "A restarted child has a new pid. Do you link to the new process and keep track of its pid?",
             {"running[start(spec)] = spec": "start(spec)"},
         ),
         Mistake(
@@ -466,15 +470,15 @@ RESTART = stage(
         Mistake(
             "orphans",
             differs(orphans),
-            "Your supervisor has exited, but some of its children are still running.",
-            "Only a link takes a child down, and only if the exit reason is not normal. Returning exits normally. "
+            "Your supervisor exited, but left some of its children running.",
+            "A child exits with you only if it is linked and your reason is not normal. Returning exits normally. "
             "Is a restarted child linked, too?",
             {"raise Exit(reason)": "return"},
         ),
         Mistake(
             "reason",
             differs(wrong_reason),
-            "Your supervisor exited with a different reason from its parent's.",
+            "Your supervisor did not exit with the reason that its parent sent.",
             'The reason is not always "shutdown". Pass on the one in the signal.',
             {"raise Exit(reason)": 'raise Exit("shutdown")'},
         ),
@@ -482,10 +486,10 @@ RESTART = stage(
     ),
     hints=(
         "Call trap_exit(), start the children, and then loop forever over `await receive()`.",
-        "An ExitSignal names only a pid. Keep a dictionary from each running pid to its spec.",
+        "An ExitSignal identifies a child only by its pid. Keep a dict that maps each running pid to its spec.",
         (
             "`spawn(spec.start, *spec.args, link=True, name=spec.name)` starts a child. On a child's signal, remove "
-            "the old pid from the dictionary and add the new one. On the parent's, `raise Exit(reason)`."
+            "the old pid from the dict and add the new one. On the parent's, `raise Exit(reason)`."
         ),
     ),
 )
@@ -502,7 +506,7 @@ SHUTDOWN = stage(
         (Start(SLOW), Exits("seats"), Exits(SUPERVISOR, "kill")),
         (Start(PUNCTUAL), SHUT_DOWN),
         (Start(OVERDUE), Exits(SUPERVISOR, "shutdown", wait=0.2), Exits("prices", "kill")),
-        *at_random(1),
+        *random_tests(1),
     ),
     praise="Your supervisor follows each restart type, and stops its children as the library's does.",
     mistakes=(
@@ -510,31 +514,31 @@ SHUTDOWN = stage(
             "needless",
             differs(extra_start),
             "Your supervisor restarted a child that should have stayed stopped.",
-            "Check the table, and the three forms of a clean exit. One of them is a tuple.",
+            "Review the table of restart types. There are three clean exit reasons, and one of them is a tuple.",
             {' | ("shutdown", _):': ":"},
         ),
         Mistake(
             "missed",
             differs(missing_start),
             "A child should have been started, but was not.",
-            "A permanent child restarts after any exit, and a transient one after any that is not clean. Do you "
-            "also remember the new pid?",
+            "A permanent child is restarted after any exit, and a transient one after a failure. Do you "
+            "keep track of the new pid?",
             {'case "transient", "normal"': 'case _, "normal"'},
         ),
         Mistake(
             "hangs",
             differs(still_running),
             "Your supervisor did not finish shutting down in time.",
-            "Is it waiting for a child that exited earlier, or for one that needs to be killed? Does it wait "
-            "longer than the child takes?",
+            "Is it waiting for a child that exited earlier, or for one that needs to be killed? Does it keep waiting "
+            "even after the child has exited?",
             {", timeout=seconds": ""},
         ),
         Mistake(
             "order",
             differs(wrong_order),
             "The right processes exited, but in the wrong order.",
-            "Go backwards through the list of children, whichever restarted last. Wait for each child's own exit "
-            "before you continue.",
+            "Stop the children in reverse list order, regardless of which one restarted last. Wait for each "
+            "child's exit before you stop the next.",
             {"reversed(specs)": "specs"},
         ),
         Mistake(
@@ -550,7 +554,7 @@ SHUTDOWN = stage(
     hints=(
         "Write two helpers: one decides whether to restart, and the other stops one child. Stage three needs both.",
         (
-            "A restart changes the order of a dictionary of pids. Keep the pids by name, remove those that have "
+            "A restart changes the order of a dict keyed by pid. Store the pids by name, remove those that have "
             "exited, and take the order from `children`."
         ),
         (
@@ -580,7 +584,7 @@ INTENSITY = stage(
             Exits("prices", "kill"),
             PARENT_FAILS,
         ),
-        # The first restart has left the window, but its end has not.
+        # The first restart began outside the window, but finished inside it.
         (
             Start((SLOW[0], Worker("seats", cleanup=0.8)), "rest_for_one", (1, 1.5)),
             *[Exits("prices", wait=2)] * 2,
@@ -602,7 +606,7 @@ INTENSITY = stage(
             Exits("prices", wait=0.1),
             replace(PARENT_FAILS, wait=2, racing=True),
         ),
-        *at_random(2, "rest_for_one", ((2, 2.5), (4, 5.5))),
+        *random_tests(2, "rest_for_one", ((2, 2.5), (4, 5.5))),
         # The costs are measured in the last test.
         crashes((3, 2.5), 1, 1, 1, 1, 1, 1, names=("prices", "till", "seats")),
     ),
@@ -613,22 +617,26 @@ INTENSITY = stage(
             "name-taken",
             differs(name_taken),
             "Your supervisor crashed: it started a child whose previous process was still running.",
-            "Wait for each child that you stop. And an exit signal from a pid that you have replaced needs no restart.",
+            "Do you wait for each child that you stop? Do you ignore exit signals from pids that you have replaced?",
             {"        await stop_all(rest, pids)\n": ""},
         ),
         Mistake(
             "ignores-parent",
             differs(lambda yours, _: f"{SUPERVISOR} still runs" in yours),
             "The parent's signal arrived during a restart, and your supervisor kept running.",
-            "While you wait for one child, the parent's signal has to stay in the mailbox, too.",
+            "While you wait for one child, every other signal must stay in the mailbox, including the parent's.",
             {"pids |= {": "await receive(lambda one: one.pid == parent, timeout=0)\n        pids |= {"},
         ),
         Mistake(
             "too-early",
-            differs(lambda yours, library: ending(yours).endswith("(shutdown)") and not ending(library)),
+            differs(
+                lambda yours, library: (
+                    supervisor_exit(yours).endswith("(shutdown)") and not supervisor_exit(library)
+                )
+            ),
             "Your supervisor gave up, although the restart limit was not exceeded.",
-            "Count one restart per failure that you repair, at the time of the failure, and forget those older "
-            "than max_seconds. Exactly max_restarts are still allowed.",
+            "Count one restart per failure that you repair, at the time of the failure, and discard those older "
+            "than max_seconds. Reaching max_restarts is allowed; exceeding it is not.",
             {" if now - at <= max_seconds": ""},
         ),
         Mistake(
@@ -642,14 +650,15 @@ INTENSITY = stage(
             "order",
             differs(wrong_order),
             "The right processes exited and started, but in the wrong order.",
-            "Stop children one at a time, last one first. Only then start any, in list order, or exit yourself.",
+            "Stop children one at a time, in reverse list order. Only then restart them, in list order, or give up.",
             {"stop_all(rest, pids)": "stop_all(rest[::-1], pids)"},
         ),
         Mistake(
             "needless",
             differs(extra_start),
             "Your supervisor started more children than the library's.",
-            "Earlier children keep running, temporary ones never return, and an exit that you caused is no failure.",
+            "Earlier children keep running, and temporary ones are never restarted. An exit that you caused is "
+            "not a failure.",
             {' if spec.restart != "temporary"': ""},
         ),
         Mistake(
@@ -657,15 +666,17 @@ INTENSITY = stage(
             differs(missing_start),
             "Your supervisor started fewer children than the library's.",
             "Restart the failed child and every later one that is not temporary, even if it had finished. While it "
-            "stops a child, does your supervisor discard another's exit, or wait for one that it has already received?",
+            "stops a child, does your supervisor discard other exit signals, or wait for one that it already has?",
             {"children.index(failed) :]": "children.index(failed) :][:1]"},
         ),
         overdue({"spec.shutdown)": "2 * spec.shutdown)"}),
         Mistake(
             "not-stopped",
-            differs(lambda yours, library: not ending(yours) and len(stops(yours)) < len(stops(library))),
+            differs(
+                lambda yours, library: not supervisor_exit(yours) and len(stops(yours)) < len(stops(library))
+            ),
             "A child that comes after the failed one was not stopped.",
-            "Stop every later child that is running, also a temporary one, although that does not start again.",
+            "Stop every later child that is running, including temporary ones, even though they are not restarted.",
             {
                 "stop_all(rest, pids)": 'stop_all([spec for spec in rest if spec.restart != "temporary"], pids)'
             },
@@ -674,7 +685,7 @@ INTENSITY = stage(
     ),
     hints=(
         "Start from stage two. Where it restarts one child, take the slice of `children` from that child onwards.",
-        "If your stop helper receives the child's exit signal, the main loop never sees it, and cannot count it.",
+        "If your stop helper receives the child's exit signal, the main loop never sees it, so it is not counted.",
         (
             "Keep a list of restart times. At each failure, drop those older than max_seconds, append the current "
             "time, and compare the length with max_restarts."
@@ -691,8 +702,8 @@ CHART = ChartQuestion(
         "forever": "It never escalates.",
     },
     right="forever",
-    why="Four such crashes span 5.4 s, so no window holds more than three. Restart intensity misses a slow crash "
-    "loop; for that, you need an alert on the restart count.",
+    why="Four such crashes span 5.4 s, so no window holds more than three. Restart intensity cannot detect a slow "
+    "crash loop; for that, you need an alert on the restart count.",
 )
 
 QUESTIONS = (LINKS, TRANSIENT, ORPHAN, RESTART, SHUTDOWN, COUNT, INTENSITY, CHART)

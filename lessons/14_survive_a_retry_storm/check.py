@@ -18,14 +18,14 @@ JITTER = Recall(
     question="Lesson 5: many clients lose their connections at the same moment. What keeps their retries apart?",
     choices={"backoff": "Longer waits.", "jitter": "Random waits.", "limit": "A retry limit."},
     right="jitter",
-    why="With equal waits, however long, the clients retry in step. Jitter spreads them out.",
+    why="If all clients wait equally long, they retry in lockstep, however long the wait. Jitter spreads them out.",
 )
 TIMEOUT = Recall(
     id="timeout",
     question="Lesson 6: a request to buy a seat gets no reply. What does the caller know?",
     choices={"not": "The seat was not sold.", "sold": "The seat was sold.", "either": "Either may be true."},
     right="either",
-    why="The request or only its reply may have been lost. That is why a retry needs a request id.",
+    why="Either the request or its reply may have been lost. That is why a retry needs a request id.",
 )
 
 
@@ -41,8 +41,8 @@ STALL = Prediction(
     id="stall",
     question="What is the goodput eight seconds after the stall has ended?",
     choices={
-        "normal": "About 12 a second, as before.",
-        "full": "About 20 a second, to catch up.",
+        "normal": "About 12 per second, as before.",
+        "full": "About 20 per second, to catch up.",
         "zero": "About 0, as during the stall.",
     },
     happened=final_goodput,
@@ -65,15 +65,15 @@ STALLED = scenario_of(seconds=35, stall=(5, 9))
 
 NOISY = scenario_of(seconds=60, errors=0.05, declines=0.4)
 REFUSED = scenario_of(seconds=100, outages=((3, 15), (30, 85)), seed=seeded(2))
-#: Whatever a breaker carries over from one outage to the next adds up. The lengths vary, so no pause fits them all.
+#: State that a breaker carries over between outages accumulates. The lengths vary, so no pause fits them all.
 RECURRING = scenario_of(seconds=365, outages=tuple((5 + 30 * n, 15 + 30 * n + n * 7 % 5) for n in range(12)))
-#: Every reply is a decline, so only a breaker that takes a decline for a success closes again.
+#: Every reply is a decline, so only a breaker that treats a decline as a success closes again.
 DECLINED = scenario_of(seconds=20, outages=((2, 8),), declines=1)
 SILENT = scenario_of(seconds=70, outages=((5, 25), (40, 57)), silent=True)
 
-CALM = scenario_of(seconds=70, stall=(2, 5), errors=0.05)
+NORMAL_LOAD = scenario_of(seconds=70, stall=(2, 5), errors=0.05)
 EAGER = scenario_of(seconds=20, stall=(5, 9), tries=4)
-#: The stall is so short that some queued requests miss their deadlines only just.
+#: The stall is so short that some queued requests only just miss their deadlines.
 HICCUP = scenario_of(seconds=6, rate=40, stall=(2, 2.7))
 SURGE = scenario_of(seconds=20, rate=40)
 
@@ -94,7 +94,7 @@ def breaker_scenarios():
     """Yield combinations of short or long outages of either kind, errors and declined cards."""
     patterns = (((2, 4), (16, 17.5), (30, 33)), ((2, 13), (25, 34)))
     cases = combined(2, outages=patterns, silent=(False, True), declines=(0, 0.9), errors=(0, 0.05))
-    # Without errors, a breaker that stays open is told so.
+    # Cases without errors come first: only they can diagnose a breaker that stays open.
     for number, case in enumerate(sorted(cases, key=lambda case: case["errors"])):
         yield Scenario(seconds=50, seed=seeded(10 + number), **case)
 
@@ -169,7 +169,7 @@ def stage(role, scenarios, rules, **options):
 
 
 def only(scenario, *conditions):
-    """Return whether a scenario has no other conditions than these, and a busy shop."""
+    """Return whether a scenario has a busy shop and no conditions other than these."""
     others = {"errors", "declines", "hopeless", "stubborn", "outages"} - set(conditions)
     stalls = scenario.stall[1] and "stall" not in conditions
     return scenario.rate >= 12 and not stalls and not any(getattr(scenario, name) for name in others)
@@ -208,13 +208,13 @@ def not_recovered(report, seconds):
     first, end = late[0]
     late = [payment for payment, other in late if other == end]
     return Finding(
-        f"no failed payment from {end + seconds:g} s on, since the fault ended at {end:g} s",
+        f"no failed payments after {end + seconds:g} s (the fault ended at {end:g} s)",
         f"{len(late)} failed, the last at {late[-1].began:.1f} s",
         (first.began, late[-1].began),
     )
 
 
-def untruthful(report):
+def unsupported_result(report):
     """Find a payment that ended with anything but the ledger's decision or `Unavailable`."""
     possible = {"paid": report.charges, "declined": report.declined}
     for payment in report.payments:
@@ -222,7 +222,7 @@ def untruthful(report):
             payment.result, ()
         ):
             did = "charged" if payment.order in report.charges else "did not charge"
-            expected = f"for {payment.order}, the bank's own reply or Unavailable"
+            expected = f"the bank's own reply for {payment.order}, or Unavailable"
             observed = f"the result was {payment.result}, and the bank {did} this order"
             keys = {one.key for one in by_order(report)[payment.order]} - {None}
             if other := next(
@@ -246,10 +246,10 @@ def waits(report, retry):
 def wrong_result(example):
     return rule(
         "wrong-result",
-        untruthful,
-        "A payment returns the reply that the bank gave to it, or raises Unavailable.",
-        "A payment ended with a result that the bank's records do not support.",
-        "Every path must return the real reply or raise Unavailable. Does one return nothing, or something made up? "
+        unsupported_result,
+        "A payment returns the bank's reply, or raises Unavailable.",
+        "The result of a payment does not match the bank's records.",
+        "Every code path must return the bank's reply or raise Unavailable. Does one return None or a made-up value? "
         "Do two orders share a key?",
         example,
     )
@@ -280,10 +280,12 @@ def too_slow(report):
             took = (
                 f"it took {payment.seconds:.1f} s"
                 if payment.seconds < inf
-                else "it had not ended when the run did"
+                else "it was still pending at the end of the run"
             )
             attempts = f"Attempts: {len(by_order(report)[payment.order])}"
-            return attempts_of(payment, f"{payment.order} ends within {PATIENCE:g} s", f"{took}. {attempts}")
+            return attempts_of(
+                payment, f"{payment.order} finishes within {PATIENCE:g} s", f"{took}. {attempts}"
+            )
     return None
 
 
@@ -293,7 +295,7 @@ def unmasked(report):
     failed, payments = (len(between(spans, settled)) for spans in (report.failed(), report.payments))
     if not only(scenario, "errors", "declines", "outages") or payments < 400 or failed <= 0.02 * payments:
         return None
-    since = f"the {payments} payments from {settled:g} s on"
+    since = f"the {payments} payments after {settled:g} s"
     return Finding(
         f"at most {int(0.02 * payments)} of {since} fail", f"{failed} failed", (settled, scenario.seconds)
     )
@@ -307,7 +309,7 @@ def one_retry(report):
         return None
     observed = f"{len(failed)} payments failed"
     return attempts_of(
-        failed[-1], f"the {orders} orders that fail twice are paid at their third attempt", observed
+        failed[-1], f"the {orders} orders that fail twice are paid on their third attempt", observed
     )
 
 
@@ -358,7 +360,7 @@ BUDGET = stage(
             double_charge,
             "No order is charged twice.",
             "An order was charged twice.",
-            "An attempt that fails may still have been charged. How does the bank recognise the retry?",
+            "The card may have been charged even though the attempt failed. How can the bank recognise a retry?",
             {"key=order": "key=random.random()"},
         ),
         rule(
@@ -366,7 +368,7 @@ BUDGET = stage(
             retried_decline,
             "A decline is final.",
             "Your client retried a payment that the bank had declined.",
-            "A decline is an answer, not an error. Asking again only adds load.",
+            "A decline is a reply, not an error. Retrying it only adds load.",
             {
                 "return await self.bank.charge(order, key=order)": (
                     "reply = await self.bank.charge(order, key=order)\n"
@@ -377,9 +379,9 @@ BUDGET = stage(
         rule(
             "too-slow",
             too_slow,
-            f"Every payment ends within {PATIENCE:g} s.",
+            f"Every payment finishes within {PATIENCE:g} s.",
             f"A customer waited for more than {PATIENCE:g} s.",
-            "Limit the attempts and the waits of one payment. With no token left, give up instead of waiting for one.",
+            "Limit each payment's attempts and its backoff. If no token is left, give up instead of waiting for one.",
             {"0.2 * 2**attempt": "20 * 2**attempt"},
         ),
         rule(
@@ -401,16 +403,16 @@ BUDGET = stage(
         rule(
             "no-backoff",
             no_backoff,
-            "The waits between attempts grow.",
-            "Your client retries too soon, or its waits do not grow.",
-            "Await asyncio.sleep before each retry, and double the range of the wait each time.",
+            "The wait before the first retry averages at least 20 ms, and the next wait is about twice as long.",
+            "Your client retries too soon, or its backoff does not grow.",
+            "Do you await asyncio.sleep before each retry? Does the wait depend on the number of attempts so far?",
             {"0.2 * 2**attempt": "0.2"},
         ),
         rule(
             "no-jitter",
             no_jitter,
             "The waits between attempts vary at random.",
-            "All payments wait equally long, so those that fail together also retry together.",
+            "Your backoff has too little jitter, so payments that fail together also retry together.",
             "Draw each wait at random, for example with random.uniform.",
             {"random.uniform(0, 0.2 * 2**attempt)": "0.2 * 2**attempt"},
         ),
@@ -419,8 +421,8 @@ BUDGET = stage(
             over_budget,
             "In an outage, there are at most 20 retries plus one for every five payments.",
             "In an outage, your client sent more retries than the budget allows.",
-            "All payments must share one budget, and it needs a cap, or healthy minutes save up for a storm. Take "
-            "a token for every retry, before you wait. Tokens must come from payments, and not from the clock.",
+            "All payments must share one budget. Without a cap, tokens pile up while the bank is healthy. Take "
+            "a token for every retry, before you wait. Only new payments may add tokens, not the passage of time.",
             {"min(self.tokens + 0.1, 10)": "self.tokens + 0.1"},
         ),
         rule(
@@ -432,7 +434,8 @@ BUDGET = stage(
             ),
             "Payments that begin 15 s or more after a four-second stall all succeed.",
             "Payments were still failing 15 s after the stall.",
-            "The bank has room for 8 more requests a second. What else does your client send, or hold back?",
+            "The bank has spare capacity for only 8 requests per second. Does your client retry more than that, or "
+            "keep rejecting payments after the bank has recovered?",
             {
                 "        self.tokens = min(": "        if self.tokens < 1 and time.monotonic() - self.slow < 20:\n"
                 "            raise Unavailable()\n        began = time.monotonic()\n        self.tokens = min(",
@@ -451,8 +454,8 @@ BUDGET = stage(
         "Failed payments": len(seen.answers["report"].failed()),
     },
     hints=(
-        "Start from EagerClient, and add a wait before each retry. The chart shows that it is not enough.",
-        "Keep the tokens on self. Add 0.1 at the start of pay, up to 10. Before a retry, take one, or give up.",
+        "Start from EagerClient, and add a wait before each retry. The chart shows that backoff is not enough.",
+        "Keep the tokens on self. Add 0.1 at the start of pay, up to 10. Before each retry, take one or give up.",
         "`await asyncio.sleep(random.uniform(0, 0.2 * 2**attempt))` is exponential backoff with full jitter.",
     ),
 )
@@ -473,17 +476,19 @@ def altered(report):
         payment = payments[one.order]
         if one.key != payment.key:
             return attempts_of(
-                payment, f"the bank gets {one.order} with the key {payment.key!r}", f"the key {one.key!r}"
+                payment, f"the bank receives {one.order} with the key {payment.key!r}", f"the key {one.key!r}"
             )
         if one.result in ("paid", "declined") and payment.result != one.result:
-            return attempts_of(payment, f"{one.order} ends as {one.result}", f"it ended as {payment.result}")
+            return attempts_of(
+                payment, f"the result of {one.order} is {one.result}", f"it was {payment.result}"
+            )
     return None
 
 
 def too_sensitive(report):
-    """Find rejections in the healthy end of a run, unless chance has put three errors in a row there."""
+    """Find rejections after the last outage, unless three errors happened to occur in a row there."""
     start = max((end for _, end in report.scenario.outages), default=0)
-    if start:  # a probe may meet an error, too
+    if start:  # a probe may hit a random error too
         replies = (one.began for one in between(report.attempts, start) if one.result in ("paid", "declined"))
         start = max(start + 6, next(replies, inf) + 3)
         failures = [one.result == "failed" for one in between(report.attempts, start - 3)]
@@ -494,11 +499,14 @@ def too_sensitive(report):
     if len(payments) < 100 or len(rejected) <= 0.02 * len(payments):
         return None
     expected = (
-        f"at most {int(0.02 * len(payments))} of the {len(payments)} calls from {start:.0f} s on are rejected"
+        f"at most {int(0.02 * len(payments))} of the {len(payments)} calls after {start:.0f} s are rejected"
     )
     at = rejected[0].began
     return Finding(
-        expected, f"{len(rejected)} were, the first at {at:.2f} s", (at, rejected[-1].began), calls_until=at
+        expected,
+        f"{len(rejected)} were rejected, the first at {at:.2f} s",
+        (at, rejected[-1].began),
+        calls_until=at,
     )
 
 
@@ -506,7 +514,9 @@ def stays_closed(report):
     for sent, (start, end) in while_open(report, report.attempts):
         if len(sent) > (most := int(2 * (end - start))):
             expected = f"at most {most} calls reach the bank from {start:g} s to {end:g} s"
-            return Finding(expected, f"{len(sent)} did", (start, end), calls_until=sent[most].began)
+            return Finding(
+                expected, f"{len(sent)} calls reached it", (start, end), calls_until=sent[most].began
+            )
     return None
 
 
@@ -554,14 +564,14 @@ BREAKER = stage(
             too_sensitive,
             "When 5% of requests fail and many cards are declined, at least 98% of calls reach the bank.",
             "Your breaker opened although the bank was healthy, apart from a few errors.",
-            "Count failures in a row, and start again after any reply. One or two failures prove nothing.",
+            "Count consecutive failures, and reset the count after any reply. One or two failures prove nothing.",
             {"self.failures < 5": "self.failures < 1"},
         ),
         rule(
             "stays-closed",
             stays_closed,
-            "From 4 s into an outage, at most two calls a second reach the bank.",
-            "During an outage, more than two calls a second reached the bank.",
+            "From 4 s into an outage, at most two calls per second reach the bank on average.",
+            "During an outage, more than two calls per second reached the bank.",
             "Does the breaker open in time, and does a failed probe start a new pause?",
             {"time.monotonic() + 2": "time.monotonic()"},
         ),
@@ -577,9 +587,9 @@ BREAKER = stage(
         rule(
             "slow-rejection",
             slow_rejection,
-            "An open breaker fails calls within 0.1 s.",
+            "An open breaker rejects calls within 0.1 s.",
             "Your open breaker kept customers waiting before it rejected them.",
-            "An open breaker neither sleeps nor waits for a lock. It compares the time, and raises.",
+            "An open breaker neither sleeps nor waits for a lock. It checks the clock and raises immediately.",
             {
                 'raise Unavailable("the breaker': 'await asyncio.sleep(1)\n            raise Unavailable("the breaker'
             },
@@ -606,7 +616,7 @@ BREAKER = stage(
     },
     hints=(
         (
-            "You need three things on self: the failures in a row, the time at which the pause ends, and whether "
+            "Keep three things on self: the number of consecutive failures, the time when the pause ends, and whether "
             "a probe is in flight."
         ),
         "Decide first whether this call may pass. Then await the bank in a try block, and record the outcome.",
@@ -619,11 +629,11 @@ BREAKER = stage(
 
 def expired(report):
     for one in report.expired if report.scenario != SMOKE else ():
-        expected = f"the ledger does not begin {one.order} after its deadline, {one.began:.3f} s"
-        observed = f"it began at {one.ended:.3f} s. Requests that it began too late: {len(report.expired)}"
+        expected = f"the ledger does not start {one.order} after its deadline at {one.began:.3f} s"
+        observed = f"it started at {one.ended:.3f} s. Requests started too late: {len(report.expired)}"
         found = attempts_of(payment_of(report, one.order), expected, observed)
         return replace(
-            found, afterwards=((one.ended, "✕", f"the ledger begins {one.order}, which you passed on"),)
+            found, afterwards=((one.ended, "✕", f"the ledger starts {one.order}, which you forwarded"),)
         )
     return None
 
@@ -633,8 +643,8 @@ def needless_rejections(report):
     reached, sent = sum(at >= 10 for at in report.processed), len(between(report.attempts, 10))
     if (scenario.rate, scenario.tries) != (12, 1) or sent < 600 or reached >= 0.99 * sent:
         return None
-    expected = f"at least 99% of the {sent} requests from 10 s on reach the ledger"
-    return Finding(expected, f"{reached} did, which is {reached / sent:.1%}", (10, scenario.seconds))
+    expected = f"at least 99% of the {sent} requests after 10 s reach the ledger"
+    return Finding(expected, f"{reached} reached it ({reached / sent:.1%})", (10, scenario.seconds))
 
 
 def slow_recovery(report):
@@ -649,7 +659,7 @@ def slow_recovery(report):
 def low_goodput(report):
     if report.scenario != SURGE or (goodput := mean(report.per_second()["goodput"][2:])) >= 18:
         return None
-    return Finding("at least 18 payments a second", f"{goodput:.1f} a second", (2, SURGE.seconds))
+    return Finding("at least 18 payments per second", f"{goodput:.1f} per second", (2, SURGE.seconds))
 
 
 def late_rejections(report):
@@ -660,7 +670,7 @@ def late_rejections(report):
     expected = (
         f"at most {len(unserved) // 10} of the {len(unserved)} unserved requests wait for more than 0.5 s"
     )
-    observed = f"{len(late)} did, on average for {mean(one.seconds for one in late):.2f} s"
+    observed = f"{len(late)} waited longer, {mean(one.seconds for one in late):.2f} s on average"
     return Finding(expected, observed, (late[0].began, late[-1].began))
 
 
@@ -670,24 +680,24 @@ def slowest_reply(report):
 
 SHEDDING = stage(
     "shedder",
-    (CALM, HICCUP, EAGER, *shedder_scenarios(), SURGE),
+    (NORMAL_LOAD, HICCUP, EAGER, *shedder_scenarios(), SURGE),
     (
         wrong_result({'raise Unavailable("the queue is full")': "return None"}),
         rule(
             "expired",
             expired,
-            "The ledger never begins a request whose deadline has passed.",
+            "The ledger never starts a request whose deadline has passed.",
             "The ledger worked on a request whose caller had already timed out.",
-            "A deadline can pass while the request waits. Read the clock and check it when the request's turn comes.",
+            "A deadline can pass while the request is queued. At which point do you compare it with the clock?",
             {"time.monotonic() + 0.05 > request.deadline": "False"},
         ),
         rule(
             "needless",
             needless_rejections,
-            "At twelve requests a second, at least 99% reach the ledger, also after errors and a stall.",
+            "At twelve requests per second, at least 99% reach the ledger, even after errors and a stall.",
             "The bank had capacity to spare, but more than 1% of requests were rejected.",
             "Random arrivals come in bursts, so allow a queue. If you count requests, does the count also go down "
-            "after an exception? Deadlines are in time.monotonic(), not time.time().",
+            "after an exception? Deadlines use time.monotonic(), not time.time().",
             {"self.admitted >= 12": "self.admitted >= 2"},
         ),
         rule(
@@ -695,14 +705,14 @@ SHEDDING = stage(
             slow_recovery,
             "With eager clients, payments that begin 3 s or more after a stall all succeed.",
             "Payments were still failing 3 s after the stall.",
-            "A request needs 50 ms, so it is already too late shortly before its deadline. And is your queue bounded?",
+            "A request takes 50 ms. Do you still forward one that has less time left? And is your queue bounded?",
             {"self.admitted >= 12": "False", " + 0.05 > request": " > request"},
         ),
         rule(
             "low-goodput",
             low_goodput,
-            "At 40 customers a second, goodput is at least 18.",
-            "Under overload, goodput was below 18 payments a second.",
+            "At 40 customers per second, goodput is at least 18 payments per second.",
+            "Under overload, goodput was below 18 payments per second.",
             "Keep the ledger busy, but only with requests that it can finish before their deadlines.",
             {
                 'raise Unavailable("the queue is full")': "self.rest = time.monotonic() + 1.2\n"
@@ -712,7 +722,7 @@ SHEDDING = stage(
         rule(
             "late-rejection",
             late_rejections,
-            "Under overload, nine in ten unserved requests are rejected within half a second.",
+            "Under overload, at least nine in ten unserved requests are rejected within half a second.",
             "Under overload, requests waited for more than half a second, only to fail.",
             "You can tell on arrival that a request has no chance. How many can the ledger serve in one second?",
             {"self.admitted >= 12": "False"},
@@ -727,11 +737,11 @@ SHEDDING = stage(
         "Failed payments": len(seen.answers["report"].failed()),
     },
     hints=(
-        "There are two moments at which to reject a request: when it arrives, and when its turn comes.",
-        "On arrival, reject it if too many are waiting. At its turn, reject it if less than 50 ms remain.",
+        "You can reject a request at two points: when it arrives, and when it reaches the front of the queue.",
+        "On arrival, reject it if too many are waiting. At the front, reject it if it has less than 50 ms left.",
         (
             "Count the admitted requests: add one before `async with self.lock:`, and subtract one in `finally`. "
-            "A dozen are 0.6 s of work."
+            "Twelve requests are 0.6 s of work."
         ),
     ),
 )
@@ -746,7 +756,7 @@ CHART = ChartQuestion(
     },
     right="budget",
     why="A budget still sends every first attempt, so a backlog builds up and has to drain. The breaker stops sending, "
-    "and the shedder drops what is stale, so both leave the bank free soon after the stall.",
+    "and the shedder drops stale requests, so both free up the bank soon after the stall.",
 )
 
 QUESTIONS = (JITTER, TIMEOUT, STALL, BUDGET, BREAKER, SHEDDING, CHART)

@@ -7,7 +7,7 @@ from math import ceil, inf
 
 from superlearner.teaching.check import Trace
 
-#: The most rows of calls, and the most intervals of a timeline apart from those of faults.
+#: The maximum number of call rows, and of timeline intervals not counting faults.
 ROWS, INTERVALS = 10, 6
 
 
@@ -27,7 +27,7 @@ class Finding:
 
 
 def attempts_of(payment, expected, observed):
-    """Return a finding that one payment shows."""
+    """Return a finding whose evidence is the attempts of one payment."""
     return Finding(expected, observed, (payment.began, payment.ended), payment)
 
 
@@ -58,7 +58,7 @@ def timeline(report):
             for each in (report.payments, failed, report.attempts, firsts)
         )
         served = sum(start <= at < end for at in report.processed)
-        counts = f"{sent} attempts, of which {sent - first} retries; {served} handled by the ledger"
+        counts = f"{sent} attempts, including {sent - first} retries; {served} handled by the ledger"
         rows.append((start, fault, f"{begun} new payments, of which {lost} failed; {counts}"))
     return rows
 
@@ -72,7 +72,10 @@ def one_payment(report, payment):
         before = one
     if len(rows) > ROWS:
         rows[ROWS - 2 : -1] = [(None, "", f"({len(rows) - ROWS + 1} attempts omitted)")]
-    return [*rows, (payment.ended if payment.ended < inf else None, "✕", f"the payment: {outcome(payment)}")]
+    return [
+        *rows,
+        (payment.ended if payment.ended < inf else None, "✕", f"payment result: {outcome(payment)}"),
+    ]
 
 
 def outcome(span):

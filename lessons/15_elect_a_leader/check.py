@@ -10,7 +10,7 @@ from superlearner.teaching import ChartQuestion, Mistake, Prediction, Recall
 from superlearner.teaching.protocols import election
 from superlearner.teaching.protocols.runner import NODES, DirectedRun, Suite, broke, exercise
 
-# -- Directed runs, which measure costs or reach what the search finds too seldom
+# -- Directed runs, which measure costs or cover cases that the search rarely finds
 
 
 def crash(run):
@@ -26,7 +26,7 @@ def crash(run):
     return {"Messages per second": round(rate), "Time to detect a crash (s)": round(took, 1)}
 
 
-def absent(run):
+def never_starts(run):
     run.kill("alpha")
     for message in run.in_flight:
         if message.source == "alpha":
@@ -59,7 +59,7 @@ DETECTOR = Suite(
     detector.network,
     (
         DirectedRun("a node crashes and restarts", crash, measures=True),
-        DirectedRun("one node never starts", absent),
+        DirectedRun("one node never starts", never_starts),
         DirectedRun("a partition comes and goes", split),
         DirectedRun("links have brief glitches", glitches),
     ),
@@ -68,7 +68,7 @@ DETECTOR = Suite(
 )
 
 
-def calm(run):
+def steady_state(run):
     run.stabilize()
     sent, writes = run.messages_sent, run.writes
     run.sleep(1)
@@ -90,13 +90,13 @@ def failover(run):
 
 
 def late_vote(run):
-    """Let alpha learn of a term from a refusal, answer an old request, and only then vote and restart."""
+    """Let alpha learn of a term from a refusal, reply to an old request, and only then vote and restart."""
 
     def deliver(source, target, which=slice(None)):
         for message in [one for one in run.in_flight if (one.source, one.target) == (source, target)][which]:
             run.deliver(message)
 
-    def canvass(candidate, *voters):
+    def request_votes(candidate, *voters):
         for voter in voters:
             deliver(candidate, voter)
             deliver(voter, candidate)
@@ -107,13 +107,13 @@ def late_vote(run):
         deliver("alpha", "beta")
         deliver("beta", "alpha", slice(-1, None))
         deliver("gamma", "alpha", slice(1))
-        canvass("beta", "alpha", "delta")
+        request_votes("beta", "alpha", "delta")
         run.restart("alpha")
-        canvass("gamma", "alpha", "epsilon")
+        request_votes("gamma", "alpha", "epsilon")
 
 
 def election_features(run):
-    """Tell the causes of one violation apart."""
+    """Return the features that distinguish the causes of a violation."""
     record = run.memo["record"]
     features = {"leaderless"} if "have no leader" in run.violation.message else set()
     if features and [step.kind for step in run.steps if not step.automatic] == ["stabilize"]:
@@ -137,7 +137,7 @@ SCENARIOS = (
     DirectedRun("all five nodes start together, and nothing fails", lambda run: run.stabilize()),
     DirectedRun(
         "nothing fails",
-        calm,
+        steady_state,
         {"eventually": [election.leader_stays], "deadline": election.DEADLINE + election.LASTING},
         measures=True,
     ),
@@ -175,7 +175,7 @@ OVERLAP = Recall(
     choices={
         "share": "Two majorities always share a node.",
         "stops": "The smaller side shuts itself down.",
-        "odd": "A cluster always has an odd size.",
+        "odd": "The number of nodes is always odd.",
     },
     right="share",
     why="Two groups that each hold more than half of the nodes must overlap.",
@@ -198,7 +198,7 @@ RANKED = Prediction(
         "beta": "Only beta, from now on.",
     },
     happened=leaders,
-    why="Alpha has nobody above it, and beta gets no reply from alpha.",
+    why="No node ranks above alpha, and beta gets no reply from it.",
 )
 
 DETECT = exercise(
@@ -212,14 +212,14 @@ DETECT = exercise(
             "jumpy",
             broke("accuracy", during="glitch"),
             "A brief glitch made your detector suspect a healthy peer.",
-            "How long is the silence between the last heartbeat before a 0.3 s glitch and the first one after it?",
+            "How long is the gap between the last heartbeat before a 0.3 s glitch and the first one after it?",
             {"TIMEOUT = 1.0": "TIMEOUT = 0.45"},
         ),
         Mistake(
             "false-alarm",
             broke("accuracy"),
             "Your detector suspected a peer that was running and reachable.",
-            "If it happened at startup: when was a peer last heard from, before its first heartbeat? If later: does "
+            "If it happened at startup: what do you assume about a peer before its first heartbeat? If later: does "
             "your timer keep firing, and do you compare only readings of the node's own clock?",
             {"dict.fromkeys(peers, time.monotonic())": "dict.fromkeys(peers, 0)"},
         ),
@@ -236,7 +236,7 @@ DETECT = exercise(
             broke("recovery"),
             "A peer had been back for 1.5 s, and your detector still suspected it.",
             "Every heartbeat must clear the suspicion, even one from a peer that has restarted and lost its state. "
-            "Does yours? And does every node keep sending heartbeats, also to its suspects?",
+            "Does yours? And does every node keep sending heartbeats, even to peers that it suspects?",
             {
                 '        state["heard"][peer] = time.monotonic()': """\
         if time.monotonic() - state["heard"][peer] < self.TIMEOUT:
@@ -254,7 +254,8 @@ DETECT = exercise(
             "flood",
             broke("flood"),
             "Your detectors flooded the network.",
-            "Does one message or timer cause more than one new one? A few heartbeats a second are enough.",
+            "Do your messages or timers multiply, with each one triggering several more? A few heartbeats per "
+            "second are enough.",
             {"INTERVAL = 0.2": "INTERVAL = 0.001"},
         ),
     ),
@@ -279,8 +280,8 @@ VOTE = exercise(
             "own-vote",
             broke("one_leader_per_term", during="own vote"),
             "Two nodes won the same term.",
-            "The second candidate reached the first one. Had that node already voted in this term, for itself? And "
-            "does a tally hold only real votes from this term?",
+            "Did one winner vote for the other, although it had already voted for itself in this term? And "
+            "does your tally count only votes that were granted in this term?",
             {"        node.voted_for = node.me\n": ""},
         ),
         Mistake(
@@ -288,15 +289,15 @@ VOTE = exercise(
             broke("one_leader_per_term"),
             "Two nodes won the same term.",
             "Find the node that both candidates reached. Did it vote twice, perhaps because a heartbeat cleared its "
-            "vote? Or does a tally hold a refusal, or a vote from an earlier term?",
+            "vote? Or does your tally count a refusal, or a vote from an earlier term?",
             {"node.voted_for in (None, peer):": "node.voted_for != node.me:"},
         ),
         Mistake(
             "duplicates",
             broke("elected_by_a_majority", during="duplicate"),
             "A node became leader without a majority.",
-            "Messages in this run arrive several times. Does your tally count each voter once, and start empty in "
-            "each term? And how many of five do you need?",
+            "This run delivers a message more than once. Does your tally count each voter once, and start empty in "
+            "each term? And how many of the five votes do you need?",
             {"node.votes.add(peer)": "node.votes.add((peer, len(node.votes)))"},
         ),
         Mistake(
@@ -318,7 +319,7 @@ VOTE = exercise(
             "wrong-leader",
             broke("follows_the_winner"),
             "A node reported a leader that had not won the node's current term.",
-            "Forget the leader whenever the term changes, and learn the new one only from a heartbeat of that term.",
+            "Clear the leader whenever the term changes, and learn the new one only from a heartbeat of that term.",
             {"node.votes = term, None,": "node.votes = term, node.leader,"},
         ),
         Mistake(
@@ -342,7 +343,7 @@ VOTE = exercise(
             "no-leader",
             broke("agree_on_a_leader", during="leaderless"),
             "A connected majority did not elect a leader.",
-            "Three nodes must be enough, so a candidate's own vote counts. Does every node that is not leading have an "
+            "Three nodes must be enough, so a candidate's own vote counts. Does every node except the leader have an "
             "election timer running, with a timeout that differs from the others'?",
             {"        node.votes.add(node.me)\n": ""},
         ),
@@ -358,8 +359,8 @@ VOTE = exercise(
             "unstable",
             broke("leader_stays"),
             "Leaders kept being replaced, although nothing had failed.",
-            "Heartbeats must come more often than the shortest election timeout, and each must reset the follower's "
-            "timer.",
+            "The heartbeat interval must be shorter than any election timeout, and each heartbeat must reset the "
+            "follower's timer.",
             {"self.set_timer(node, 0.1)": "self.set_timer(node, 1)"},
         ),
         Mistake(
@@ -373,18 +374,19 @@ VOTE = exercise(
             "flood",
             broke("flood"),
             "Your voters flooded the network.",
-            "Does one message or timer cause more than one new one? Ten heartbeats a second are enough.",
+            "Do your messages or timers multiply, with each one triggering several more? Ten heartbeats per "
+            "second are enough.",
             {"self.set_timer(node, 0.1)": "self.set_timer(node, 0.001)"},
         ),
     ),
     hints=(
         "You need three kinds of message: vote request, vote and heartbeat. Each can be `(kind, term, sender)`.",
         (
-            "Begin `handle_cast` with rule 4. Drop a lower term's message. On a higher term, adopt it and clear the "
+            "Begin `handle_cast` with rule 4. Drop messages from lower terms. On a higher term, adopt it and clear the "
             "leader, your vote and the tally. The rest of the handler then deals with the current term only."
         ),
         (
-            "One timer serves both roles. A leader sets it to 0.1 s and sends heartbeats. Everyone else sets it to "
+            "One timer serves both roles. A leader sets it to 0.1 s and sends heartbeats. Every other node sets it to "
             "`random.uniform(0.4, 0.8)` at startup, on a heartbeat, on voting and on becoming a candidate."
         ),
     ),
@@ -401,7 +403,7 @@ RESTART = exercise(
             "saves-late",
             broke("one_leader_per_term", during="power_failure"),
             "Two nodes won the same term, after a power failure during a disk write.",
-            "The vote was already on its way, but it never reached the disk. Which must happen first?",
+            "The vote had already been sent, but it never reached the disk. Which must happen first?",
             {
                 "        promise = node.term": "        super().send(node, kind, peers)\n        promise = node.term",
                 "save(promise)\n        super().send(node, kind, peers)": "save(promise)",
@@ -417,8 +419,8 @@ RESTART = exercise(
         Mistake(
             "forgets-own-vote",
             broke("one_leader_per_term", during="own vote"),
-            "Two nodes won the same term, after the first of them restarted.",
-            "A candidate votes too. Is that vote on its disk before it asks for others?",
+            "Two nodes won the same term.",
+            "A candidate votes for itself. Is that vote recorded, and saved to disk, before it requests other votes?",
             {
                 "promise = node.term, node.voted_for": "promise = node.term, node.voted_for if kind == 'vote' else None"
             },
@@ -434,16 +436,16 @@ RESTART = exercise(
         Mistake(
             "forgets-term",
             broke("term_never_decreases", during="restart"),
-            "A node restarted in an earlier term than one in which it had sent a message.",
+            "A node restarted in a lower term than one in which it had already sent a message.",
             "Its peers remember that message, so the node must too. Is the term on its disk before every message, "
-            "also when the node is a candidate, and does `init` load it?",
+            "including a vote request, and does `init` load it?",
             {"node.term, node.voted_for = disk.load()": "_, node.voted_for = disk.load()"},
         ),
         Mistake(
             "bad-restart",
             broke(during="restart"),
             "After a restart, the election broke a requirement.",
-            "A restarted node has no timers, and its leader and tally may be out of date. Does it come back as a "
+            "A restarted node has no timers, and its leader and tally may be out of date. Does it restart as a "
             "follower, with an election timer running?",
             {"node.disk = disk": "node.disk, node.timer = disk, node.timer + bool(disk.load())"},
         ),
@@ -458,7 +460,7 @@ RESTART = exercise(
     hints=(
         "Go through the fields of `Node`. Which of them, if lost, would let a node break rule 2?",
         "Save the term and the vote together, in one write, before any message that depends on them.",
-        "If all your messages leave through one method, override that one: save if the pair has changed, then send.",
+        "If one method sends all your messages, override it: save if the pair has changed, then send.",
     ),
 )
 

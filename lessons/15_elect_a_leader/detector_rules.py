@@ -18,9 +18,9 @@ __tracebackhide__ = True
 
 #: Seconds in which a detector must notice a change, and how much longer the check waits.
 DEADLINE, GRACE = 1.5, 0.1
-#: A partition of these seconds loses what is sent during 0.3 s, since it also loses the messages in flight.
+#: A partition this long drops 0.3 s of traffic, because it also drops the messages in flight.
 GLITCH = 0.3 - LATENCY
-#: Steps that are closer together than this ask only the member that took them.
+#: Within this many seconds of the last full poll, only the member that took the step is polled.
 _POLL = 0.01
 
 
@@ -32,13 +32,13 @@ class _Link:
     since: float = 0.0
     #: The step in which that changed.
     step: int = 0
-    #: Until when a suspicion is excused, and whether it is from the start of the current outage.
+    #: Until when a suspicion is allowed, and whether the outage is more than a glitch.
     excused_until: float = -inf
     serious: bool = False
 
 
 def valid_reply(run: World) -> None:
-    """Ask the members whom they suspect, and note whom they can reach."""
+    """Ask the members whom they suspect, and record which peers they can reach."""
     memo, running = run.memo, run.states
     step = run.steps[-1] if run.steps else None
     routine = step is not None and step.kind in ("deliver", "timer")
@@ -79,7 +79,7 @@ def _is_long(run: World, link: _Link) -> bool:
     return run.time - link.since > GLITCH + 1e-6
 
 
-def _opinions(run: World, *, suspected: bool) -> list[tuple[str, str, _Link]]:
+def _links_by_suspicion(run: World, *, suspected: bool) -> list[tuple[str, str, _Link]]:
     links = run.memo["links"]
     return [
         (name, peer, links[name, peer])
@@ -91,7 +91,7 @@ def _opinions(run: World, *, suspected: bool) -> list[tuple[str, str, _Link]]:
 
 def completeness(run: World) -> None:
     """Require that an unreachable peer is suspected in time."""
-    for name, peer, link in _opinions(run, suspected=False):
+    for name, peer, link in _links_by_suspicion(run, suspected=False):
         if not link.reachable and (seconds := run.time - link.since) > DEADLINE + GRACE:
             raise Contradiction(
                 f"{name} does not suspect {peer}, which has been unreachable for {seconds:.1f} s.", link.step
@@ -99,8 +99,8 @@ def completeness(run: World) -> None:
 
 
 def recovery(run: World) -> None:
-    """Require that a peer that is back is trusted again in time."""
-    for name, peer, link in _opinions(run, suspected=True):
+    """Require that a peer is trusted again soon after it recovers."""
+    for name, peer, link in _links_by_suspicion(run, suspected=True):
         if link.reachable and link.serious and link.excused_until < run.time < link.excused_until + DEADLINE:
             seconds = run.time - link.since
             raise Contradiction(
@@ -110,16 +110,16 @@ def recovery(run: World) -> None:
 
 def accuracy(run: World) -> None:
     """Require that no peer is suspected without an outage, or after a mere glitch."""
-    for name, peer, link in _opinions(run, suspected=True):
+    for name, peer, link in _links_by_suspicion(run, suspected=True):
         if not (link.serious and run.time <= link.excused_until) and (
             link.reachable or not _is_long(run, link)
         ):
             glitch = ", apart from a glitch of at most 0.3 s" if run.time <= link.excused_until else ""
-            raise Contradiction(f"{name} suspects {peer}, which it can reach{glitch}.", link.step)
+            raise Contradiction(f"{name} suspects {peer}, which has been reachable{glitch}.", link.step)
 
 
 def network(detector: type) -> Network:
-    """Return five detectors, with the requirements of the exercise. Clocks differ, but timers are punctual."""
+    """Return five detectors, with the requirements of the exercise. Clocks differ, but timers fire on time."""
     return Network(
         detector,
         NODES,

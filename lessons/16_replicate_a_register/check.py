@@ -20,7 +20,7 @@ from superlearner.teaching.protocols.runner import (
 #: Seconds in which `ask_majority` must return if no message to or from a majority is lost.
 PROMPT = 0.15
 
-# -- Directed runs, which measure costs or reach what the search finds too seldom
+# -- Directed runs, which measure costs or cover cases that the search rarely finds
 
 
 def ask(run, down=(), request="request 1"):
@@ -79,7 +79,7 @@ ASK_MAJORITY = Suite(
 )
 
 
-def calm(run):
+def steady_state(run):
     costs = {}
     perform(run, "cy", "read")
     for requests in ([("write", price) for price in (40, 25, 55, 30)], [("read",)] * 4):
@@ -93,7 +93,7 @@ def calm(run):
     return costs
 
 
-def in_turn(run, writes):
+def write_and_read(run, writes):
     for client, price in writes:
         perform(run, client, "write", price)
         perform(run, "cy", "read")
@@ -124,7 +124,7 @@ def same_price(run):
 
 
 def features(run):
-    """Tell the causes of one violation apart."""
+    """Return the features that distinguish the causes of a violation."""
     trace, writes = run.trace, [one for one in run.history if one.kind == "write"]
     sent = {
         message.id: (index, message.source)
@@ -149,11 +149,11 @@ def suite(*, atomic):
     countdown = [("bob", price) for price in range(12, 0, -1)]
     repeated = [("ann", 40), ("bob", 25), ("ann", 40), ("bob", 55), ("cy", 40)]
     scenarios = (
-        DirectedRun("nothing fails", calm, measures=True),
-        DirectedRun("two writers take turns", partial(in_turn, writes=repeated)),
+        DirectedRun("nothing fails", steady_state, measures=True),
+        DirectedRun("two writers take turns", partial(write_and_read, writes=repeated)),
         DirectedRun("old requests arrive again", old_requests),
         DirectedRun("a price is written again after a write of it has stalled", same_price),
-        DirectedRun("one client writes many times", partial(in_turn, writes=countdown)),
+        DirectedRun("one client writes many times", partial(write_and_read, writes=countdown)),
     )
     return Suite(partial(register_network, atomic=atomic), scenarios, runs=100, features=features)
 
@@ -203,7 +203,7 @@ def both_readers(seen):
 CLOCKS = Prediction(
     id="clocks",
     question="Bob sends his write to all three replicas. Which price do they hold afterwards?",
-    choices={"bob": "All hold Bob's 25.", "lost": "All hold Ann's 40.", "mixed": "Some 25, some 40."},
+    choices={"bob": "All hold Bob's 25.", "lost": "All hold Ann's 40.", "mixed": "Some hold 25, some 40."},
     happened=after_both_writes,
     why="Bob wrote later, but Ann's timestamp is higher.",
 )
@@ -211,9 +211,9 @@ HALFWAY = Prediction(
     id="halfway",
     question="Bob reads from a majority, and then Cy does. Which prices do they get?",
     choices={
-        "old": "Bob gets 40, and Cy 40.",
-        "new": "Bob gets 25, and Cy 25.",
-        "back": "Bob gets 25, and Cy 40.",
+        "old": "Bob gets 40, and Cy gets 40.",
+        "new": "Bob gets 25, and Cy gets 25.",
+        "back": "Bob gets 25, and Cy gets 40.",
     },
     happened=both_readers,
     why="Only alpha has the new version, and Cy's majority does not include alpha.",
@@ -241,14 +241,14 @@ ASK = exercise(
             "waits",
             broke("operations_return", during="two replicas are down"),
             "Two dead replicas held up a request, although the other three could reply.",
-            "Ask all replicas at the same time, and return at the third reply. `asyncio.gather` waits for all five.",
+            "Ask all replicas at the same time, and return after the third reply. `asyncio.gather` waits for all five.",
             {"len(replies) > len(replicas) / 2": "len(replies) == len(replicas)"},
         ),
         Mistake(
             "long-outage",
             broke(during="an outage is long"),
             "Your function did not recover promptly from a long outage.",
-            "Do you limit the number of attempts? If your timeout or your wait grows, cap it well under 3 s.",
+            "Do you limit the number of attempts? If your timeout or backoff grows, cap it well below 3 s.",
             {"while True:": "for _ in range(30):"},
         ),
         Mistake(
@@ -262,7 +262,7 @@ ASK = exercise(
             "no-retry",
             broke("operations_return", "never_raises"),
             "A majority was reachable, but the request did not finish in time.",
-            "A lost request is never answered. Do you send it again, and is your timeout longer than a round trip but "
+            "A lost request never gets a reply. Do you retry it, and is your timeout longer than a round trip but "
             "well under 3 s?",
             {"timeout=0.3": "timeout=5"},
         ),
@@ -270,7 +270,8 @@ ASK = exercise(
             "minority",
             broke("returns_a_majority", "heard_from_a_majority"),
             "Your function returned before a majority had replied.",
-            "Two of five can miss another two of five. Count only real replies, and keep trying until you have three.",
+            "Two replicas out of five need not overlap with another two. Count only real replies, and keep "
+            "trying until you have three.",
             {"len(replies) > len(replicas) / 2": "len(replies) >= len(replicas) // 2"},
         ),
         Mistake(
@@ -290,8 +291,8 @@ ASK = exercise(
         flood({"timeout=0.3": "timeout=0.001"}),
     ),
     hints=(
-        "Start with one replica: write an inner `async def` that calls it in a loop until a call does not time out.",
-        "Make one task per replica from that function. Each task yields one reply, so none can count twice.",
+        "Start with one replica: write an inner `async def` that calls it in a loop until it gets a reply.",
+        "Make one task per replica from that function. Each task yields one reply, so no replica counts twice.",
         "Collect results from `asyncio.as_completed(tasks)` until you have three. Then cancel all tasks, and return.",
     ),
 )
@@ -327,7 +328,7 @@ VERSIONS = exercise(
     id="versions",
     title="Versions",
     defines="Client",
-    praise="Every read saw all finished writes, and every operation returned with two replicas unreachable.",
+    praise="Every read saw all finished writes, and operations returned even with two replicas unreachable.",
     mistakes=(
         Mistake(
             "overwritten",
@@ -349,7 +350,7 @@ VERSIONS = exercise(
         Mistake(
             "same-price",
             broke(STALE, during="same price"),
-            "A write of a price that had been written before was lost.",
+            "A write was lost when it repeated an earlier price.",
             "A write is needed even if its value looks current: another client may have replaced it, or only a "
             "minority may have it. Does every write store a new version?",
             {
@@ -360,7 +361,7 @@ VERSIONS = exercise(
         Mistake(
             "lost-write",
             broke(STALE, during="two writers"),
-            "A finished write was lost to an earlier one.",
+            "After two clients had written, a read missed a finished write.",
             "The second writer's version must be higher than the first one's. Neither its clock nor a counter of its "
             "own can guarantee that. Who knows the highest version so far?",
             {"(counter + 1, self.name)": "(time.time(), self.name)"},
@@ -376,9 +377,9 @@ VERSIONS = exercise(
         Mistake(
             "tie",
             broke(DIVERGED),
-            "All writes had finished, but reads disagreed about which was the last.",
+            "No write was in progress, but reads disagreed about which write was the latest.",
             "Can two writes get the same version? Tuples compare item by item, and each client has a unique name. "
-            "And does a replica end up with the higher version, in whichever order two writes arrive?",
+            "And does a replica end up with the higher version, regardless of the order in which writes arrive?",
             {"(counter + 1, self.name)": '(counter + 1, "")'},
         ),
         NO_MAJORITY,
@@ -404,19 +405,19 @@ ATOMIC = exercise(
     id="atomic",
     title="Never go back",
     defines="AtomicClient",
-    praise="The history was linearizable, and every operation returned with two replicas unreachable.",
+    praise="The history was linearizable, and operations returned even with two replicas unreachable.",
     mistakes=(
         Mistake(
             "hurried",
             broke("never_goes_back", during="unfinished write-back"),
             "One read returned the new value, and a later read returned the old one.",
-            "The first read returned while its later requests were still held up. What must it wait for?",
+            "The first read returned while its last requests were still in flight. What must it wait for?",
             {"await self.store(version, value)  #": "asyncio.create_task(self.store(version, value))  #"},
         ),
         Mistake(
             "inversion",
             broke("never_goes_back"),
-            "A read went back to an older value than an earlier read had returned.",
+            "A read returned an older value than an earlier read did.",
             "When the first read returned, how many replicas had its value? How many must have it, so that no later "
             "majority can miss it?",
             {"        await self.store(version, value)  #": "        #"},
@@ -424,7 +425,7 @@ ATOMIC = exercise(
         Mistake(
             "resurrected",
             broke(STALE, DIVERGED, during="several reads"),
-            "A slow read brought back a value that had been overwritten.",
+            "A slow read restored a value that had been overwritten.",
             "A read must not create a new write. Which version should it pass on?",
             {"await self.store(version, value)  #": "await self.write(value)  #"},
         ),
@@ -457,7 +458,7 @@ CHART = ChartQuestion(
         "slowest": "The slowest one of the five.",
     },
     right="third",
-    why="Two slow replicas cost nothing, and the third costs as much as all five. A quorum hides slow replicas just as "
+    why="Two slow replicas add no latency, but three add as much as five. A quorum hides slow replicas just as "
     "it hides dead ones.",
 )
 

@@ -77,11 +77,13 @@ def counts_each_replica_once(run: World) -> None:
 def returns_a_majority(run: World) -> None:
     """Require enough replies."""
     if (replies := _replies(run)) is not None:
-        assert len(replies) >= MAJORITY, f"ask_majority returned {text_of(replies)}, and not three replies."
+        assert len(replies) >= MAJORITY, (
+            f"ask_majority returned fewer than three replies: {text_of(replies)}."
+        )
 
 
-def _question(chance: random.Random, number: int) -> tuple[str, str]:
-    return "ask_majority", ACKNOWLEDGE if chance.random() < 0.2 else f"request {number}"
+def _request(rng: random.Random, number: int) -> tuple[str, str]:
+    return "ask_majority", ACKNOWLEDGE if rng.random() < 0.2 else f"request {number}"
 
 
 def majority_network(function: Any) -> Network:
@@ -100,7 +102,7 @@ def majority_network(function: Any) -> Network:
         Echo,
         NODES,
         clients={"ann": Asker},
-        workload=_question,
+        workload=_request,
         always=[
             never_raises,
             returns_replies,
@@ -133,7 +135,7 @@ def _history(run: World) -> tuple[list[Operation], list[Operation]] | None:
     )
 
 
-def _got(read: Operation) -> str:
+def _describe_read(read: Operation) -> str:
     return f"{read.client} read {text_of(read.value)}"
 
 
@@ -142,11 +144,11 @@ def _overlap(one: Operation, other: Operation) -> bool:
 
 
 def reads_a_written_value(run: World) -> None:
-    """Require that a read invents nothing."""
+    """Require that a read returns a written value, or None."""
     if history := _history(run):
         writes, (*_, read) = history
         if read.value not in (None, *(write.argument for write in writes)):
-            raise Unordered(f"{_got(read)}, which nobody wrote.", [read])
+            raise Unordered(f"{_describe_read(read)}, which no client wrote.", [read])
 
 
 def sees_finished_writes(run: World) -> None:
@@ -156,7 +158,7 @@ def sees_finished_writes(run: World) -> None:
         linearizable(
             [*writes, read],
             Register(),
-            f"{_got(read)}, but a later write had finished before that read began.",
+            f"{_describe_read(read)}, but a later write had finished before that read began.",
         )
 
 
@@ -167,7 +169,9 @@ def writes_have_one_order(run: World) -> None:
         quiet = [read for read in reads if not any(_overlap(read, write) for write in writes)]
         if reads[-1] in quiet:
             linearizable(
-                [*writes, *quiet], Register(), f"{_got(reads[-1])}, which contradicts an earlier read."
+                [*writes, *quiet],
+                Register(),
+                f"{_describe_read(reads[-1])}, which contradicts an earlier read.",
             )
 
 
@@ -175,13 +179,15 @@ def never_goes_back(run: World) -> None:
     """Require that the whole history is linearizable."""
     if history := _history(run):
         writes, reads = history
-        linearizable([*writes, *reads], Register(), f"{_got(reads[-1])}, which contradicts an earlier read.")
+        linearizable(
+            [*writes, *reads], Register(), f"{_describe_read(reads[-1])}, which contradicts an earlier read."
+        )
 
 
-def _operation(chance: random.Random, number: int) -> tuple[Any, ...]:
-    if chance.random() < 0.6:
+def _operation(rng: random.Random, number: int) -> tuple[Any, ...]:
+    if rng.random() < 0.6:
         return ("read",)
-    return "write", chance.choice((40, 40, 0, *(chance.randrange(10, 100) for _ in range(3))))
+    return "write", rng.choice((40, 40, 0, *(rng.randrange(10, 100) for _ in range(3))))
 
 
 def concurrent_writes(run: World) -> bool:
@@ -190,7 +196,7 @@ def concurrent_writes(run: World) -> bool:
 
 
 def register_network(client: Any, *, atomic: bool) -> Network:
-    """Return the register, with the requirements of stage three, or unless `atomic` of stage two."""
+    """Return the register, with the requirements of stage three if `atomic`, otherwise of stage two."""
     consistency = [
         reads_a_written_value,
         sees_finished_writes,

@@ -26,7 +26,7 @@ TIMEOUT = Recall(
         "yes": "That it was made.",
     },
     right="unknown",
-    why="The request or its reply may have been lost, and the caller cannot tell which.",
+    why="Either the request or its reply may have been lost, and the caller cannot tell which.",
 )
 FROZEN = Recall(
     id="frozen",
@@ -69,14 +69,14 @@ DURABLE = Prediction(
         "low": "Too low: the last sales are lost.",
     },
     happened=audited({"exact": "exact", "too high": "high", "too low": "low"}),
-    why="Dask ran the tasks whose results were lost a second time.",
+    why="Dask reran the tasks whose results had been lost.",
     repaired=("exact",),
 )
 
 # -- Stage 1 ---------------------------------------------------------------------------------------------
 
 ON_DASK = "the job runs on Dask, and a worker is killed"
-#: The most rows of a trace.
+#: The maximum number of rows in a trace.
 ROWS = 24
 
 
@@ -253,7 +253,7 @@ JOB = Exercise(
     needs_cluster=True,
     defines="prepare",
     passed=lambda seen: None if "totals" in seen.answers else [],
-    praise="The totals were exact through reruns, dying workers, overlapping runs and two crashes of the actor.",
+    praise="The totals stayed exact despite reruns, worker failures, overlapping runs and actor crashes.",
     costs=lambda seen: {
         "Calls to the actor per task": seen.answers["calls"],
         "Bytes of arguments per task": seen.answers["bytes"],
@@ -263,8 +263,8 @@ JOB = Exercise(
             "volatile",
             wrong("kill"),
             "The totals are wrong after the actor was killed and restored.",
-            "The actor resumes from its last checkpoint. Does that hold every acknowledged call, and everything that "
-            "you use to recognise a repeat?",
+            "The actor resumes from its last checkpoint. Does it include every acknowledged call, and everything that "
+            "you use to detect duplicates?",
             {"name=name, durable=True), book_once": "name=name), book_once"},
         ),
         Mistake(
@@ -279,15 +279,16 @@ JOB = Exercise(
             "race",
             wrong("overlap"),
             "The totals are wrong after two runs of the same task overlapped.",
-            "Between two calls of your task, the other run can do all of its work, or begin it and die. Can the actor "
-            "decide whether sales are new, and count them, in one call?",
+            "Between two calls of your task, the other run can do all of its work, or start it and die. Can the actor "
+            "check whether sales are new and count them in a single call?",
             {GUARD: "", ADD: f"    if key not in takings.counted:\n    {ADD}"},
         ),
         Mistake(
             "interrupted",
             wrong("dies"),
             "The totals are wrong after tasks died between two of their calls and ran again.",
-            "If one call adds sales and another records that, a worker can die between them. Can one call do both?",
+            "If one call adds the sales and another marks them as counted, a worker can die between them. "
+            "Can one call do both?",
             {
                 ADD: "    if takings.claim(key).result():\n        takings.add((key, 0), batch.sales).result()",
                 "    def add(self, key, sales):": "    def claim(self, key):\n"
@@ -298,17 +299,18 @@ JOB = Exercise(
         Mistake(
             "twice",
             wrong("again", too_high=True),
-            "Tasks that ran again were counted again.",
-            "durable=True does not connect two runs of a task. What is the same in both runs, and lets the actor "
-            "recognise the second one? Does that also work for a batch that arrives before those with lower numbers?",
+            "Sales were counted twice when a task ran again.",
+            "durable=True does not deduplicate across runs of a task. What stays the same, so that the actor can "
+            "recognise the second run? Does that also work for a batch that arrives before those with lower numbers?",
             {GUARD: ""},
         ),
         Mistake(
             "collision",
             wrong(),
-            "The totals are wrong although no worker or actor has failed.",
-            "Can two different batches, or two different sales, look like a repeat to your actor? Numbers are per "
-            "kiosk and arrive in any order, and sales can be equal. Joined into a string, 1 and 10 equal 11 and 0.",
+            "The totals are wrong although no worker or actor failed.",
+            "Can two different batches, or two different sales, look like duplicates to your actor? Batch numbers are "
+            "per kiosk and arrive in any order, and sales can be equal. Without a separator, 1 and 10 make the same "
+            "string as 11 and 0.",
             {KEY: "key = batch.number"},
         ),
     ),
@@ -329,7 +331,7 @@ JOB = Exercise(
 
 
 class Overwrites:
-    """Correct, but unlike `Ledger` in what the contract leaves open: attributes, other types, a key's second amount."""
+    """A correct ledger that differs from `Ledger` wherever the contract is silent, as on a key's second amount."""
 
     def __init__(self):
         self.entries = {}
@@ -401,7 +403,7 @@ BREAKS = dict(zip(BROKEN, (2, 3, 2, 4, 2), strict=True))
 
 
 def explored(trial, version, runs, then=lambda _cluster: None):
-    disguised = type("Ledger", (version,), {"__module__": "__main__"})  # its name would tell its mistake
+    disguised = type("Ledger", (version,), {"__module__": "__main__"})  # its name would reveal its bug
 
     def scenario(cluster):
         trial.given(cluster, cluster.actor(disguised, name="ledger", durable=True))
@@ -428,11 +430,11 @@ def show_pass(trial, version, headline, *, crash=False):
         assert crash and not cluster.events(kind="fault_injected")  # noqa: PT018 - only a failure is recorded
 
     if (found := explored(trial, version, 100, stop).counterexample) is not None:
-        show_run(trial, found, "One of the runs that your test passed (simulated)", headline)
+        show_run(trial, found, "One of the runs in which your test passed (simulated)", headline)
 
 
 def second_amount(found):
-    """Say which key a run has added with two amounts, if any: a long replay may fold that call away."""
+    """Report a key that a run added with two amounts, if any: a long replay may hide that call."""
     first = {}
     for report in found.record(Recording)[0].messages:
         match = report.phase == "sent" and re.fullmatch(
@@ -440,7 +442,8 @@ def second_amount(found):
         )
         if match and (amount := first.setdefault(match[1], match[2])) != match[2]:
             return (
-                f"\nYour test adds {match[1]} with {amount} and then with {match[2]}, against the contract."
+                f"\nYour test adds {match[1]} with {amount} and then with {match[2]}, "
+                "which the contract does not cover."
             )
     return ""
 
@@ -484,7 +487,7 @@ def with_broken_ledgers(trial):
         if reports[-1].counterexample is None:
             crash = version in (RestartsEmpty, ForgetsKeys)
             which = f"ledger {number}, which breaks line {BREAKS[version]} of the contract{' after a crash' * crash}"
-            show_pass(trial, version, f"Your test has passed {which}.", crash=crash)
+            show_pass(trial, version, f"Your test did not catch {which}.", crash=crash)
             observed = f"your test passed all {reports[-1].runs} runs with it"
             mismatch = Mismatch(
                 "Your test fails for all five broken ledgers.", f"a failure for {which}", observed
@@ -506,7 +509,9 @@ def problem(name):
 
 def missed(id, version, hint, example):
     number = BROKEN.index(version) + 1
-    message = f"Your test passes broken ledger {number} of {len(BROKEN)}. The check stops at the first that it misses."
+    message = (
+        f"Your test did not catch broken ledger {number} of {len(BROKEN)}. The check stops at the first miss."
+    )
     return Mistake(id, problem(version.__name__), message, hint, example)
 
 
@@ -523,7 +528,7 @@ TEST = Exercise(
     mismatches=lambda seen: [seen.answers["mismatch"]],
     traces=lambda seen: [seen.answers["trace"]],
     passed=lambda seen: None if "problem" in seen.answers else [],
-    praise="Your test passes two correct ledgers, and fails all five broken ones.",
+    praise="Your test passes for both correct ledgers, and catches all five broken ones.",
     costs=lambda seen: {
         "Runs to catch all five": seen.answers["runs"],
         "Steps in the explored block": seen.answers["steps"],
@@ -539,7 +544,7 @@ TEST = Exercise(
         Mistake(
             "strict",
             problem("false alarm"),
-            "An assertion of your test fails for a correct ledger.",
+            "An assertion in your test fails for a correct ledger.",
             "Work out by hand what the contract promises at each assertion; it says nothing about repeating a key with "
             "another amount. Every call returns a future: do you compare its .result()?",
             {"added[key] = amount": "added[key] = added.get(key, 0) + amount"},
@@ -547,14 +552,14 @@ TEST = Exercise(
         missed(
             "repeats",
             CountsRepeats,
-            "This ledger counts every add, even with a key that it knows. Does your test repeat a key, and assert "
+            "This ledger counts every add, even if it has seen the key before. Does your test repeat a key, and assert "
             "on the total afterwards?",
             {"assert ledger.total().result() == sum(added.values())": "ledger.total().result()"},
         ),
         missed(
             "amounts",
             ComparesAmounts,
-            "This ledger takes an add for a repeat if it has seen the amount before. Which two adds would show that?",
+            "This ledger treats an add as a repeat if it has seen the amount before. Which two adds would show that?",
             {'add("b", 10)': 'add("b", 20)'},
         ),
         missed(
@@ -566,14 +571,14 @@ TEST = Exercise(
         missed(
             "empty",
             RestartsEmpty,
-            "This ledger is empty after a crash. Repeating every key fills it again, so when must you look at the "
+            "This ledger is empty after a crash. Repeating every key restores its total, so when must you check the "
             "total?",
             {FIRST_VERIFY: 'add("b", 10)  # before'},
         ),
         missed(
             "keys",
             ForgetsKeys,
-            "This ledger keeps its total in a crash, but forgets its keys. Can a fault strike between an add and its "
+            "This ledger keeps its total after a crash, but loses its keys. Can a fault strike between an add and its "
             "repeat in your test?",
             {
                 'with cluster.chaos.explored():\n        add("a", 10)\n        add("b", 10)': 'add("a", 10)\n'

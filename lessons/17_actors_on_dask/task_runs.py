@@ -35,7 +35,7 @@ class Run(NamedTuple):
     """A step in which the task of one batch runs."""
 
     batch: Batch
-    #: Its worker dies after so many calls, unless the task makes no more than that.
+    #: Its worker dies after this many calls, unless the task makes no more than that.
     dies: int | None = None
     #: What happens between its calls: the number of calls so far, and a `Run` of the same batch or a `Kill`.
     meanwhile: tuple = ()
@@ -138,13 +138,13 @@ def call_task(task, batch, takings):
 
 
 class Job:
-    """The learner's actor and task. It notes what happens as the rows of a trace, and as calls in the replay."""
+    """The learner's actor and task. Records what happens as trace rows, and as calls in the replay."""
 
     def __init__(self, trial):
         self.trial, self.cluster, self.name = trial, trial.cluster, trial.sandbox(ACTOR).id
         prepared = trial.run(trial.given, self.cluster, self.name, timeout=PATIENCE)
         if not isinstance(prepared, tuple | list) or len(prepared) != 2 or not callable(prepared[1]):
-            raise CheckAborted("prepare must return two things: the actor, and the function for the task.")
+            raise CheckAborted("prepare must return a pair: the actor and the task function.")
         if self.name not in [info.id for info in self.cluster.sandboxes()]:
             raise CheckAborted(
                 "prepare must create the actor with cluster.actor, under the name that it is given."
@@ -158,7 +158,7 @@ class Job:
         self.rows.append((self.trial.now(), mark, text))
 
     def play(self, steps):
-        """Play the steps; Dask then runs each task again that has never finished."""
+        """Play the steps; then rerun each task that never finished, as Dask would."""
         finished = {}
         for step in steps:
             if isinstance(step, Kill):
@@ -170,7 +170,7 @@ class Job:
         self.verify(finished)
 
     def kill(self, step):
-        self.note("✕", f"{step}, and restarts".capitalize())
+        self.note("✕", f"{step}, and the actor restarts".capitalize())
         if step.what == "node":
             self.cluster.chaos.kill_node(self.cluster.sandbox(self.name).info().node)
         else:
@@ -200,7 +200,7 @@ class Job:
         self.note("·", f"{name} begins: the task of kiosk {batch.kiosk}, number {batch.number} ({sales})")
         self.begun.add(batch[:2])
         if not self.begun.issuperset((batch.kiosk, number) for number in range(1, batch.number)):
-            self.note("", "(it overtakes batches of this kiosk with lower numbers)")
+            self.note("", "(out of order: a lower-numbered batch of this kiosk has not started yet)")
         connection = Connection(self.actor, send)
         task = cloudpickle.loads(cloudpickle.dumps(self.task))  # as on a new worker, with its own globals
         with suppress(WorkerDied):
@@ -219,7 +219,9 @@ class Job:
     def totals(self):
         totals = self.actor.totals().result(PATIENCE)
         if not isinstance(totals, dict):
-            raise CheckAborted(f"totals() must return a dict from show to takings, but returned {totals!r}.")
+            raise CheckAborted(
+                f"totals() must return a dict that maps shows to takings, but returned {totals!r}."
+            )
         return totals
 
     def verify(self, batches):
@@ -245,6 +247,6 @@ class Job:
                 totals = self.totals()
             except (NoConnection, ProcessDied):  # the actor is not durable, and was on that worker
                 return
-        self.note("✕", "A worker was killed, and Dask has run its tasks again")
+        self.note("✕", "A worker is killed, and Dask reruns its tasks")
         if sum(totals.values()) > sum(expected.values()):
             self.verify(batches)

@@ -33,7 +33,7 @@ DRAIN = Recall(
     choices={
         "fails": "It fails, and must be retried.",
         "waits": "It waits for the new instance.",
-        "old": "The old instance answers it.",
+        "old": "The old instance handles it.",
     },
     right="waits",
     why="Calls are queued until the state has arrived.",
@@ -54,7 +54,7 @@ CAUSE = ChartQuestion(
     question="Use the charts, the alerts and the events. Which node should be taken out of service?",
     choices={node: f"Node {node}." for node in NODES},
     right="beta",
-    why="Both of its halls fail, with an I/O error. The hall with the most restarts has a healthy neighbour, so its "
+    why="Both halls on beta fail with an I/O error. The hall with the most restarts has a healthy neighbour, so its "
     "node works.",
 )
 
@@ -100,7 +100,7 @@ def mismatch(seen):
 
 
 def note_first_problem(trial, problems):
-    """Record the first of some pairs of a problem's name and its `Mismatch`."""
+    """Record the first of `problems`, which are pairs of a name and a `Mismatch`."""
     for name, found in problems:
         trial.answers |= {"problem": name, "mismatch": found}
         return
@@ -111,7 +111,7 @@ def listed(names):
 
 
 class Requests:
-    """Notes the REST requests of a run, for the trace and for the replay."""
+    """Records the REST requests of a run, for the trace and for the replay."""
 
     def __init__(self, trial, caller):
         self.trial, self.caller, self.calls = trial, caller, []
@@ -156,7 +156,7 @@ def requests_made(heading, first, last):
 # -- Stage 1 ---------------------------------------------------------------------------------------------
 
 BUDGET = 40
-MOST_REQUESTS = 100
+MAX_REQUESTS = 100
 
 
 class Rehearsal(NamedTuple):
@@ -228,18 +228,18 @@ def rehearse(trial, rehearsals):
                 if box.node == node
             )
             requests.note(f"On {node}{', which is broken' * (node == shop.broken_node)}: {hosted}")
-        answer = run_runbook(trial, busy_api(cluster, shop, requests), list(shop.halls))
-        requests.note(f"Your runbook returns {answer!r}")
+        result = run_runbook(trial, busy_api(cluster, shop, requests), list(shop.halls))
+        requests.note(f"Your runbook returns {result!r}")
         trial.answers |= {"lost": shop.failed - paged, "requests": len(requests.calls)}
-        note_first_problem(trial, damage(trial, shop, requests.calls, before, foreign, answer))
+        note_first_problem(trial, damage(trial, shop, requests.calls, before, foreign, result))
 
 
-def damage(trial, shop, calls, before, foreign, answer):
-    """Yield the problems that a runbook has left. `before` has the sandboxes at the page."""
+def damage(trial, shop, calls, before, foreign, result):
+    """Yield the problems that a runbook left behind. `before` holds the sandboxes at the time of the page."""
     cluster, broken = trial.cluster, shop.broken_node
 
     def request(*words):
-        """Return the last change that has one of these words, or else the last request."""
+        """Return the last write request that contains one of these words, or else the last request."""
         changes = [
             call
             for call in calls
@@ -282,11 +282,13 @@ def damage(trial, shop, calls, before, foreign, answer):
         observed = f"{lost} orders lost, with {early} requests before the drain"
         yield (
             "budget",
-            Mismatch("Keep the error budget.", f"at most {BUDGET} orders lost", observed, request("/nodes/")),
+            Mismatch(
+                "Stay within the error budget.", f"at most {BUDGET} orders lost", observed, request("/nodes/")
+            ),
         )
-    if (answer[0], sorted(set(answer[1]), key=str)) != (broken, shop.popular):
+    if (result[0], sorted(set(result[1]), key=str)) != (broken, shop.popular):
         rule = "Return the broken node or None, and the halls that fail because of the bug."
-        yield "cause", Mismatch(rule, repr((broken, shop.popular)), repr(answer), request())
+        yield "cause", Mismatch(rule, repr((broken, shop.popular)), repr(result), request())
     firing = [alert for alert in cluster.alerts("firing") if alert.sandbox in (*shop.halls, foreign or "")]
     own, done = (
         {alert.sandbox for alert in firing if alert.sandbox != foreign},
@@ -303,29 +305,27 @@ def damage(trial, shop, calls, before, foreign, answer):
 
 
 def run_runbook(trial, api, halls):
-    """Return its answer. An exception is reported here, or it would be blamed on the halls, which crash too."""
+    """Return its result. An exception is reported here, or it would be blamed on the halls, which crash too."""
     try:
-        answer = trial.run(trial.given, api, halls, timeout=PATIENCE)
+        result = trial.run(trial.given, api, halls, timeout=PATIENCE)
     except CheckAborted:
         raise
     except Exception as error:
         line = line_of_error(error, trial.given)
         raise CheckAborted(f"Your runbook raised an exception in `{line}`. {Raised.of(error)}") from None
-    match answer:
+    match result:
         case (str() | None as node, list() | tuple() | set() as buggy):
             return node, buggy
-    raise CheckAborted(f"mitigate must return a node or None, and a list of halls, but returned {answer!r}.")
+    raise CheckAborted(f"mitigate must return a node or None, and a list of halls, but returned {result!r}.")
 
 
 def busy_api(cluster, shop, requests):
-    """Return a client whose every request lets a round of orders pass, and whose changes happen under load."""
+    """Return a client that serves a round of orders before each request, and makes its changes under load."""
     send = open_api(cluster).send
 
     def busy(method, *request):
-        if len(requests.calls) >= MOST_REQUESTS:
-            raise CheckAborted(
-                f"Your runbook has sent {MOST_REQUESTS} requests. Does a loop in it never end?"
-            )
+        if len(requests.calls) >= MAX_REQUESTS:
+            raise CheckAborted(f"Your runbook has sent {MAX_REQUESTS} requests. Is it stuck in a loop?")
         if any(box.id in shop.halls for box in cluster.sandboxes(node=shop.broken_node or "none")):
             shop.serve(returning=False)
         with nullcontext() if method == "GET" else shop.online_customers():
@@ -348,7 +348,8 @@ RUNBOOK = Exercise(
     needs_cluster=True,
     defines="mitigate",
     passed=no_problem,
-    praise="In every incident, your runbook named the cause and kept the error budget, and disturbed nothing healthy.",
+    praise="In every incident, your runbook found the cause, stayed within the error budget, and left healthy "
+    "sandboxes alone.",
     costs=lambda seen: {
         "Orders lost after the page": seen.answers["lost"],
         "REST requests": seen.answers["requests"],
@@ -375,14 +376,14 @@ RUNBOOK = Exercise(
             "in_service",
             problem("in service"),
             "The broken node is still in service, so it can host a hall again.",
-            "Did you find the node, and drain it? Another team's sandbox may be fine there: it needs no printer.",
+            "Did you find the node and drain it? Another team's sandbox can be healthy there: it needs no printer.",
             {'if box["id"] in halls:': "if True:"},
         ),
         Mistake(
             "tickets",
             problem("tickets"),
-            "Tickets that had been sold are gone.",
-            "A drain migrates each sandbox with its state. Which of your requests discards a state?",
+            "Your runbook lost tickets that had already been sold.",
+            "A drain migrates each sandbox with its state. Which of your requests discards a sandbox's state?",
             {
                 DRAIN_IT: "        for hall in halls_on[broken]:\n"
                 f'            api.delete(f"/distributed/sandboxes/{{hall}}", confirm=True)\n{DRAIN_IT}',
@@ -401,7 +402,7 @@ RUNBOOK = Exercise(
         Mistake(
             "cause",
             problem("cause"),
-            "Your runbook did the right thing to the nodes, but returned the wrong cause.",
+            "Your runbook handled the nodes correctly, but returned the wrong cause.",
             "Return the broken node or None, and the ids of your failing halls that were not on it. A hall that was "
             "restarted, but has no alert, is healthy.",
             {"sorted(failing - halls_on[broken])": "sorted(failing)"},
@@ -409,15 +410,16 @@ RUNBOOK = Exercise(
         Mistake(
             "alerts",
             problem("alerts"),
-            "An alert about one of your halls is not acknowledged, or another team's alert is.",
-            "Acknowledge exactly the firing alerts whose sandbox is in halls.",
+            "Your runbook missed an alert about one of your halls, or acknowledged another team's alert.",
+            "Each alert names its sandbox. Do you acknowledge every alert about your halls, whatever its cause, "
+            "and no others?",
             {"for alert in alerts:": "for alert in firing:"},
         ),
     ),
     hints=(
-        "The alerts say which halls fail, and the list of sandboxes says where they run. Combine the two.",
+        "The alerts show which halls are failing, and the list of sandboxes shows where they run. Combine the two.",
         "Group your halls by node. A node is broken if all of your halls on it are failing.",
-        "Drain that node if there is one, then acknowledge. The failing halls on other nodes are those with the bug.",
+        "Drain that node if there is one, then acknowledge the alerts. Failing halls on other nodes have the bug.",
     ),
 )
 
@@ -476,20 +478,21 @@ class Sales:
 
 
 class Action(NamedTuple):
-    """One step in the life of a hall."""
+    """One step of an upgrade scenario."""
 
     #: ``start``, ``start old``, ``buy``, ``ask``, ``reload`` or ``crash``.
     verb: str
-    #: The customers; those of a reload buy while it happens.
+    #: The customers. For a reload, they buy while it is in progress.
     names: tuple = ()
 
     def __str__(self):
         names = ", ".join(map(repr, self.names))
+        who, several = names or "nobody", len(self.names) > 1
         return {
             "start": "your hall starts from scratch",
             "start old": "version 1 starts",
-            "buy": f"a seat for {names}",
-            "ask": f"{names} asks",
+            "buy": f"{who} {'each buy' if several else 'buys'} a seat",
+            "ask": f"{who} {'look' if several else 'looks'} up their seats",
             "reload": f"your hall is reloaded{names and f', with orders from {names} in flight'}",
             "crash": "its OS process is killed",
         }[self.verb]
@@ -530,8 +533,8 @@ ON_YOUR_CLUSTER = (
 )
 
 
-def lives():
-    """Yield combinations of how a hall begins, and of what it goes through."""
+def upgrade_scenarios():
+    """Yield combinations of a hall's initial state, reloads, crashes and load."""
     flag = (False, True)
     for number, case in enumerate(combined(1, sold=(None, 0, 1, 12), again=flag, crash=flag, busy=flag)):
         rng = random.Random(seeded(number))
@@ -549,8 +552,8 @@ def lives():
         yield *steps, act("buy", *rng.choices(new[:3], k=4))
 
 
-def shorter_life(steps):
-    """Yield a life without its beginning, one of its steps, or some customers. Version 1 only ever gets new ones."""
+def shorter_scenario(steps):
+    """Yield a scenario with fewer halls, steps or customers. Version 1 never gets a returning customer."""
     starts = [place for place, step in enumerate(steps) if step.verb.startswith("start")]
     if len(starts) > 1:
         yield from (steps[: starts[-1]], steps[starts[-1] :])
@@ -579,7 +582,7 @@ def measure_state(trial):
 
 
 def upgrade(trial, steps):
-    """Play the life of a hall. A problem is named after the last thing that the hall went through."""
+    """Run an upgrade scenario. A problem is named after the hall's most recent start, reload or crash."""
     trial.answers["converts"] = getattr(trial.given, "code_change", None) is not GenServer.code_change
     sales = phase = None
     try:
@@ -606,7 +609,7 @@ def upgrade(trial, steps):
             else:
                 getattr(sales, step.verb)(*step.names)
         sales.ask(*dict.fromkeys([*sales.owners, "a stranger"]))
-        if steps == LAST_LIFE:
+        if steps == LAST_SCENARIO:
             measure_state(trial)
     except CallTimeout:
         raise timed_out("Your hall did not reply", PATIENCE) from None
@@ -629,10 +632,10 @@ def state_of(sales):
 
 WHEN = {
     "old": "in version 1",
-    "fresh": "in a hall that starts from scratch",
+    "fresh": "after a start from scratch",
     "returning": "once a customer has bought twice",
-    "empty": "over a version 1 that has sold nothing",
-    "converted": "over a version 1 that has sold seats",
+    "empty": "over a version 1 hall that has sold nothing",
+    "converted": "over a version 1 hall that has sold seats",
     "again": "over version 2",
     "restored": "after a crash",
 }
@@ -642,15 +645,15 @@ def wrong_reply(error, phase, owners):
     """Return the name of the problem, and its mismatch."""
     if phase == "fresh" and len(set(owners)) < len(owners):
         phase = "returning"
-    when = WHEN[phase].replace("over", "after a reload over")
+    when = WHEN[phase].replace("over", "after a reload over").capitalize()
     if not isinstance(error, WrongReply):
         return phase, Mismatch(
-            f"Your hall replies to every request, also {when}.", "a reply", str(Raised.of(error))
+            f"{when}, your hall replies to every request.", "a reply", str(Raised.of(error))
         )
     request, right, got = error.args
     earlier = owners[:-1] if request[0] == "buy" else owners
     sold = ", ".join(f"{seat} to {owner!r}" for seat, owner in enumerate(earlier, 1))
-    rule = f"Seats are sold in order, and each customer keeps theirs, also {when}."
+    rule = f"{when}, seats are sold in order and each customer keeps theirs."
     if type(got) is type(right) is list and sorted(got, key=repr) == sorted(right, key=repr):
         phase, rule = "order", "A customer's seats are listed in ascending order."
     return phase, Mismatch(rule, f"{right} for {request!r}. Sold before: {sold or 'nothing'}", short(got))
@@ -670,7 +673,7 @@ def in_phase(phase, *, converts=None):
     return found
 
 
-LAST_LIFE = (act("start old"), act("reload"), act("buy", "Ann", "Ann"))
+LAST_SCENARIO = (act("start old"), act("reload"), act("buy", "Ann", "Ann"))
 BUY = 'seat = state["sold"] + 1'
 
 RELOAD = Exercise(
@@ -678,13 +681,13 @@ RELOAD = Exercise(
     title="A fix that keeps every ticket",
     script=upgrade,
     schedule=ON_YOUR_CLUSTER,
-    schedules=dict(enumerate([*lives(), LAST_LIFE], 1)),
-    simpler=shorter_life,
+    schedules=dict(enumerate([*upgrade_scenarios(), LAST_SCENARIO], 1)),
+    simpler=shorter_scenario,
     mismatches=mismatch,
     needs_cluster=True,
     defines="FixedHall",
     passed=no_problem,
-    praise="Through reloads under load and crashes, every seat was sold once, and every customer kept theirs.",
+    praise="Despite crashes and reloads under load, no seat was sold twice and no customer lost a seat.",
     # A durable hall checkpoints its whole state before each reply.
     costs=lambda seen: {"Bytes that each seat adds to every checkpoint": seen.answers["bytes"]},
     mistakes=(
@@ -698,8 +701,8 @@ RELOAD = Exercise(
         Mistake(
             "returning",
             in_phase("returning"),
-            "Your hall goes wrong once a customer buys a second ticket.",
-            "Does the customer keep the first seat? And is the next seat still the number of customers plus one?",
+            "Your hall fails or gives a wrong reply once a customer buys a second ticket.",
+            "Does the customer keep the first seat? And does the number of customers still give the next seat?",
             {BUY: 'seat = len(state["seats"]) + 1'},
         ),
         Mistake(
@@ -728,13 +731,13 @@ RELOAD = Exercise(
             "twice",
             in_phase("again"),
             "The first reload worked, but reloading version 2 over version 2 did not.",
-            "code_change runs on every reload. Is your version 2, and do you convert only a state of version 1?",
+            "code_change runs on every reload. Do you set version = 2, and convert only state from version 1?",
             {"if old_version == 1:": "if True:"},
         ),
         Mistake(
             "outside",
             in_phase("restored"),
-            "Your hall forgot seats when its OS process was killed.",
+            "Your hall lost seats when its OS process was killed.",
             "Only the state is checkpointed. Do you keep anything on self, or in a global?",
             {
                 BUY: f"{BUY}\n                self.last = seat",
@@ -745,13 +748,13 @@ RELOAD = Exercise(
         Mistake(
             "unsold",
             in_phase("empty"),
-            "Your hall cannot take over from a version 1 that has not sold a seat yet.",
+            "Your hall cannot take over from a version 1 hall that has not sold any seats.",
             "What does your code do with an empty dict? An empty state does not show which version built it.",
             {'"sold": len(state),': '"sold": max(state.values()),'},
         ),
     ),
     hints=(
-        "Choose the new state first. It must give the next seat, and all the seats of one customer.",
+        "Design the new state first. From it, you must be able to find the next seat and each customer's seats.",
         "For example: the number of seats sold, and a dict from each customer to a list of seats.",
         (
             "In code_change, build the new shape from {customer: seat} if old_version is 1; otherwise return the state "
@@ -851,7 +854,7 @@ def try_requests(trial, api):
     for dry in (False, True):
         yield from status(
             "unknown",
-            "A node that does not exist gives a 404.",
+            "A request for a node that does not exist gets a 404.",
             [404],
             "nowhere",
             prefix=nothing,
@@ -863,7 +866,9 @@ def try_requests(trial, api):
         yield from status(
             "empty", "A missing or empty prefix is rejected.", range(400, 500), "beta", dry_run=True, **body
         )
-    chosen = "Exactly the sandboxes on the node whose ids start with the prefix migrate, and are returned."
+    chosen = (
+        "The operation migrates and returns exactly the node's sandboxes whose ids start with the prefix."
+    )
     for prefix in ("all-", ".", halls.upper()):  # would match as a substring, as a pattern, or in any case
         yield from outcome("selection", chosen, [], [], prefix=prefix, dry_run=True)
     planned = list(
@@ -904,14 +909,14 @@ OPERATION = Exercise(
     needs_cluster=True,
     defines="evacuate",
     passed=no_problem,
-    praise="Your operation migrated exactly the right sandboxes, and refused every request that it should.",
+    praise="Your operation migrated exactly the right sandboxes, and rejected every invalid or unauthorised request.",
     mistakes=(
         Mistake(
             "interface",
             problem("interface"),
             "A valid request to POST /nodes/beta/evacuations was rejected.",
-            "Compare the method and the path with the text. Does your model have node, prefix, and dry_run with a "
-            "default?",
+            "Compare your method and path with those in the lesson. Does your model have node, prefix, and dry_run "
+            "with a default?",
             {"Field(False, description": "Field(description"},
         ),
         Mistake(
@@ -925,8 +930,8 @@ OPERATION = Exercise(
             "unknown",
             problem("unknown"),
             "A request for a node that does not exist did not get a 404.",
-            "cluster.sandboxes returns an empty list for any unknown node, so a typo would look like success, in a "
-            "dry run too.",
+            "cluster.sandboxes returns an empty list for any unknown node, so a typo would look like success, even "
+            "in a dry run.",
             {"raise UnknownNode(params.node)": "pass"},
         ),
         Mistake(
@@ -943,7 +948,7 @@ OPERATION = Exercise(
             "empty",
             problem("empty"),
             "A request with a missing or empty prefix was accepted.",
-            "Let the model reject it, as the example does for its id.",
+            "Let the parameter model validate it, as the example does for its id.",
             {"Field(min_length=1, description": "Field(description"},
         ),
         Mistake(
@@ -957,14 +962,14 @@ OPERATION = Exercise(
             "stopped",
             problem("stopped", "state"),
             "Your operation stopped the node, or lost the state of a sandbox.",
-            "Migrate the sandboxes one by one: that keeps their state, and the node.",
+            "Migrate the sandboxes one by one: that preserves their state and leaves the node running.",
             {f"for id in chosen:\n{MIGRATE}": "if chosen:\n            await cluster.drain(params.node)"},
         ),
         Mistake(
             "selection",
             problem("selection"),
-            "The sandboxes that migrated, or those in the response, are not exactly the ones that were asked for.",
-            "A sandbox must be on the node, and its id must start with exactly the prefix, which is not a pattern. "
+            "The sandboxes that migrated, or those in the response, do not match the request.",
+            "A sandbox must be on the node, and its id must start with the prefix, taken literally. "
             "Is each migration awaited?",
             {"cluster.sandboxes(node=params.node)": "cluster.sandboxes()"},
         ),

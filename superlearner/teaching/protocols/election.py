@@ -16,7 +16,7 @@ from superlearner.testing.network.variables import text_of
 from superlearner.testing.network.violations import Contradiction
 from superlearner.testing.network.world import World
 
-#: Seconds in which a connected majority must agree on a leader, and for which an undisturbed leader must last.
+#: Seconds in which a connected majority must agree on a leader, and for which a leader must last without faults.
 DEADLINE, LASTING = 5.0, 3.0
 
 
@@ -28,20 +28,20 @@ class Status(NamedTuple):
 
 
 class _Observed:
-    """What has been observed of one run. Each fact that a later one may contradict is kept with its step."""
+    """The observations of one run. A fact that may be contradicted later is stored with its step."""
 
     def __init__(self) -> None:
         self.status: dict[str, Status] = {}
-        #: The members that have just run, each with its status before; None if it has just started.
+        #: The members that have just run, each with its previous status; None if it has just started.
         self.changed: dict[str, Status | None] = {}
         self.starts: dict[str, int] = {}
         self.winners: dict[int, tuple[str, int]] = {}
         #: The term of each message's sender. It is unknown, and so infinite, if the power failed in that step.
         self.terms: dict[Any, float] = {}
         #: For each member, the highest term in which it sent a message, and in which it heard from each peer.
-        self.spoke: dict[str, tuple[int, int]] = {}
+        self.sent_in: dict[str, tuple[int, int]] = {}
         self.heard: dict[str, dict[str, float]] = {name: {} for name in NODES}
-        #: Those that sent messages in a step in which their power failed.
+        #: The members that sent messages in a step in which their power failed.
         self.unobserved: set[str] = set()
 
 
@@ -77,10 +77,10 @@ def valid_reply(run: World) -> None:
             record.unobserved.add(message.source)
         else:
             record.terms[message.id] = status.term
-            # Turning down an outdated message promises nothing.
+            # Rejecting an outdated message promises nothing.
             outdated = run.received is not None and record.terms.get(run.received.id, inf) < status.term
-            if not outdated and status.term > record.spoke.get(message.source, (-inf,))[0]:
-                record.spoke[message.source] = status.term, len(run.steps)
+            if not outdated and status.term > record.sent_in.get(message.source, (-inf,))[0]:
+                record.sent_in[message.source] = status.term, len(run.steps)
 
 
 def one_leader_per_term(run: World) -> None:
@@ -102,7 +102,7 @@ def elected_by_a_majority(run: World) -> None:
         if leader == name:
             heard = [peer for peer, latest in record.heard[name].items() if latest >= term]
             enough = len(heard) + 1 >= MAJORITY
-            assert enough, f"{name} leads term {term}, but in that term it has heard from {names(heard)}."
+            assert enough, f"{name} leads term {term} without a majority: it heard from {names(heard)}."
 
 
 def follows_the_winner(run: World) -> None:
@@ -118,16 +118,16 @@ def follows_the_winner(run: World) -> None:
 
 
 def term_never_decreases(run: World) -> None:
-    """Require that a term only rises, and a restart keeps the highest one in which a message was sent."""
+    """Require that terms never decrease, and that a restart keeps the highest one in which a message was sent."""
     record: _Observed = run.memo["record"]
     for name, before in record.changed.items():
-        term, (spoke, step) = record.status[name].term, record.spoke.get(name, (-inf, 0))
+        term, (sent_in, step) = record.status[name].term, record.sent_in.get(name, (-inf, 0))
         assert before is None or term >= before.term, (
-            f"{name} has gone back from term {before and before.term} to {term}."
+            f"{name} went back from term {before and before.term} to {term}."
         )
-        if term < spoke:
+        if term < sent_in:
             raise Contradiction(
-                f"{name} has restarted in term {term}, but it sent a message in term {spoke}.", step
+                f"{name} restarted in term {term}, but had sent a message in term {sent_in}.", step
             )
 
 
@@ -161,7 +161,7 @@ def leader_stays(run: World) -> None:
     if status != before:
         run.memo["agreed"] = status, (since := run.time)
     lasts = status is not None and run.time >= since + LASTING
-    assert lasts, f"No leader lasts for {LASTING:g} s, although nothing has failed."
+    assert lasts, f"No leader lasted for {LASTING:g} s, although nothing failed."
 
 
 def network(voter: type, *, disk: bool = False) -> Network:
@@ -192,15 +192,15 @@ def watch(voter: type, *, loss: float, seconds: int = 20) -> list[list[Status]]:
 
     Raises `AssertionError` if the voters break a rule of the election.
     """
-    calm = network(voter)
-    first = NetworkRun(calm)
+    reliable = network(voter)
+    first = NetworkRun(reliable)
     if first.violation is None:
         first.stabilize()
 
-    def link(_source: str, _target: str, chance: random.Random, at: float) -> float:
-        return inf if at > first.time and chance.random() < loss else 0.0
+    def link(_source: str, _target: str, rng: random.Random, at: float) -> float:
+        return inf if at > first.time and rng.random() < loss else 0.0
 
-    run = replace(calm, link=link).run()
+    run = replace(reliable, link=link).run()
     samples: list[list[Status]] = []
     if run.violation is None:
         run.stabilize()

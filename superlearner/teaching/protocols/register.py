@@ -26,7 +26,7 @@ DEADLINE = 3.0
 
 
 def never_raises(run: World) -> None:
-    """Require that an operation keeps trying."""
+    """Require that an operation keeps retrying instead of raising."""
     if (operation := run.returned) is not None:
         assert operation.outcome == "ok", f"{operation.client}'s {operation.call} raised {operation.reason}"
 
@@ -40,8 +40,8 @@ def heard_from_a_majority(run: World) -> None:
         heard[message.target].add(message.source)
     if (operation := run.returned) is not None:
         replicas = heard[operation.client]
-        what = f"{operation.client}'s {operation.call} has returned after hearing from {names(replicas)}"
-        assert len(replicas) >= MAJORITY, f"{what}, which is no majority."
+        what = f"{operation.client}'s {operation.call} returned after hearing from {names(replicas)}"
+        assert len(replicas) >= MAJORITY, f"{what}, which is not a majority."
 
 
 def operations_return(run: World) -> None:
@@ -78,7 +78,7 @@ def network(client: Any, *consistency: Property, **options: Any) -> Network:
 
 
 def perform(run: NetworkRun, client: str, *request: Any) -> float:
-    """Run one operation to its end, and return how long it took."""
+    """Run one operation to completion, and return how long it took."""
     began = run.time
     run.request(client, *request)
     run.stabilize()
