@@ -183,6 +183,16 @@ def test_a_wrong_solution_gets_its_hint_in_every_report(graded, tmp_path: Path):
     assert Progress().entry(lesson.name, "counter").mistake == mistake.id
 
 
+@pytest.mark.slow
+def test_the_page_has_the_chart_of_a_failed_run(graded, tmp_path: Path):
+    pytest.importorskip("bokeh")
+    source = next(case.source for case in cases(find_lesson("13")) if case.mistake == "no-trap")
+    graded("13", source, "--html", tmp_path / "page.html")
+    [chart] = re.findall(r'<iframe [^>]*srcdoc="([^"]*)"', (tmp_path / "page.html").read_text("utf-8"))
+    assert "Observed: your supervisor" in chart
+    assert "&lt;script src=" not in chart
+
+
 def test_a_solved_notebook_passes_and_counts_as_progress(tmp_path: Path):
     lesson = find_lesson("01")
     (tmp_path / "work.ipynb").write_text(notebook("input()", *solved_cells(lesson)))

@@ -11,6 +11,7 @@ import re
 import sys
 from collections.abc import Iterable
 from dataclasses import asdict, replace
+from html import escape
 from pathlib import Path
 from types import ModuleType
 from typing import Any
@@ -29,12 +30,25 @@ from superlearner.teaching.submissions.grader import Grade
 from superlearner.teaching.submissions.source import Statement, Unreadable, needed_by, read_cells, statements
 from superlearner.teaching.submissions.starter import exercises
 from superlearner.teaching.ui.feedback import Shown, show_verdict
+from superlearner.teaching.ui.replay import AnyReplay, ChartReplay
 from superlearner.testing.virtual.runaway_handlers import time_limit
 
 #: The share of an exercise's time that one top-level statement may take.
 _STATEMENT_SHARE = 0.1
 #: What drives a notebook, or runs only when a file is the main program.
 _SKIPPED = re.compile(r"(\w+ = )?q\.(check|use|hint|solution|replay|rerun)\(|if __name__ ==")
+
+
+def _embedded(replay: AnyReplay) -> str:
+    """Return a replay as HTML that works offline. A chart includes BokehJS, which is too large for a notebook."""
+    html, widget = replay.drawn()
+    if widget is None or not isinstance(replay, ChartReplay):
+        return html
+    from superlearner.views.panels import figures
+
+    page = escape(figures.html(widget.figure, "Chart"))
+    style = "display:block;border:0;width:100%;height:280px"
+    return f'<iframe title="Chart of the failed run" style="{style}" srcdoc="{page}"></iframe>'
 
 
 def _show(
@@ -47,7 +61,7 @@ def _show(
     if verdict.outcome == "not tried":
         verdict = replace(verdict, message="There is still a ... in your code. Replace it.")
     replay = context.memory.replays.get(question.id)
-    image = "" if replay is None else replay.drawn()[0]
+    image = "" if replay is None else _embedded(replay)
     return show_verdict(verdict, question, notes=remarks, real=real, image=image, on_cut="")
 
 
