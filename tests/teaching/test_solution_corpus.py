@@ -25,8 +25,7 @@ from superlearner.teaching.lesson import find_lessons
 
 COURSE = {lesson.name: lesson for lesson in find_lessons(LESSONS)}
 FILES = corpus()
-#: The mutants of part three have not been sorted into equivalent and wrong ones.
-MUTANTS = {name: mutants_of(lesson) for name, lesson in COURSE.items() if lesson.part != 3}
+MUTANTS = {name: mutants_of(lesson) for name, lesson in COURSE.items()}
 
 
 def test_each_file_names_an_exercise_and_a_verdict():
