@@ -70,7 +70,7 @@ def test_a_node_that_stays_cut_off_kills_its_suspended_sandboxes_after_the_grace
 
 
 def test_no_lease_extends_past_the_limit_of_the_control_plane(cluster, box):
-    simulation = cluster._session._simulation
+    simulation = cluster._session.simulation
     limit = simulation.world.time.now + 6
     simulation.plane.grants.grant_until = lambda: limit
     cluster.sleep(6)

@@ -40,7 +40,7 @@ def cluster():
 
 
 def now(cluster):
-    return cluster._session._simulation.world.time.now
+    return cluster._session.simulation.world.time.now
 
 
 def test_nobody_waits_for_what_takes_long(cluster):
