@@ -64,8 +64,8 @@ COUNT = Prediction(
     id="count",
     question="Two restarts are allowed, and the first of three children is killed. What does the supervisor do?",
     choices={
-        "all": "It restarts all three and carries on.",
-        "two": "It restarts two and then gives up.",
+        "all": "It restarts all three, and continues.",
+        "two": "It restarts two, and then gives up.",
         "none": "It gives up without restarting any of them.",
     },
     happened=prices_killed,
