@@ -9,8 +9,7 @@ those seeds rarely do, such as groups, drains, and the next run of a control pla
     python tests/core/traces.py record             writes the digests anew, after a decision was changed on purpose
 
 The text that is digested holds the names of events, of instructions and of their fields, and plain values. A field with
-its default value is left out, so that a new field alone changes nothing. Other classes, and modules, may be renamed;
-a renamed event, instruction or field goes into `RECORDED_AS`, which shows that only its name has changed.
+its default value is left out, so that a new field alone changes nothing. Other classes, and modules, may be renamed.
 """
 
 from __future__ import annotations
@@ -48,19 +47,6 @@ ROOT = FILE.parents[2]
 BLOCK, WIDTH = 100, 4
 #: How many characters of a line that differs are shown.
 SHOWN = 400
-#: The former names that the digests were recorded with. Empty it before the next ``record``.
-RECORDED_AS = {
-    "AbandonNode": "GiveUpNode",
-    "HeartbeatReceived": "NodeHeard",
-    "MigrationRequested": "MoveRequested",
-    "RecordEvent": "Record",
-    "RegistryRestored": "RunRemembered",
-    "Reply": "Answer",
-    "SaveGroup": "KeepGroup",
-    "SaveSandbox": "KeepSandbox",
-    "saved": "kept",
-    "tentative": "on_trial",
-}
 
 
 # -- The text of a run ----------------------------------------------------------------------------
@@ -86,7 +72,7 @@ def text(value: Any) -> str:
         case set() | frozenset():
             return f"{{{', '.join(sorted(map(text, value)))}}}"
         case _ if known := _fields(type(value)):
-            pairs = ((label, getattr(value, name), default) for label, name, default in known)
+            pairs = ((name, getattr(value, name), default) for name, default in known)
             return (
                 f"({', '.join([f'{name}={text(item)}' for name, item, default in pairs if item != default])})"
             )
@@ -96,8 +82,8 @@ def text(value: Any) -> str:
 
 
 @cache
-def _fields(kind: type) -> tuple[tuple[str, str, Any], ...]:
-    """Return the fields of a class, sorted: the recorded name, the name and the default of each."""
+def _fields(kind: type) -> tuple[tuple[str, Any], ...]:
+    """Return the fields of a class by name, each with its default."""
     if is_dataclass(kind):
         found = {
             f.name: f.default if f.default_factory is MISSING else f.default_factory() for f in fields(kind)
@@ -105,16 +91,12 @@ def _fields(kind: type) -> tuple[tuple[str, str, Any], ...]:
     else:
         defaults = getattr(kind, "_field_defaults", {})
         found = {name: defaults.get(name, MISSING) for name in getattr(kind, "_fields", ())}
-    return tuple(sorted((_recorded(name), name, default) for name, default in found.items()))
-
-
-def _recorded(name: str) -> str:
-    return RECORDED_AS.get(name, name)
+    return tuple(sorted(found.items()))
 
 
 def step(event: Any, out: Iterable[Any]) -> str:
     """Return what the machine was told and what it said, an instruction on each line."""
-    return "\n  ".join(f"{_recorded(type(item).__name__)}{text(item)}" for item in (event, *out))
+    return "\n  ".join(f"{type(told).__name__}{text(told)}" for told in (event, *out))
 
 
 def digest(steps: Iterable[str]) -> str:
