@@ -211,7 +211,8 @@ def test_an_outage_gives_not_durable_and_an_alert_and_credentials_stay_private(d
     assert not any(secret in repr(shown) for secret in (KEY, SECRET))
 
 
-@pytest.mark.parametrize("place", ["bucket", "directory"])
+@pytest.mark.full_after(1)
+@pytest.mark.parametrize("place", ["directory", "bucket"])
 def test_stored_checkpoints_are_listed_when_no_node_has_them(dask, url, s3_endpoint, tmp_path, place):
     class Fragile:
         value = None
