@@ -48,6 +48,12 @@ def test_an_actor_starts_no_other_cluster(cluster):
         cluster.actor(Connects).connect().result()
 
 
+def test_a_closed_client_leaves_no_timer_that_could_log_a_timeout(cluster):
+    with cluster.get_client() as client:
+        assert client.submit(abs, -1).result() == 1
+    assert client.scheduler_comm.stopped.is_set()
+
+
 def test_an_asynchronous_client_used_synchronously_is_refused_at_once(cluster):
     async def mistake():
         async with Client(cluster.address, security=cluster.security, asynchronous=True) as client:

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from typing import Any
 from urllib.parse import urlsplit
 
 from distributed import Client, utils
 
-from superlearner.cluster.dask_compat.features import DASHBOARD_LINK, QUIET_CLOSE
+from superlearner.cluster.dask_compat.features import DASHBOARD_LINK, QUIET_CLOSE, STOP_SENDER
 
 
 class ClosingClient(Client):
@@ -22,6 +23,14 @@ class ClosingClient(Client):
             await self._close()
         else:
             await super()._reconnect()
+
+    async def _close(self, *args: Any, **kwargs: Any) -> None:
+        await super()._close(*args, **kwargs)
+        # If the scheduler closes the stream first, Dask leaves the sender waiting on a timer. Should that fire just as
+        # the client's loop stops, asyncio logs "Future exception was never retrieved".
+        if STOP_SENDER.available and (sender := getattr(self, "scheduler_comm", None)) is not None:
+            sender.abort()
+            await sender.close()
 
 
 async def worker_names(client: Client) -> dict[str, str]:

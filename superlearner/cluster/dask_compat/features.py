@@ -121,6 +121,11 @@ QUIET_CLOSE = Feature(
     _of("distributed:Client.", "_reconnect _close"),
     "a client that outlives its cluster tries to reconnect and logs errors",
 )
+STOP_SENDER = Feature(
+    "stopping the sender of a closed Dask client",
+    ("distributed:Client#scheduler_comm", *_of("distributed.batched:BatchedSend.", "abort close")),
+    "closing a client may log a timeout",
+)
 DASHBOARD_LINK = Feature(
     "formatting the dashboard link",
     ("distributed.utils:format_dashboard_link",),
@@ -207,7 +212,7 @@ SHARED_IMPORTS = Feature(
 )
 
 FEATURES: dict[Role, tuple[Feature, ...]] = {
-    "client": (HELPERS, TRANSPORT, FAST_FRAMES, QUIET_CLOSE, DASHBOARD_LINK),
+    "client": (HELPERS, TRANSPORT, FAST_FRAMES, QUIET_CLOSE, STOP_SENDER, DASHBOARD_LINK),
     "scheduler": (SCHEDULER, RETIREMENT, JOBS, WORKER_TTL, STREAM_FLUSH),
     "worker": (WORKER, WORKER_MEMORY, WORKER_RESOURCES, STREAM_FLUSH),
     "daemon": (DAEMON, QUIET_SCHEDULER, FAST_NANNY, SHARED_IMPORTS),
