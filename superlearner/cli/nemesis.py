@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
+from click.core import ParameterSource
 
 from superlearner._util.paths import state_dir
 from superlearner.cli.output import json_option, print_json
@@ -148,6 +149,9 @@ def nemesis(
     """
     if simulated and (state or disk):
         raise click.UsageError("--state and --disk need a real cluster; omit --simulated.")
+    source = click.get_current_context().get_parameter_source
+    if seed is not None and ParameterSource.COMMANDLINE in (source("seeds"), source("first")):
+        click.echo(f"Running only seed {seed}: --seed overrides --seeds and --first.", err=True)
     names = tuple(faults.replace(",", " ").split())
     plan = Plan(seconds or (30.0 if simulated else 5.0), names, state, disk, simulated, steps)
     chosen = range(first, first + seeds) if seed is None else range(seed, seed + 1)

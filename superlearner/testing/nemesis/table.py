@@ -108,5 +108,5 @@ class TableClient(Workload):
             return Verdict(
                 SAME_AS_DICT, holds=False if self._wrong else None, why=f"it cannot be read: {error!r}"
             )
-        why = f"{self._plain.changes} changes, {self._restores} restores, {self._interrupted} amid a new base"
+        why = f"changes: {self._plain.changes}, restores: {self._restores}, amid a new base: {self._interrupted}"
         return Verdict(SAME_AS_DICT, holds=not self._wrong, why="; ".join([why, *self._wrong[:3]]))
