@@ -288,6 +288,14 @@ def test_a_further_copy_of_a_known_checkpoint_is_noted_but_not_told_again():
     assert shop(sim).checkpoint.nodes == ("alpha", "gamma")
 
 
+def test_a_delayed_report_does_not_count_a_restarted_node_as_a_holder():
+    sim = running("alpha", "beta", "gamma")
+    addresses = dict(sim.nodes)
+    sim.join("beta")
+    sim.tell(CheckpointStored("shop", 1, 1, 10, ("alpha", "beta", "gamma"), addresses=addresses, **WHY))
+    assert shop(sim).checkpoint.nodes == ("alpha", "gamma")
+
+
 def test_the_last_peers_are_asked_for_copies_whose_report_was_lost():
     sim = running("alpha", "beta", "gamma")
     sim.lose("alpha")

@@ -31,7 +31,8 @@ def test_a_checkpoint_by_the_policy_is_copied_to_all_peers_and_reported():
     assert node.of(to_do.Report) == [
         to_do.Report(
             "checkpoint_stored",
-            {"epoch": 2, "seq": 1, "size": 5, "nodes": ["alpha", "beta", "gamma"], "at": 3.0},
+            {"epoch": 2, "seq": 1, "size": 5, "nodes": ["alpha", "beta", "gamma"], "at": 3.0}
+            | {"addresses": dict(PEERS)},
         )
     ]
     assert node.of(to_do.SettleReplies) == [], "no answer waits"

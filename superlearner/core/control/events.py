@@ -271,6 +271,8 @@ class CheckpointStored(ControlEvent):
     nodes: tuple[str, ...] = ()
     #: False: it has too few replicas, so no durable reply relies on it.
     safe: bool = True
+    #: The address at which each peer got its replica; a node with another address has restarted since.
+    addresses: Mapping[str, str] = field(default_factory=dict)
 
 
 @immutable

@@ -47,7 +47,8 @@ class Replicas:
         if event.safe or entry.record.spec.checkpoint.durability != "reply":
             entry.floor, entry.chosen = max(entry.floor or ANY_VERSION, _version(checkpoint)), None
         before, changed = entry.record.checkpoint, False
-        for node in event.nodes:
+        holders = [node for node in event.nodes if not self._has_restarted(node, event)]
+        for node in holders:
             known = entry.replicas.get(node)
             if node in self._nodes.records and (known is None or _version(known) < _version(checkpoint)):
                 if known is None:
@@ -57,8 +58,13 @@ class Replicas:
         if changed:
             self._registry.set(entry, checkpoint=self.newest(entry))
         if changed and (before is None or _version(before) < _version(checkpoint)):
-            stored = {"seq": event.seq, "size": event.size, "nodes": list(event.nodes)}
+            stored = {"seq": event.seq, "size": event.size, "nodes": holders}
             self._outbox.record("checkpoint_stored", event, entry, epoch=event.epoch, detail=stored)
+
+    def _has_restarted(self, node: str, event: CheckpointStored) -> bool:
+        """Return whether a delayed report names a node whose process, and so its replica, is gone."""
+        live = self._nodes.records.get(node)
+        return live is not None and event.addresses.get(node, live.address) != live.address
 
     def newest(self, entry: SandboxEntry) -> CheckpointInfo | None:
         """Return the newest checkpoint that a live node holds, with all its holders."""

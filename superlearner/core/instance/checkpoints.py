@@ -55,6 +55,8 @@ class InstanceCheckpoints:
         #: Whether the state directory lacks what was last stored.
         self._unwritten = False
         self._holders = Holders()
+        #: The address to which each peer's last replica was sent.
+        self._addresses: dict[str, str] = {}
         #: The newest checkpoint that durable replies may rely on.
         self._relied_on = 0
         self._reported_at: float | None = None
@@ -165,6 +167,7 @@ class InstanceCheckpoints:
             return nodes, trouble
         self._unwritten = replication.in_directory is False
         self.stored = _describe(version, trouble, nodes=nodes, at=version.at)
+        self._addresses.update(to)
         asked = [self._node, *peers, *([] if replication.on_control_plane is None else [_CONTROL_PLANE])]
         confirmed = [*nodes, *([_CONTROL_PLANE] if replication.on_control_plane else [])]
         report_first = self.durable and self._holders.must_report(version.seq, asked, confirmed)
@@ -184,7 +187,7 @@ class InstanceCheckpoints:
         if now or self._reported_at is None or at >= self._reported_at + REPORT_INTERVAL:
             self._reported_at, self._report_due = at, False
             assert self.stored is not None
-            yield Report("checkpoint_stored", self.stored)
+            yield Report("checkpoint_stored", self.stored | {"addresses": dict(self._addresses)})
         elif not self._report_due:
             self._report_due = True
             yield Spawn(self._report_later(self._reported_at + REPORT_INTERVAL - at))

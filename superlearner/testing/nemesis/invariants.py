@@ -41,9 +41,8 @@ def starts_succeed(events: Iterable[Event]) -> Verdict:
     """Check that a fault explains each failed start, after a failover or in a migration."""
     #: By fault or lost node: the nodes, links and sandboxes that it affects.
     active: dict[Any, set[Any]] = {}
-    #: By node: its last loss. By sandbox: its last checkpoint, whose report may have been delayed beyond such a loss.
-    lost: dict[Any, float] = {}
-    stored: dict[Any, Event] = {}
+    #: By sandbox: the nodes that got its last checkpoint, and were not lost since.
+    stored: dict[Any, list[Any]] = {}
     #: By sandbox that is starting: its node, the holders of its checkpoint, and what faults have affected since.
     starts: dict[Any, tuple[Any, list[Any], set[Any]]] = {}
     for event in events:
@@ -57,14 +56,13 @@ def starts_succeed(events: Iterable[Event]) -> Verdict:
                 if id is None or "id" in detail:  # a killed host is restarted immediately
                     active[detail.get("id", node)] = affected
                 if event.kind == "node_lost":
-                    lost[node] = event.at
+                    stored = {key: [one for one in nodes if one != node] for key, nodes in stored.items()}
             case "fault_reverted" | "node_joined":
                 active.pop(detail.get("id", node), None)
             case "checkpoint_stored":
-                stored[id] = event
+                stored[id] = detail["nodes"]
             case "sandbox_restarting" if id in stored:
-                holders = [name for name in stored[id].detail["nodes"] if lost.get(name, 0) < stored[id].at]
-                starts[id] = node, holders, set().union(*active.values())
+                starts[id] = node, stored[id], set().union(*active.values())
             case "sandbox_copying":
                 starts[id] = detail["target"], [node], set().union(*active.values())
             case "sandbox_started" | "sandbox_restarted" | "sandbox_moved":
