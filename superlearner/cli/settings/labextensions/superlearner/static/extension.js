@@ -117,7 +117,7 @@ var _JUPYTERLAB;
   }
 
   const NOTHING_RUN =
-    "No cell has run without an error since Python was started, so all that other cells make is missing. Choose Run > Run " +
+    "No cell has run without an error since Python was started, so nothing from other cells is defined. Choose Run > Run " +
     "All Above Selected Cell in the menu, then run this cell again.\n";
 
   /**
