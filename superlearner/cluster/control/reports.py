@@ -55,7 +55,8 @@ def control_event(kind: str, fields: Mapping[str, Any], cause: str, at: float) -
             return InstanceExited(*of("sandbox", "epoch", "reason", "gave_up"), cause=cause, at=at)
         case "checkpoint_stored":
             values = [*of("sandbox", "epoch", "seq", "size"), tuple(fields["nodes"]), "trouble" not in fields]
-            return CheckpointStored(*values, fields.get("addresses", {}), cause=cause, at=fields["at"])
+            values.append(fields.get("addresses", {}))
+            return CheckpointStored(*values, cause=cause, at=fields["at"])
         case "application_replaced":
             return ApplicationReplaced(*of("sandbox", "epoch", "application"), cause=cause, at=at)
     raise InvalidTransition(f"No event stands for the report {kind!r}.")
