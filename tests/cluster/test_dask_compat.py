@@ -234,10 +234,9 @@ def test_the_daemon_skips_tuning_that_dask_no_longer_offers(remove):
 def test_multiprocessing_is_not_patched_if_its_internals_have_changed(remove, monkeypatch):
     started = []
     monkeypatch.setattr(multiprocessing.forkserver, "ensure_running", lambda: started.append(True))
-    monkeypatch.setattr("tempfile.gettempdir", lambda: "/long" * 20)
     remove("multiprocessing.util:spawnv_passfds")
     remove("multiprocessing.util:get_temp_dir")
-    fork_server.start()
+    fork_server.start("/long" * 20)
     assert not started
     assert not hasattr(multiprocessing.util, "spawnv_passfds")
 

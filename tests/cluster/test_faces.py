@@ -6,6 +6,7 @@ import os
 import re
 import subprocess
 import sys
+import tempfile
 import threading
 from contextlib import contextmanager
 from pathlib import Path
@@ -144,6 +145,28 @@ except KeyboardInterrupt:
 def test_an_interrupted_start_leaves_nothing_behind(start, seconds):
     command = [sys.executable, "-c", INTERRUPTED.format(start=start), seconds]
     assert subprocess.run(command, check=True, capture_output=True, text=True).stdout == "0 None\n"
+
+
+HANGS_WHILE_STARTING = """
+import os, signal, sys
+from superlearner.cluster.local import fork_server, guardian
+
+def daemon(settings):
+    fork_server.start(settings["directory"])
+    signal.signal(signal.SIGTERM, signal.SIG_IGN)
+    os.kill(os.getppid(), signal.SIGTERM)
+    os.read(settings["guardian"], 1)
+
+guardian._STOP_TIMEOUT = 3600
+print(guardian.Guardian({"ready": os.pipe()[1], "path": sys.argv[1]}, daemon).run())
+"""
+
+
+def test_a_daemon_that_is_not_ready_is_killed_at_once_and_leaves_no_files():
+    with tempfile.TemporaryDirectory() as folder:
+        command = [sys.executable, "-c", HANGS_WHILE_STARTING, f"{folder}/cluster.json"]
+        assert subprocess.check_output(command, env=os.environ | {"TMPDIR": folder}, text=True) == "-9\n"
+        assert not list(Path(folder).iterdir())
 
 
 def test_nobody_at_an_address_is_said_in_a_sentence(unused_port):

@@ -379,7 +379,7 @@ def main(settings: dict[str, Any]) -> None:
         dask_settings = _DASK_SETTINGS | ({} if settings["dashboard"] else _WITHOUT_DASHBOARD)
         with dask.config.set({**dask_settings, "superlearner": settings["config"]}):
             _share_imports()
-            fork_server.start()
+            fork_server.start(settings["directory"])
             with _lock_journal(settings["journal"]), local_cluster.runner() as runner:
                 runner.run(run(settings))
     except LockHeld as error:

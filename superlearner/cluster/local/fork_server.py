@@ -36,13 +36,14 @@ SHORT_FOLDER = Feature(
 )
 
 
-def start() -> None:
+def start(directory: str) -> None:
     """Start the fork server; call this while the process has one thread and no event loop.
 
+    Its socket is in `directory`, so that it is removed even if this process is killed.
     If the server exits, `multiprocessing` starts another in the usual way.
     """
     if SHORT_FOLDER.available:
-        _make_short_folder()
+        _make_short_folder(directory)
     if not WARM_FORK.available:
         return
     start_program = util.spawnv_passfds
@@ -53,15 +54,14 @@ def start() -> None:
         util.spawnv_passfds = start_program
 
 
-def _make_short_folder() -> None:
+def _make_short_folder(parent: str) -> None:
     """Create `multiprocessing`'s temporary directory where its socket paths fit in 107 bytes, as Python 3.14 does."""
     usual = tempfile.gettempdir()
-    if len(os.fsencode(usual)) > _LONGEST:
-        tempfile.tempdir = "/tmp"  # noqa: S108 - a private folder is made in it
-        try:
-            util.get_temp_dir()
-        finally:
-            tempfile.tempdir = usual
+    tempfile.tempdir = parent if len(os.fsencode(parent)) <= _LONGEST else "/tmp"  # noqa: S108 - a private folder
+    try:
+        util.get_temp_dir()
+    finally:
+        tempfile.tempdir = usual
 
 
 def _fork_program(spawn: Callable[..., int], path: bytes, args: Sequence[Any], passfds: Sequence[int]) -> int:

@@ -153,7 +153,8 @@ class Guardian:
                         self._stopping = True
                 if self._stopping and deadline is None:
                     daemon.terminate()
-                    deadline = time.monotonic() + _STOP_TIMEOUT
+                    # Until it is ready it has nothing to save, and Dask may hang on closing a nanny that is starting.
+                    deadline = time.monotonic() + (_STOP_TIMEOUT if self._connection else 0.0)
                 if deadline is not None and time.monotonic() >= deadline:
                     daemon.kill()
         return daemon.exitcode
