@@ -352,7 +352,7 @@ VOTE = exercise(
             broke("agree_on_a_leader"),
             "There was a leader, but the nodes that could reach it did not all follow it.",
             "Does the leader keep sending heartbeats, and does every node that sees a higher term step down, even a "
-            "leader?",
+            "leader? Does a former leader then wait a whole election timeout, and not just a heartbeat interval?",
             {"if term < node.term:": "if term < node.term or node.leader == node.me:"},
         ),
         Mistake(
