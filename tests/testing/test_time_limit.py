@@ -43,3 +43,25 @@ def test_the_earlier_of_two_limits_interrupts_a_wait(outer: float, inner: float,
     ):
         time.sleep(30)
     assert (signal.getsignal(signal.SIGALRM), signal.getitimer(signal.ITIMER_REAL)[1]) == (before, 0)
+
+
+class SlowFinalizer:
+    def __del__(self):
+        while True:
+            pass
+
+
+class EndlessAfterFinalizer(Endless):
+    def handle_call(self, request, sender, state):
+        SlowFinalizer()
+        super().handle_call(request, sender, state)
+
+
+def test_a_stop_that_a_finalizer_swallows_is_repeated_and_not_printed(monkeypatch):
+    printed = []
+    monkeypatch.setattr("sys.unraisablehook", printed.append)
+    with VirtualCluster(nodes=1) as cluster:
+        sandbox = cluster.create_sandbox("endless", EndlessAfterFinalizer)
+        with pytest.raises(NeverEnds), time_limit(0.3):
+            sandbox.call("EndlessAfterFinalizer", None)
+    assert not printed

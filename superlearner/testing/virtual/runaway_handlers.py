@@ -98,6 +98,14 @@ def _check_on_signals(
         if real_time and interval and callable(outer):  # the limit of an enclosing block
             outer(number, frame)
 
+    def on_unraisable(ignored: Any, report: Callable[[Any], object] = sys.unraisablehook) -> None:
+        if not isinstance(
+            ignored.exc_value, NeverEnds
+        ):  # a finalizer has swallowed it; the next check retries
+            report(ignored)
+
+    stack.callback(setattr, sys, "unraisablehook", sys.unraisablehook)
+    sys.unraisablehook = on_unraisable
     stack.callback(signal.signal, number, signal.signal(number, on_signal))
     stack.callback(signal.setitimer, timer, delay, interval)
     signal.setitimer(timer, _INTERVAL, _INTERVAL)
