@@ -60,7 +60,7 @@ def starts_succeed(events: Iterable[Event]) -> Verdict:
             case "fault_reverted" | "node_joined":
                 active.pop(detail.get("id", node), None)
             case "checkpoint_stored":
-                stored[id] = detail["nodes"]
+                stored[id] = [one for one in detail["nodes"] if one not in active]
             case "sandbox_restarting" if id in stored:
                 starts[id] = node, stored[id], set().union(*active.values())
             case "sandbox_copying":

@@ -99,9 +99,8 @@ def _check_on_signals(
             outer(number, frame)
 
     def on_unraisable(ignored: Any, report: Callable[[Any], object] = sys.unraisablehook) -> None:
-        if not isinstance(
-            ignored.exc_value, NeverEnds
-        ):  # a finalizer has swallowed it; the next check retries
+        # If a finalizer has swallowed the stop, the next check repeats it.
+        if not isinstance(ignored.exc_value, NeverEnds):
             report(ignored)
 
     stack.callback(setattr, sys, "unraisablehook", sys.unraisablehook)
