@@ -235,8 +235,8 @@ def _sentence(trials: list[NemesisReport]) -> str:
     typical, worst = stats["recovery_median"], stats["recovery_worst"]
     recovered = "" if typical is None else f" Recovery time: {typical:.2f} s median, {worst:.2f} s worst."
     return (
-        f"{fmt.count(stats['seeds'], 'seed')}, {fmt.count(stats['faults'], 'fault')}, {stats['operations']:,} "
-        f"operations ({trials[0].schedule.origin}): {words[_verdict(trials)]}. Runs with lost writes: "
-        f"{stats['lost']}, with two owners: {stats['two_owners']}, with duplicated effects: "
-        f"{stats['doubled']}.{recovered}"
+        f"{fmt.count(stats['seeds'], 'seed')}, {fmt.count(stats['faults'], 'fault')}, "
+        f"{fmt.count(stats['operations'], 'operation')} ({trials[0].schedule.origin}): {words[_verdict(trials)]}. "
+        f"Runs with lost writes: {stats['lost']}, with two owners: {stats['two_owners']}, "
+        f"with duplicated effects: {stats['doubled']}.{recovered}"
     )
