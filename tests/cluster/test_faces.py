@@ -162,7 +162,7 @@ print(guardian.Guardian({"ready": os.pipe()[1], "path": sys.argv[1]}, daemon).ru
 """
 
 
-def test_a_daemon_that_is_not_ready_is_killed_at_once_and_leaves_no_files():
+def test_a_daemon_that_is_not_ready_is_killed_immediately_and_leaves_no_files():
     with tempfile.TemporaryDirectory() as folder:
         command = [sys.executable, "-c", HANGS_WHILE_STARTING, f"{folder}/cluster.json"]
         assert subprocess.check_output(command, env=os.environ | {"TMPDIR": folder}, text=True) == "-9\n"

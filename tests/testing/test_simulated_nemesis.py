@@ -83,9 +83,8 @@ def test_an_error_of_a_workload_is_a_verdict(monkeypatch):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "seed", [21, *range(20)]
-)  # in 21, a report is delayed beyond the restart of a holder
+# With seed 21, a checkpoint's report arrives after one of its holders has restarted.
+@pytest.mark.parametrize("seed", [21, *range(20)])
 @pytest.mark.full_after(2)
 def test_a_long_schedule_violates_no_guarantee(seed: int):
     report = simulate_nemesis(FaultSchedule.generate(seed, 30.0, simulated=True))

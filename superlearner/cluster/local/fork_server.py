@@ -39,7 +39,7 @@ SHORT_FOLDER = Feature(
 def start(directory: str) -> None:
     """Start the fork server; call this while the process has one thread and no event loop.
 
-    Its socket is in `directory`, so that it is removed even if this process is killed.
+    Its socket is in `directory` unless that path is too long, so that it is removed even if this process is killed.
     If the server exits, `multiprocessing` starts another in the usual way.
     """
     if SHORT_FOLDER.available:
