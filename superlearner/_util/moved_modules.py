@@ -97,7 +97,8 @@ def pickled_as_released(definition: T) -> T:
     """Keep the released path of a moved class or function in pickles, which a peer of that release may have to load."""
     module = definition.__module__
     (released,) = (f"superlearner.{old}" for old, new in MOVED.items() if f"superlearner.{new}" == module)
-    definition.__module__, sys.modules[released] = released, sys.modules[module]
+    definition.__module__ = released
+    sys.modules[released] = sys.modules[module]
     return definition
 
 

@@ -61,7 +61,8 @@ def find_token(tokens: Iterable[Token], shown: str, now: float) -> Token | None:
     >>> find_token(tokens, "s3cret", now=10.0), find_token(tokens, "guess", now=9.0)
     (None, None)
     """
-    found, given = None, shown.encode(errors="surrogatepass")
+    found = None
+    given = shown.encode(errors="surrogatepass")
     for token in tokens:
         if hmac.compare_digest(token.secret.encode(), given) and given:
             found = token

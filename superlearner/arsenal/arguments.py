@@ -148,12 +148,15 @@ def _whole_numbers(given: Mapping[str, Any], error: ValidationError) -> Mapping[
     found = False
     for place in places:
         holder: Any = None
-        last, value = None, changed
+        last = None
+        value = changed
         for step in place:  # pydantic also lists the members of unions here
             if (isinstance(value, dict) and step in value) or (
                 isinstance(value, list) and step in range(len(value))
             ):
-                holder, last, value = value, step, value[step]
+                holder = value
+                last = step
+                value = value[step]
         if holder is not None and isinstance(value, float) and value.is_integer():
             holder[last] = int(value)
             found = True

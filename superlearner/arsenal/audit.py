@@ -18,7 +18,8 @@ HIDDEN = "<hidden>"
 #: Parameters with such names are not recorded.
 _SECRET = re.compile(r"passw|secret|token|credential|api_?key|private|authorization|cookie", re.IGNORECASE)
 #: Maximum length of a recorded text, and maximum number of items in a list or an object.
-_LONGEST, _MOST = 200, 20
+_LONGEST = 200
+_MOST = 20
 #: Maximum depth of recorded lists and objects.
 _DEEPEST = 4
 

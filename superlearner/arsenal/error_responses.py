@@ -187,7 +187,8 @@ def retry_after(error: SuperlearnerError) -> int | None:
 
 
 def _advice(error: SuperlearnerError) -> str:
-    wait, advice = retry_after(error), error.next_step() or ADVICE
+    wait = retry_after(error)
+    advice = error.next_step() or ADVICE
     return advice if wait is None else f"{advice} Retry in {wait} s."
 
 

@@ -13,7 +13,8 @@ from superlearner.otp.messages import one_line
 #: The only key of an object that stands for a tuple.
 TUPLE = "tuple"
 #: Maximum depth of a value, and maximum number of places listed that became text.
-_DEEPEST, _MOST = 64, 20
+_DEEPEST = 64
+_MOST = 20
 
 #: The description of parameters that contain user values.
 SPELLING = (

@@ -236,7 +236,8 @@ def _models(execute: Any, refuse: _Refusal) -> tuple[type[BaseModel], type[BaseM
         hints = get_type_hints(execute, include_extras=True)
     except NameError as error:
         refuse(f"its annotations use names that are not defined at module level ({error})")
-    params, result = hints.get(arguments[1]), hints.get("return", ...)
+    params = hints.get(arguments[1])
+    result = hints.get("return", ...)
     if not (isinstance(params, type) and issubclass(params, BaseModel)):
         refuse(f"its parameter {arguments[1]!r} has no model: annotate it with a subclass of Params")
     if params.model_config.get("extra") != "forbid":

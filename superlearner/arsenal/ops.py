@@ -114,7 +114,8 @@ class Ops(HasMode[Mode]):
         return self._cluster.run(self._register(operation, replace=replace))
 
     async def _register(self, operation: Operation, *, replace: bool) -> Operation:
-        own, cluster = registries.shared(), self._cluster.awaited()
+        own = registries.shared()
+        cluster = self._cluster.awaited()
         before = own.get(operation.name) if getattr(operation, "name", None) in own else None
         own.add(operation, replace=replace)
         try:

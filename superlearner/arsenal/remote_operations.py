@@ -222,7 +222,8 @@ class OperationTable:
 
     def forget(self) -> None:
         """Remove all operations of other processes."""
-        self._mark, self._offered = None, ()
+        self._mark = None
+        self._offered = ()
 
     @property
     def version(self) -> Hashable:

@@ -119,9 +119,11 @@ def failure(error: Exception) -> dict[str, Any]:
         texts = {"message": error.what(), "advice": error.next_step()}
         return {"error": to_failure(error).model_dump() | {k: " ".join(v.split()) for k, v in texts.items()}}
     kind: type[SuperlearnerError] = Unexpected
-    message, advice = sentence(error), ""
+    message = sentence(error)
+    advice = ""
     if isinstance(error, click.ClickException):  # the command has not started
-        kind, message = InvalidParameters, error.format_message()
+        kind = InvalidParameters
+        message = error.format_message()
         advice = "Use `--help` for details on each command."
     about = {"code": kind.code, "message": message, "definite": kind.definite}
     return {"error": {**about, "details": {}, "advice": advice}}

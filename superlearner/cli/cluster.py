@@ -271,8 +271,10 @@ def status(*, as_json: bool) -> None:
     """Show the cluster, its nodes and its open alerts."""
     from superlearner.views.text.alerts import active, alerts
 
-    snapshot, now = take_snapshot(), time.time()
-    state, nodes = snapshot.status(now), snapshot.nodes(now)
+    snapshot = take_snapshot()
+    now = time.time()
+    state = snapshot.status(now)
+    nodes = snapshot.nodes(now)
     if as_json:
         print_json({"cluster": state, "nodes": nodes, "alerts": active(snapshot.alerts)})
         return

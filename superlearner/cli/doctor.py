@@ -146,9 +146,11 @@ def loopback() -> Iterator[Check]:
                 server.accept()[0] as peer,
             ):
                 client.sendall(b"!")
-                works, found = peer.recv(1) == b"!", "works"
+                works = peer.recv(1) == b"!"
+                found = "works"
     except OSError as error:
-        works, found = False, str(error)
+        works = False
+        found = str(error)
     yield Check("loopback sockets", works, found, "allow connections to 127.0.0.1")
 
 

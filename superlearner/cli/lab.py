@@ -234,7 +234,8 @@ def follow(server: subprocess.Popen[str], page: str, *, simulated: bool = False)
 
     Returns whether it ever listened; if not, the end of its log is printed.
     """
-    listens, early_lines = False, list[str]()
+    listens = False
+    early_lines = list[str]()
     assert server.stderr is not None
     for line in server.stderr:
         if line.startswith(LISTENS):

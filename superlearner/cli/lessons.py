@@ -293,7 +293,8 @@ def grade_file(
             raise click.UsageError(
                 f"{path} is source code, or its folder does not exist. Nothing was graded; choose another path."
             )
-    found, grades = find_lesson(lesson), []
+    found = find_lesson(lesson)
+    grades = []
     with stops_cleanly():
         for one in grader.grade(found, file, seed=seed, timeout=timeout):
             grades.append(one)

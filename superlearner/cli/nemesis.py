@@ -232,7 +232,8 @@ def _sentence(trials: list[NemesisReport]) -> str:
         False: "a guarantee was violated",
         None: "some checks were inconclusive",
     }
-    typical, worst = stats["recovery_median"], stats["recovery_worst"]
+    typical = stats["recovery_median"]
+    worst = stats["recovery_worst"]
     recovered = "" if typical is None else f" Recovery time: {typical:.2f} s median, {worst:.2f} s worst."
     return (
         f"{fmt.count(stats['seeds'], 'seed')}, {fmt.count(stats['faults'], 'fault')}, "

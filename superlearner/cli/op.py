@@ -102,7 +102,8 @@ async def _learned() -> Registry:
     from superlearner.cluster.local.running import connect
     from superlearner.cluster.storage.connection_file import find_connection
 
-    table, scheduler = OperationTable(shared()), remote()
+    table = OperationTable(shared())
+    scheduler = remote()
     try:
         if scheduler is not None or find_connection() is not None:
             async with asyncio.timeout(OFFERS_TIMEOUT), await connect(scheduler) as cluster:

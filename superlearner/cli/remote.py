@@ -51,7 +51,8 @@ def remote() -> SchedulerAddress | None:
     given = {} if context is None else dict(context.meta.get(_GIVEN, {}))
     if not given:
         return None
-    address, file = given.pop("address", None), given.pop("scheduler_file", None)
+    address = given.pop("address", None)
+    file = given.pop("scheduler_file", None)
     if address is not None and file is not None:
         raise click.UsageError("Pass either --address or --scheduler-file, not both.")
     if address is None:

@@ -86,7 +86,8 @@ async def _store(client: Client, workers: list[str], state_dir: str | None) -> C
 
 async def _nodes(scheduler: SchedulerAddress) -> AsyncIterator[Check]:
     args = scheduler.security.get_connection_args("client")
-    transport, routes = ClusterTransport(scheduler.address, args), NodeRoutes(scheduler.address)
+    transport = ClusterTransport(scheduler.address, args)
+    routes = NodeRoutes(scheduler.address)
     try:
         await transport.open()
         hello, status, nodes = [await transport.ask(verb) for verb in ("hello", "status", "nodes")]

@@ -19,7 +19,8 @@ if TYPE_CHECKING:
 #: How many states are listed with their age.
 _SHOWN = 20
 #: Seconds to wait for sandboxes to start, and after which the wait is announced.
-_WAIT, _QUIET = 15.0, 2.0
+_WAIT = 15.0
+_QUIET = 2.0
 _STARTING = frozenset({"starting", "restarting"})
 _DOWN = frozenset({"stopped", "failed", "lost"})
 
@@ -109,9 +110,11 @@ class RestoreReport:
 
 def _settled(take_snapshot: Callable[[], ClusterSnapshot]) -> list[SandboxInfo]:
     """Return the sandboxes once none is starting, or after `_WAIT` seconds."""
-    began, announced = time.monotonic(), False
+    began = time.monotonic()
+    announced = False
     while True:
-        infos, waited = list(take_snapshot().sandboxes()), time.monotonic() - began
+        infos = list(take_snapshot().sandboxes())
+        waited = time.monotonic() - began
         if waited >= _WAIT or all(info.status not in _STARTING for info in infos):
             return infos
         if waited >= _QUIET and not announced:

@@ -41,7 +41,8 @@ def run_until_stopped(work: Coroutine[Any, Any, None]) -> None:
     """
 
     async def stopped() -> bool:
-        working, asked = asyncio.ensure_future(work), asyncio.ensure_future(asked_to_stop())
+        working = asyncio.ensure_future(work)
+        asked = asyncio.ensure_future(asked_to_stop())
         await asyncio.wait([working, asked], return_when=asyncio.FIRST_COMPLETED)
         if working.done():
             asked.cancel()
@@ -60,7 +61,8 @@ async def asked_to_stop() -> None:
 
     It waits for an event, because a request handler that happens to be running could swallow an exception.
     """
-    loop, asked = asyncio.get_running_loop(), asyncio.Event()
+    loop = asyncio.get_running_loop()
+    asked = asyncio.Event()
 
     def stop(number: int, frame: FrameType | None) -> None:
         if not asked.is_set():

@@ -15,8 +15,12 @@ from superlearner._util.immutable import immutable
 from superlearner.core.link_faults import LINK_FAULTS
 from superlearner.errors import InvalidSpec
 
-REAL, VIRTUAL, MODEL = ("real",), ("virtual",), ("model",)
-BOTH, SIMULATED, ALL = REAL + VIRTUAL, VIRTUAL + MODEL, REAL + VIRTUAL + MODEL
+REAL = ("real",)
+VIRTUAL = ("virtual",)
+MODEL = ("model",)
+BOTH = REAL + VIRTUAL
+SIMULATED = VIRTUAL + MODEL
+ALL = REAL + VIRTUAL + MODEL
 
 
 @immutable

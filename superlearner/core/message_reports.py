@@ -56,7 +56,9 @@ class MessageReport(NamedTuple):
 
 
 _repr = reprlib.Repr()
-_repr.maxlevel, _repr.maxstring, _repr.maxother = 3, MAX_TEXT, MAX_TEXT
+_repr.maxlevel = 3
+_repr.maxstring = MAX_TEXT
+_repr.maxother = MAX_TEXT
 
 
 def message_text(value: Any) -> str:

@@ -57,7 +57,8 @@ def _defaults(of: type) -> tuple[tuple[str, Any], ...]:
 @cache
 def _reader(hint: Any) -> Read:
     """Return the function that turns plain data into a value of this type."""
-    origin, args = get_origin(hint), get_args(hint)
+    origin = get_origin(hint)
+    args = get_args(hint)
     if isinstance(hint, type) and is_dataclass(hint):
         return partial(from_plain, hint)
     if origin in {Union, UnionType}:

@@ -127,23 +127,25 @@ def bare_class(app: SupervisorSpec) -> type | None:
 
 
 def _explain_invalid(obj: Any) -> str:
-    shown, write = repr(obj), "supervisor([...]), a GenServer or Supervisor class, or child(function)"
+    shown = repr(obj)
+    write = "supervisor([...]), a GenServer or Supervisor class, or child(function)"
     if isinstance(obj, GenServer | Supervisor):
         name = type(obj).__name__
-        shown, write = (
-            f"An instance of {name}",
-            f"the class itself, {name}, or child({name}, ...) for arguments",
-        )
+        shown = f"An instance of {name}"
+        write = f"the class itself, {name}, or child({name}, ...) for arguments"
     elif obj is Task:
-        shown, write = "Task alone", "child(Task, function)"
+        shown = "Task alone"
+        write = "child(Task, function)"
     elif isinstance(obj, type):
         shown = f"The class {obj.__name__}"
         write = f"class {obj.__name__}(GenServer), or any other GenServer or Supervisor class"
     elif callable(obj):
         name = getattr(obj, "__name__", "function").replace("<lambda>", "function")
-        shown, write = f"The function {name}", f"child({name})"
+        shown = f"The function {name}"
+        write = f"child({name})"
     elif isinstance(obj, list | tuple):
-        shown, write = f"A {type(obj).__name__}", "supervisor([...])"
+        shown = f"A {type(obj).__name__}"
+        write = "supervisor([...])"
     return f"{shown} is not an application; nothing was started. Write {write}."
 
 
@@ -196,13 +198,15 @@ def _not_imported(what: str, error: BaseException) -> InvalidSpec:
 def _failed_line(error: BaseException) -> str:
     """Return the file, relative to its ``sys.path`` entry, and the line at which an import failed."""
     if isinstance(error, SyntaxError) and error.filename is not None:
-        file, line = error.filename, error.lineno
+        file = error.filename
+        line = error.lineno
     else:
         frames = traceback.extract_tb(error.__traceback__)
         own = [f for f in frames if not f.filename.startswith("<") and not is_library(f.filename)]
         own = [f for f in own if "site-packages" not in f.filename] or own
         if not own:
             return ""
-        file, line = own[-1].filename, own[-1].lineno
+        file = own[-1].filename
+        line = own[-1].lineno
     folders = [folder for folder in map(os.path.abspath, sys.path) if file.startswith(folder + os.sep)]
     return f" ({os.path.relpath(file, max(folders, key=len)) if folders else file}, line {line})"

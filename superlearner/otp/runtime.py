@@ -91,7 +91,8 @@ class Runtime:
             "gateway": gateway,
             "tracer": _tracer,
         }
-        self._restore, self._start_timeout = restore, start_timeout
+        self._restore = restore
+        self._start_timeout = start_timeout
         self._engine: AsyncRuntime | None = None
         self._thread: LoopThread | None = None
 
@@ -178,7 +179,8 @@ class Runtime:
         return self
 
     def _stop_thread(self, reason: Any, timeout: float | None, patience: float | None = None) -> None:
-        limit, thread = _limit(timeout, 0), self._thread
+        limit = _limit(timeout, 0)
+        thread = self._thread
         if thread is None:
             return
         with self._killing_when_interrupted():

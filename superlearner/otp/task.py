@@ -45,7 +45,8 @@ class FunctionProcess(Process):
         name = getattr(function, "__name__", type)
         super().__init__(kernel, id=id, parent=parent, path=path, behaviour=name)
         self.kind = type
-        self._function, self._args = function, args
+        self._function = function
+        self._args = args
 
     async def begin(self) -> tuple[str, Any]:
         """Start the function; it runs after the caller has continued."""

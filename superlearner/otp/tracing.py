@@ -109,7 +109,11 @@ class Stamped:
     __slots__ = ("clock", "entry", "id", "sender", "tracer")
 
     def __init__(self, tracer: Tracer, entry: Entry, sender: Pid, clock: int, id: int) -> None:
-        self.tracer, self.entry, self.sender, self.clock, self.id = tracer, entry, sender, clock, id
+        self.tracer = tracer
+        self.entry = entry
+        self.sender = sender
+        self.clock = clock
+        self.id = id
 
     def received(self, process: Process) -> Entry:
         """Return the entry, and record that `process` has received it."""
@@ -179,7 +183,8 @@ class Tracer:
     ) -> None:
         if not self.collectors:
             return
-        form, payload = _FORMS.get(entry[0], "reply"), entry[1]
+        form = _FORMS.get(entry[0], "reply")
+        payload = entry[1]
         if entry[0] == CALL:
             payload = payload.request
         elif entry[0] == SYSTEM:
@@ -196,7 +201,9 @@ def _names(kernel: Kernel) -> dict[str, str]:
 
 async def take_trace(kernel: Kernel, duration: float, limit: int) -> Messages:
     """Record for `duration` seconds, or until there are `limit` events."""
-    collector, full, names = Collector(limit), asyncio.Event(), _names(kernel)
+    collector = Collector(limit)
+    full = asyncio.Event()
+    names = _names(kernel)
     collector.on_full = full.set
     begin_collecting(kernel, collector)
     try:

@@ -40,7 +40,8 @@ class NotFound(BaseHandler):
 
 def routes(authentication: type[BaseHandler], context: ServerContext) -> list[Any]:
     """Return tornado's routing rules, with the class `authentication` mixed into each handler."""
-    base, root = context.base, context.base + API_ROOT
+    base = context.base
+    root = context.base + API_ROOT
     handlers = {
         rf"{root}/openapi\.json": OpenAPI,
         rf"{root}/events/stream": Events,

@@ -143,7 +143,8 @@ class Server:
         """
         try:
             parsed = urlsplit(f"//{host}")
-            name, port = (parsed.hostname or "").lower(), parsed.port
+            name = (parsed.hostname or "").lower()
+            port = parsed.port
         except ValueError:
             return False
         if name in self._names:

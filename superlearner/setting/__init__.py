@@ -67,7 +67,8 @@ def malformed_file(error: ValueError) -> InvalidSpec | None:
     )
     if found is None:
         return None
-    path, why = found[1], " ".join(found[2].split())
+    path = found[1]
+    why = " ".join(found[2].split())
     return InvalidSpec(
         f"The settings file {path} cannot be read; nothing was done: {why}. Correct or delete it."
     )

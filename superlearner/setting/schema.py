@@ -40,7 +40,8 @@ def wrong(value: Any, schema: Mapping[str, Any], name: str) -> Iterator[str]:
             if word in schema and not holds(value, schema[word]):
                 yield f"{name} is {value!r}, but must be {words} {schema[word]}."
     if isinstance(value, Mapping):
-        properties, others = schema.get("properties", {}), schema.get("additionalProperties")
+        properties = schema.get("properties", {})
+        others = schema.get("additionalProperties")
         for key, inner in value.items():
             below = properties.get(key, others)
             if isinstance(below, Mapping):

@@ -87,7 +87,8 @@ class Classroom:
     """
 
     def __init__(self, files: Iterable[str | Path], *, names: bool = False, by_folder: bool = False) -> None:
-        self._course, self._names = load_course(all_lessons()), names
+        self._course = load_course(all_lessons())
+        self._names = names
         #: One sentence for each file that was skipped, with the cause.
         self.left_out: list[str] = []
         parsed = {}

@@ -179,4 +179,5 @@ def lost_together(seen: Observation, *sandboxes: str) -> Event | None:
 
 
 # Released names.
-lives, unheard = exits_and_restarts, failed_in_transit
+lives = exits_and_restarts
+unheard = failed_in_transit

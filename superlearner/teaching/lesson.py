@@ -120,7 +120,8 @@ class Lesson:
         InvalidLesson
             If the options of a cell cannot be read.
         """
-        text, cells = self.text(), list[Cell]()
+        text = self.text()
+        cells = list[Cell]()
         try:
             cells.extend(read_cells(text))
         except (UnreadableOptions, AttributeError, TypeError) as error:  # the latter: YAML of the wrong shape

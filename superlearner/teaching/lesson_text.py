@@ -105,7 +105,8 @@ def _code_cell(kind: str, lines: list[str], first: int) -> Cell:
     """Return a cell, given its lines: its options, such as ``:tags: [proof]``, a blank line, and the source."""
     if lines and lines[0].startswith("---"):
         ends = next((n for n, line in enumerate(lines[1:], 1) if line.startswith("---")), len(lines))
-        options, begins = lines[1:ends], ends + 1
+        options = lines[1:ends]
+        begins = ends + 1
     else:
         begins = next((n for n, line in enumerate(lines) if not re.match(r":\w", line)), len(lines))
         options = [line[1:] for line in lines[:begins]]

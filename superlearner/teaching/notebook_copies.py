@@ -151,7 +151,8 @@ class _Update:
             replace(self._folder / MANIFEST, json.dumps(self._versions, indent=1).encode())
 
     def _deliver(self, name: str, content: bytes) -> None:
-        copy, current = self._folder / name, fingerprint(name, content)
+        copy = self._folder / name
+        current = fingerprint(name, content)
         delivered = self._recorded.get(name, [])
         known = [*RELEASED.get(name, ()), *delivered]
         self._versions[name] = [*(version for version in delivered if version != current), current]

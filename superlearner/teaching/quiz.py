@@ -41,7 +41,8 @@ class Quiz:
     def __init__(self, *, after: bool = False, part: int = 1, progress: Progress | None = None) -> None:
         if part not in (1, 2, 3):
             raise InvalidSpec(f"part={part!r} must be 1, 2 or 3.")
-        self._after, self._progress = after, progress or Progress()
+        self._after = after
+        self._progress = progress or Progress()
         self._questions = {question.id: question for question in quiz_questions(after=after, part=part)}
 
     def answer(self, about: str, choice: str, sure: str | None = None) -> str:

@@ -151,7 +151,8 @@ class _Ledger:
     """Processes requests one at a time, in the order of their arrival, whether or not their callers still wait."""
 
     def __init__(self, report: StormReport, now: Callable[[], float]) -> None:
-        self._report, self._now = report, now
+        self._report = report
+        self._now = now
         self._turn = asyncio.Lock()
         self._seen: Counter[str] = Counter()
         self._keys: set[Any] = set()
@@ -214,8 +215,11 @@ class _Storm:
 
     async def play(self, on_second: Callable[[], object] = lambda: None) -> StormReport:
         """Send the customers; raise the first unexpected exception of the learner's code."""
-        scenario, payments = self.report.scenario, self.report.payments
-        rng, due, customers = random.Random(scenario.seed), 0.0, []
+        scenario = self.report.scenario
+        payments = self.report.payments
+        rng = random.Random(scenario.seed)
+        due = 0.0
+        customers = []
         try:
             while (
                 self._bug is None

@@ -53,7 +53,8 @@ class ScriptedFault:
 
     def strike(self, trial: Trial) -> None:
         """Inject the fault once the sandbox is running on a node without an active fault."""
-        sandbox, chaos = trial.sandbox(self.sandbox), trial.cluster.chaos
+        sandbox = trial.sandbox(self.sandbox)
+        chaos = trial.cluster.chaos
 
         def runs() -> bool:
             info = sandbox.info()
@@ -139,7 +140,8 @@ def repeat(
     exercise: Exercise, failed: Observation, given: Any, manager: Any = None, id: str = "check"
 ) -> Observation:
     """Run only the case that `failed` has recorded, on other code."""
-    unawaited, rerun = line_without_await(given), exercise.rerun
+    unawaited = line_without_await(given)
+    rerun = exercise.rerun
     if rerun is not None:
         seen = observe(lambda trial: rerun(trial, failed), given, manager, id)
     elif failed.found_by is not None:
@@ -180,7 +182,8 @@ def _shrunk(exercise: Exercise, given: Any, seen: Observation, id: str) -> Obser
             first.outcome,
             first.mismatch.requirement,
         ):
-            seen, untried = replace(other, seed=seen.seed, shrunk=True), iter(exercise.simpler(steps))
+            seen = replace(other, seed=seen.seed, shrunk=True)
+            untried = iter(exercise.simpler(steps))
     return seen
 
 

@@ -25,7 +25,8 @@ def combined(number: int, **conditions: Sequence[Any]) -> list[dict[str, Any]]:
     """
     cases = [dict(zip(conditions, values, strict=True)) for values in product(*conditions.values())]
     random.Random(seeded(number)).shuffle(cases)
-    chosen, met = list[dict[str, Any]](), set[Any]()
+    chosen = list[dict[str, Any]]()
+    met = set[Any]()
     while True:
         best = max(cases, key=lambda case: len(set(combinations(case.items(), 2)) - met))
         if met.issuperset(combinations(best.items(), 2)):

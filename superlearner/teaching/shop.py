@@ -28,7 +28,8 @@ class Customers:
     def __init__(self, hall: Any) -> None:
         self._cluster = hall.cluster
         self._hall = self._cluster.awaited().sandbox(hall.id)
-        self._open, self._served = True, threading.Event()
+        self._open = True
+        self._served = threading.Event()
         #: How many have bought a ticket.
         self.tickets = 0
         #: How many got an error instead.

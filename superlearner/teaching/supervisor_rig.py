@@ -36,7 +36,8 @@ SUPERVISOR = "supervisor"
 #: The rig waits in slices of this many seconds, so that a stalled machine delays it as much as the supervisor.
 _SLICE = 0.05
 #: This many starts, each within `_TURNS` turns of the event loop after the last, are a crash loop.
-_CRASH_LOOP, _TURNS = 50, 10
+_CRASH_LOOP = 50
+_TURNS = 10
 
 
 @immutable
@@ -168,7 +169,8 @@ class _Test:
     async def stop_crash_loop(self) -> None:
         """Kill a supervisor that starts processes without a pause: simulated time would never advance."""
         kernel = this_process("Rig").kernel
-        first, last = kernel.next_serial, None
+        first = kernel.next_serial
+        last = None
         while last != kernel.next_serial and kernel.next_serial - first < _CRASH_LOOP:
             last = kernel.next_serial
             for _ in range(_TURNS):
@@ -198,7 +200,8 @@ class _Test:
 
     def _watch(self, name: str, pid: Any) -> None:
         monitor(pid)
-        self._pids[name], self._names[pid] = pid, name
+        self._pids[name] = pid
+        self._names[pid] = name
 
 
 class Rig(GenServer):
@@ -214,7 +217,10 @@ class Rig(GenServer):
         """Play one test."""
         steps: Sequence[Start | Exits] = request[0]
         expected: Log | None = request[1]
-        test, log, recoveries, timed = _Test(supervise), list[tuple[str, ...]](), [], []
+        test = _Test(supervise)
+        log = list[tuple[str, ...]]()
+        recoveries = []
+        timed = []
         for number, step in enumerate(steps):
             began = time.monotonic()
             if isinstance(step, Start):

@@ -48,7 +48,8 @@ class Tour:
     def __init__(self, cluster: Any) -> None:
         self._panel: Any = None
         restore_nodes(cluster)
-        self._cluster, id = cluster, f"tour-{own_name()}"
+        self._cluster = cluster
+        id = f"tour-{own_name()}"
         with suppress(NoSandbox):
             cluster.destroy_sandbox(id)
         app = supervisor([child(Hall, id="hall", name="hall")])
@@ -72,7 +73,8 @@ class Tour:
                 killed = f"node {node}"
                 self._cluster.chaos.kill_node(node)
         seat = self.sandbox.call("hall", "buy", timeout=30, idempotent=True)
-        took, now = time.monotonic() - began, self.sandbox.info().node
+        took = time.monotonic() - began
+        now = self.sandbox.info().node
         return f"Killed: {killed}. The next customer got {seat} after {seconds(took)}, on node {now}."
 
     def close(self) -> None:

@@ -35,7 +35,9 @@ class ConnectionEnd:
     def __init__(
         self, network: Connections, process: SimulatedProcess, delays: random.Random | float
     ) -> None:
-        self.network, self.process, self._delays = network, process, delays
+        self.network = network
+        self.process = process
+        self._delays = delays
         self.other: ConnectionEnd
         self.closed = False
         self.on_message: Callable[[Any], object] = _ignore
@@ -67,7 +69,8 @@ class ConnectionEnd:
         self._schedule()
 
     def _schedule(self) -> None:
-        network, delays = self.network, self._delays
+        network = self.network
+        delays = self._delays
         if isinstance(delays, float):
             delay = delays
         else:
@@ -81,7 +84,8 @@ class ConnectionEnd:
         if self.network.is_cut(self.process.name, self.other.process.name):
             self._stalled += 1
         elif self._in_transit:
-            message, other = self._in_transit.popleft(), self.other
+            message = self._in_transit.popleft()
+            other = self.other
             other.process.run(other.take, message)
 
     def take(self, message: Any) -> None:
@@ -102,7 +106,8 @@ class ConnectionEnd:
 
     def release(self) -> None:
         """Resume delivering the messages that a cut link has held back."""
-        stalled, self._stalled = self._stalled, 0
+        stalled = self._stalled
+        self._stalled = 0
         for _ in range(stalled):
             self._schedule()
 
@@ -134,7 +139,9 @@ class Connections:
     """
 
     def __init__(self, virtual_time: VirtualTime, seed: int, *, steady: bool = False) -> None:
-        self.virtual_time, self._seed, self._steady = virtual_time, seed, steady
+        self.virtual_time = virtual_time
+        self._seed = seed
+        self._steady = steady
         #: The probability that a report is duplicated while there are faults.
         self.doubling = 0.02
         self._cuts: Counter[frozenset[str]] = Counter()
@@ -180,7 +187,8 @@ class Connections:
         key = f"{process.name} {name} {kind}"
         self._made[key] += 1
         delays = self._delays(f"{self._seed} {key} {self._made[key]}")
-        here, there = ConnectionEnd(self, process, delays), ConnectionEnd(self, target, delays)
+        here = ConnectionEnd(self, process, delays)
+        there = ConnectionEnd(self, target, delays)
         here.other, there.other = there, here
         self._ends.setdefault(here.pair, {}).update({here: kind, there: kind})
         target.run(accept, kind, there)

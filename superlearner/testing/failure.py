@@ -39,9 +39,11 @@ class Failure:
         frames = [(frame, line) for frame, line in frames if _is_shown(frame)]
         stack = traceback.StackSummary.extract(iter(frames))
         last = stack[-1] if stack else traceback.FrameSummary("", None, "", line="")
-        name, text = type(error).__name__, _text(error)
+        name = type(error).__name__
+        text = _text(error)
         if isinstance(error, NeverEnds):
-            name, text = "NeverFinishes", f"{text} was stopped: it keeps running, and never waits or returns."
+            name = "NeverFinishes"
+            text = f"{text} was stopped: it keeps running, and never waits or returns."
         headline = f"{name}: {text}".removesuffix(": ")
         variables = _variables(frames[-1][0], last.line or "") if frames else []
         lines = ["".join(stack.format()).rstrip(), *variables, headline, *getattr(error, "__notes__", ())]

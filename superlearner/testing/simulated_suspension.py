@@ -43,7 +43,8 @@ class SimulatedSuspension:
     def _check(self) -> None:
         if self._timer is not None:
             self._timer.cancel()
-        wait, self._timer = self._suspension.check(self._process.time()), None
+        wait = self._suspension.check(self._process.time())
+        self._timer = None
         # Lease extensions trigger a check, so only a host frozen by a fault, which may thaw, needs polling.
         if self._suspension.stopped is None or any(host not in self.suspended for host in self._hosts()):
             self._timer = self._process.call_later(wait + _LATE, self._check)

@@ -30,7 +30,8 @@ def schedules(most_nodes: int = 4, most_steps: int = 12) -> st.SearchStrategy[Sc
 
 
 def _steps(nodes: tuple[str, ...]) -> st.SearchStrategy[Step]:
-    node, client = st.sampled_from(nodes), st.sampled_from(CLIENTS)
+    node = st.sampled_from(nodes)
+    client = st.sampled_from(CLIENTS)
     sandbox = st.just(SANDBOXES[0])
     anybody = st.sampled_from((*nodes, *CLIENTS, "scheduler"))
     arguments = {

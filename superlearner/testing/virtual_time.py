@@ -85,8 +85,11 @@ class Promise:
     def finish(self, value: Any, error: BaseException | None) -> None:
         """Set the error, or else the value; only the first outcome counts."""
         if not self.done:
-            self.done, self._value, self._error = True, value, error
-            then, self._then = self._then, []
+            self.done = True
+            self._value = value
+            self._error = error
+            then = self._then
+            self._then = []
             for call in then:
                 call()
 
@@ -116,7 +119,8 @@ class Task(Promise):
 
     def __init__(self, process: SimulatedProcess, work: Coroutine[Promise, None, Any]) -> None:
         super().__init__()
-        self._process, self._work = process, work
+        self._process = process
+        self._work = work
         self._running = False
         self._cancelled = False
         process.tasks[self] = None
@@ -186,7 +190,8 @@ class Clock:
     """A machine's clock, which differs from the true time by an offset and a rate."""
 
     def __init__(self, rate: float = 1.0, offset: float = 0.0) -> None:
-        self.rate, self.offset = rate, offset
+        self.rate = rate
+        self.offset = offset
 
     def shows(self, now: float) -> float:
         """Return the clock's time at a true time."""
@@ -201,7 +206,9 @@ class SimulatedProcess:
     """An OS process, which may be frozen and dies once. It has an event loop's methods for time and timers."""
 
     def __init__(self, virtual_time: VirtualTime, name: str, clock: Clock) -> None:
-        self.virtual_time, self.name, self.clock = virtual_time, name, clock
+        self.virtual_time = virtual_time
+        self.name = name
+        self.clock = clock
         self.alive = True
         self.frozen = False
         self.tasks: dict[Task, None] = {}
@@ -256,7 +263,8 @@ class SimulatedProcess:
         self.alive = False
         for task in list(self.tasks):
             task.cancel()
-        callbacks, self.on_death = self.on_death, []
+        callbacks = self.on_death
+        self.on_death = []
         for callback in callbacks:
             callback()
 

@@ -39,8 +39,10 @@ class Updater:
         every: float = REDRAW_INTERVAL,
         gather: float = DEBOUNCE,
     ) -> None:
-        self._draw, self._on_error = draw, on_error
-        self._every, self._gather = every, gather
+        self._draw = draw
+        self._on_error = on_error
+        self._every = every
+        self._gather = gather
         self._stop = threading.Event()
         self._dirty = threading.Event()
         self._work: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
@@ -116,7 +118,9 @@ class InlineUpdater:
         *,
         gather: float = DEBOUNCE,
     ) -> None:
-        self._draw, self._on_error, self._gather = draw, on_error, gather
+        self._draw = draw
+        self._on_error = on_error
+        self._gather = gather
         self._started = False
         self._last_draw = -gather
         self._later: asyncio.TimerHandle | None = None
@@ -137,7 +141,8 @@ class InlineUpdater:
             self._later = loop.call_later(self._gather, self._draw_now)
 
     def _draw_now(self) -> None:
-        self._later, self._last_draw = None, time.monotonic()
+        self._later = None
+        self._last_draw = time.monotonic()
         if not self.closed:
             _guarded(self._draw, self._on_error)
 

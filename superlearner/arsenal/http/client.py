@@ -31,7 +31,8 @@ def ask(
     parts = urlsplit(url if "://" in url else f"http://{url}")
     base = f"{parts.scheme}://{parts.netloc}{parts.path.rstrip('/').removesuffix(API_ROOT)}"
     path, fields = to_request(operation, given, confirm=confirm)
-    target, body = f"{base}{API_ROOT}{path}", json.dumps(fields).encode() if operation.takes_body else None
+    target = f"{base}{API_ROOT}{path}"
+    body = json.dumps(fields).encode() if operation.takes_body else None
     headers = {"Authorization": f"Bearer {token_for(operation, token_file)}", "Content-Type": JSON}
     request = urllib.request.Request(target, data=body, headers=headers, method=operation.method)  # noqa: S310
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), _NoRedirect)

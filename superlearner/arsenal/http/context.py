@@ -81,7 +81,8 @@ class ClusterConnection:
         """Close the connection for good."""
         async with self._opening:
             self._closed = True
-            cluster, self._cluster = self._cluster, None
+            cluster = self._cluster
+            self._cluster = None
             if cluster is not None:
                 await cluster.close()
 

@@ -164,7 +164,8 @@ class Operations(BaseHandler):
         """Store the objects shared by the server's handlers."""
         super().initialize(context)
         self._body = bytearray()
-        self._has_body, self._length = False, 0
+        self._has_body = False
+        self._length = 0
         #: The reason of a refusal, sent after the whole body was received.
         self._refused: SuperlearnerError | None = None
         self._body_timeout: object | None = None

@@ -120,7 +120,8 @@ class Events(BaseHandler):
         last = self.request.headers.get("Last-Event-ID") or self.get_query_argument("since", None)
         if last is not None and not (last.isascii() and last.isdecimal() and len(last) < 19):
             raise r.InvalidParameters("events/stream", (("since", "it must be an event's sequence number"),))
-        kind, sandbox = self.get_query_argument("kind", None), self.get_query_argument("sandbox", None)
+        kind = self.get_query_argument("kind", None)
+        sandbox = self.get_query_argument("sandbox", None)
         return None if last is None else int(last), kind, sandbox
 
     def initialize(self, context: ServerContext) -> None:

@@ -72,7 +72,8 @@ class FailureRate(Failures):
 async def get_failure_rate(cluster: AwaitedCluster, params: Window) -> FailureRate:
     """Count the failures of a supervisor's children, and the restarts that count toward its restart intensity."""
     info = await info_of(cluster, params)
-    events, now = await cluster.events(sandbox=params.id), time.time()
+    events = await cluster.events(sandbox=params.id)
+    now = time.time()
     place = info.path or ()
     found = failures(events, place, now - params.window, now)
     spent = failures(events, place, now - (info.max_seconds or 0.0), now).restarts
@@ -131,14 +132,16 @@ async def simulate_failure(cluster: AwaitedCluster, params: Failing) -> Failed:
     sandbox = cluster.sandbox(params.id)
     info = await info_of(cluster, params)
     if params.child is None:
-        victim, decides = info, await _above(cluster, params.id, info)
+        victim = info
+        decides = await _above(cluster, params.id, info)
     else:
         found = next((child for child in info.children if child.id == params.child), None)
         if found is None:
             raise ChildNotFound(params.child)
         if found.pid is None:
             raise NoProcess(params.child)
-        victim, decides = found, info.pid
+        victim = found
+        decides = info.pid
     reason = await sandbox.crash(victim.pid, params.reason, params.timeout)
     ended = time.time()
     return Failed(

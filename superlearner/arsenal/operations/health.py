@@ -216,7 +216,8 @@ async def find_anomalies(cluster: AwaitedCluster, params: NoParams) -> AnomalyLi
     where = {info.id: info.node for info in await cluster.sandboxes(status="running")}
     metrics = await cluster.metrics()
     series = series_of(metrics, where)
-    rows, judged = [], 0
+    rows = []
+    judged = 0
     too_few = {*metrics, *where} - {name for _, name, _ in series}
     for (of, name, figure), points in sorted(series.items()):
         found = anomalies(points, (OF_NODES if of == "node" else OF_SANDBOXES)[figure])

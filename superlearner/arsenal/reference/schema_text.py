@@ -105,7 +105,8 @@ def metavar(schema: Schema, schemas: Mapping[str, Schema]) -> str:
 
 def _with_limits(word: str, schema: Schema, low: str, high: str, unit: str) -> str:
     """Return a word with the limits of a schema; trivial limits are omitted."""
-    least, most = schema.get(low), schema.get(high)
+    least = schema.get(low)
+    most = schema.get(high)
     unit = f" {unit}" if unit else ""
     limits = []
     if least is not None and most is not None and (unit == "" or least > 1):

@@ -118,7 +118,8 @@ def failures(events: Iterable[Event], place: Sequence[str], since: float, until:
     """
     here = tuple(place)
     own: set[str | None] = set()
-    by_child, by_reason = Counter[str](), Counter[str]()
+    by_child = Counter[str]()
+    by_reason = Counter[str]()
     scheduled = 0
     for event in events:
         where = place_of(event)

@@ -80,7 +80,8 @@ class _Script:
 
     async def __call__(self, run: Run) -> None:
         """Inject all faults; keep the events and the story even after a failure."""
-        self._run, self._cluster = run, run.cluster
+        self._run = run
+        self._cluster = run.cluster
         unsubscribe = self._cluster.subscribe(self._show)
         try:
             await self._migrate()
@@ -128,8 +129,10 @@ class _Script:
 
     async def _freeze(self) -> None:
         """Freeze the sandbox's node: it is suspected, replaced when its lease expires, and fenced when it wakes."""
-        before, mark = await self._info(REGISTER), len(self._run.events)
-        home, process = str(before.node), _process(before)
+        before = await self._info(REGISTER)
+        mark = len(self._run.events)
+        home = str(before.node)
+        process = _process(before)
         began = self._log.begin(
             f"freezing {home}, which runs {REGISTER}: it holds its lease for up to {LEASE:g} s"
         )
@@ -149,7 +152,8 @@ class _Script:
             timing="frozen_replaced",
             ended=answered,
         )
-        mark, began = len(self._run.events), self._log.begin(f"waking {home}")
+        mark = len(self._run.events)
+        began = self._log.begin(f"waking {home}")
         await fault.revert()
         await self._event(mark, ["node_fenced"], home)
         await self._event(mark, ["node_joined"], home)
@@ -195,9 +199,11 @@ class _Script:
     async def _lose_majority(self, spare: Sequence[str]) -> None:
         """Cut off nodes until the quorum is lost: nothing is scheduled, but leaseholders keep serving."""
         status = await self._cluster.status()
-        reachable, total = status.reachable_nodes, status.total_nodes
+        reachable = status.reachable_nodes
+        total = status.total_nodes
         cut = spare[: next(n for n in range(len(spare) + 1) if not has_quorum(reachable - n, total))]
-        mark, began = len(self._run.events), self._log.begin(f"cutting {', '.join(cut)} off as well")
+        mark = len(self._run.events)
+        began = self._log.begin(f"cutting {', '.join(cut)} off as well")
         for name in cut:
             await self._run.do("cut", name, "*")
         for name in cut:
@@ -221,11 +227,13 @@ class _Script:
 
     async def _heal(self, minority: str) -> None:
         """Heal everything: all nodes are back, and with them the quorum."""
-        mark, began = len(self._run.events), self._log.begin("healing")
+        mark = len(self._run.events)
+        began = self._log.begin("healing")
         ended = await self._cluster.chaos.heal()
         await self._event(mark, ["node_joined"], minority)
         while True:
-            mark, status = len(self._run.events), await self._cluster.status()
+            mark = len(self._run.events)
+            status = await self._cluster.status()
             if status.reachable_nodes == status.total_nodes:
                 break
             await self._event(mark, ["node_joined", "node_recovered"])

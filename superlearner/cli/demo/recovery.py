@@ -149,7 +149,8 @@ def kill_os_process(log: DemoLog, sandbox: Sandbox) -> None:
 
 def kill_node(log: DemoLog, cluster: Cluster, sandbox: Sandbox) -> None:
     """Kill the node that the sandbox runs on: another one takes over, with the state."""
-    before, report = sandbox.info(), sandbox.call("counter", "report")
+    before = sandbox.info()
+    report = sandbox.call("counter", "report")
     pid = next(node.pid for node in cluster.nodes() if node.name == before.node)
     assert pid is not None
     began = time.monotonic()

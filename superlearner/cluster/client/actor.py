@@ -68,7 +68,8 @@ class FromSandbox:
         self, sandbox: str, request: Any, request_id: str | None
     ) -> Coroutine[Any, Any, MethodResult]:
         """Send a request through the node."""
-        kernel, target = self.process.kernel, f"{sandbox}/{PROCESS}"
+        kernel = self.process.kernel
+        target = f"{sandbox}/{PROCESS}"
         if sandbox == kernel.sandbox:  # queued like any other call; `_OwnCall` prevents the deadlock
             return kernel.call(target, request, None, kernel.outside)
         if request_id is None:
@@ -232,7 +233,9 @@ class Actor:
             return future
 
         doc, signature = self._described.methods.get(name, (None, None))
-        method.__name__, method.__qualname__, method.__doc__ = name, f"{self._described.name}.{name}", doc
+        method.__name__ = name
+        method.__qualname__ = f"{self._described.name}.{name}"
+        method.__doc__ = doc
         method.remote = method.options = _refuse_ray_syntax  # type: ignore[attr-defined]
         if signature is not None:
             method.__signature__ = signature  # type: ignore[attr-defined]
@@ -281,7 +284,8 @@ class Actor:
             vars(self).update(_calls=None, _held=HeldCalls(), _request_ids=_RequestIds())
             vars(self).update(_forks=_forks, _is_copy=True)
         # A thread that an actor has started does not inherit its context.
-        process, cluster = current.get(ActorServer.hosted if self._calls is None else None), self._cluster_id
+        process = current.get(ActorServer.hosted if self._calls is None else None)
+        cluster = self._cluster_id
         if (
             process is not None
             and process.kernel.gateway is not None
@@ -360,7 +364,8 @@ class _OwnCall(ActorFuture[Any]):
 
     def __init__(self, calls: ActorCalls, proxy: Actor, server: ActorServer, method: str) -> None:
         super().__init__(calls, proxy)
-        self._server, self._method = server, method
+        self._server = server
+        self._method = method
 
     def __await__(self) -> Generator[Any, None, Any]:
         self._refuse_deadlock()

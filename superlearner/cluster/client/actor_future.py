@@ -80,7 +80,9 @@ class ActorFuture(Future[T]):
     def __init__(self, way: ActorCalls, proxy: Any) -> None:
         super().__init__()
         # An unnamed actor stops with its proxy, so the future keeps that alive.
-        self._route, self._loop, self._proxy = way, way.loop, proxy
+        self._route = way
+        self._loop = way.loop
+        self._proxy = proxy
         #: Identify the call at the actor, for cancellation and retries; set by the proxy.
         self._ticket = -1
         self._request_id: str | None = None
@@ -219,7 +221,8 @@ class ActorFuture(Future[T]):
             self._finish(task.result())
 
     def _finish(self, outcome: MethodResult) -> None:
-        kind, body = outcome[0], outcome[1]
+        kind = outcome[0]
+        body = outcome[1]
         if len(outcome) > 2:
             self._warn(outcome[2])
         if self._request_id is not None and len(body) >= LARGE:
@@ -233,7 +236,8 @@ class ActorFuture(Future[T]):
             try:
                 error, conflicts = payload.loads_comparing(body, "the result")
             except NotSerializable as unreadable:
-                error, conflicts = unreadable, []
+                error = unreadable
+                conflicts = []
             self._warn(conflicts)
             self._fail(error)
 

@@ -30,7 +30,8 @@ class ActorOwner:
     """Owns the unnamed actors that one session has created."""
 
     def __init__(self, session: Session, in_flight: Collection[Future[Any]]) -> None:
-        self._session, self._in_flight = session, in_flight
+        self._session = session
+        self._in_flight = in_flight
         self._pid = os.getpid()
         self._closing = False
         #: The actors that depend on this session's heartbeats.
@@ -70,7 +71,8 @@ class ActorOwner:
 
     async def close(self, *, release: bool = True) -> None:
         """Wait briefly for calls in flight, and release the actors unless the cluster is about to stop."""
-        waited, self._closing = self._closing, True
+        waited = self._closing
+        self._closing = True
         unfinished = 0 if waited else await self._wait_for_calls()
         if unfinished and self._session.real:
             logger.warning(
@@ -100,7 +102,8 @@ class ActorOwner:
 
     async def _wait_for_calls(self) -> int:
         """Return the number of calls that do not finish in time."""
-        calls, finished = list(self._in_flight), asyncio.Semaphore(0)
+        calls = list(self._in_flight)
+        finished = asyncio.Semaphore(0)
 
         def on_done(_: Future[Any]) -> None:  # on the event loop, which completes the calls
             finished.release()
@@ -123,7 +126,8 @@ class ActorOwner:
             await self._session.transport.ask("release", sandbox=actor, reason=reason)
 
     async def _send_heartbeats(self) -> None:
-        transport, reconnected = self._session.transport, asyncio.Event()
+        transport = self._session.transport
+        reconnected = asyncio.Event()
         unsubscribe = transport.subscribe(lambda _: reconnected.set(), RECONNECTED)
         try:
             while True:

@@ -34,8 +34,10 @@ class Adaptation:
                 f"wait_count={wait_count!r} must be at least 1, and interval={interval:g} s above 0; "
                 "nothing was changed."
             )
-        self._minimum, self._maximum = minimum, maximum
-        self._interval, self._wait_count = interval, wait_count
+        self._minimum = minimum
+        self._maximum = maximum
+        self._interval = interval
+        self._wait_count = wait_count
         self._too_many = 0
 
     def decide(self, tasks_need: int, nodes: int, used: int) -> int:

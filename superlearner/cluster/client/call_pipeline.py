@@ -19,7 +19,8 @@ class CallPipeline:
     """Passes method calls from any thread to `transport`, in order."""
 
     def __init__(self, transport: ClusterTransport, loop: asyncio.AbstractEventLoop) -> None:
-        self._transport, self._loop = transport, loop
+        self._transport = transport
+        self._loop = loop
         self._queue: deque[_Call] = deque()
         self._scheduled = False
 
@@ -44,8 +45,11 @@ class _Call:
     def __init__(
         self, transport: ClusterTransport, future: ActorFuture[object], verb: str, sandbox: str, body: Payload
     ) -> None:
-        self._transport, self._future = transport, future
-        self._verb, self._sandbox, self._body = verb, sandbox, body
+        self._transport = transport
+        self._future = future
+        self._verb = verb
+        self._sandbox = sandbox
+        self._body = body
 
     def send(self) -> None:
         self._position = self._transport.submit(self, self._verb, self._sandbox, PROCESS, self._body)

@@ -25,7 +25,8 @@ class Fault(FaultRecord, HasMode[Mode]):
     ...     ...
     """
 
-    __eq__, __hash__ = object.__eq__, object.__hash__
+    __eq__ = object.__eq__
+    __hash__ = object.__hash__
 
     def __init__(self, session: Session, record: FaultRecord) -> None:
         super().__init__(record.id, record.kind, record.detail, record.at)

@@ -43,8 +43,11 @@ class ScheduleRunner:
     def __init__(
         self, transport: Transport, seed: int, chaos: Any, *others: object, loop: Any = None
     ) -> None:
-        self._transport, self._chaos, self._executors = transport, chaos, (chaos, *others)
-        self._chance, self._loop = random.Random(seed), loop or asyncio.get_running_loop()
+        self._transport = transport
+        self._chaos = chaos
+        self._executors = (chaos, *others)
+        self._chance = random.Random(seed)
+        self._loop = loop or asyncio.get_running_loop()
         self._began: float = self._loop.time()
         self._started: dict[asyncio.Task[None], Step] = {}
         #: While it is set, faults are reverted before their time.
@@ -79,7 +82,8 @@ class ScheduleRunner:
 
     async def _execute(self, step: Step, arguments: dict[str, Any], lasts: float | None = None) -> Any:
         executor = next(one for one in self._executors if hasattr(one, step.verb))
-        began, executed = self._loop.time(), ExecutedStep(step, self.elapsed, arguments=arguments)
+        began = self._loop.time()
+        executed = ExecutedStep(step, self.elapsed, arguments=arguments)
         try:
             result = await getattr(executor, step.verb)(**arguments)
         except SuperlearnerError as error:

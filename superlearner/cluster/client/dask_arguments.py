@@ -23,7 +23,9 @@ def find_futures(arguments: Any) -> list[Future[Any]]:
     """Return the futures in `arguments`."""
     if (dask := sys.modules.get("distributed")) is None:  # then there are no futures
         return []
-    found, pending, seen = [], [arguments], set()
+    found = []
+    pending = [arguments]
+    seen = set()
     while pending:
         value = pending.pop()
         if isinstance(value, dask.Future):

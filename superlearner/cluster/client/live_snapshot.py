@@ -83,7 +83,9 @@ class LiveSnapshot:
             self.heard_at = time.monotonic()
         except SuperlearnerError as error:
             logger.debug("superlearner: no snapshot of the cluster: %s", error)
-        buffered, self._buffered, self._loading = self._buffered, [], None
+        buffered = self._buffered
+        self._buffered = []
+        self._loading = None
         for event in buffered:
             self._fold(event)
         self._notify()

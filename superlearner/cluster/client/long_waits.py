@@ -24,7 +24,8 @@ class LongWaits:
     """
 
     def __init__(self, ask: Callable[..., Awaitable[Any]], failures: Mapping[str, str]) -> None:
-        self._ask, self._failures = ask, failures
+        self._ask = ask
+        self._failures = failures
         #: Off for a local cluster, where long waits are caused on purpose and shown by the dashboard.
         self.enabled = False
         self._waiting: Counter[str] = Counter()
@@ -46,10 +47,12 @@ class LongWaits:
                     reporter.cancel()
 
     async def _report(self, sandbox: str) -> None:
-        waited, interval = 0.0, setting.get("connect-timeout")
+        waited = 0.0
+        interval = setting.get("connect-timeout")
         while True:
             await asyncio.sleep(interval)
-            waited, interval = waited + interval, min(2 * interval, _MAX_INTERVAL)
+            waited = waited + interval
+            interval = min(2 * interval, _MAX_INTERVAL)
             try:
                 reason = await self._reason(sandbox)
             except SuperlearnerError as error:

@@ -93,14 +93,16 @@ class NewActor:
         """
         if isinstance(factory, functools.partial):
             _check_options(keywords)
-            options, kwargs = dict(keywords), factory.keywords
+            options = dict(keywords)
+            kwargs = factory.keywords
             factory, args = factory.func, (*factory.args, *args)
             _check_class(factory)
             _check_arguments(factory, args, kwargs, {})
         else:
             _check_class(factory)
             options, kwargs = _sort_keywords(factory, args, keywords)
-        name, durable = options.pop("name", None), _pop_flag(options, "durable")
+        name = options.pop("name", None)
+        durable = _pop_flag(options, "durable")
         if (get_if_exists := _pop_flag(options, "get_if_exists")) and name is None:
             raise InvalidSpec("get_if_exists=True needs a name to look up; nothing was created. Pass name=.")
         checkpoint = options.get("checkpoint", Checkpoint())
@@ -155,7 +157,9 @@ class NewActor:
 
     async def resolved(self, ask: Callable[[str], Awaitable[Any]]) -> NewActor:
         """Replace Dask futures with their results, and workers with node names; `ask` queries the control plane."""
-        args, kwargs, options = self.args, self.kwargs, dict(self.options)
+        args = self.args
+        kwargs = self.kwargs
+        options = dict(self.options)
         if futures := find_futures((args, kwargs)):
             args, kwargs = with_results((args, kwargs), await results_of(futures))
         if (workers := options.pop("workers", None)) is not None:

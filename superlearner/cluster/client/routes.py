@@ -23,7 +23,8 @@ if TYPE_CHECKING:
 logger = logging.getLogger(__name__)
 #: Seconds before the relay is tried, and seconds that a direct connection may still take once the relay is ready: a
 #: worker that was busy accepts both at about the same time.
-_HEAD_START, _GRACE = 0.3, 0.2
+_HEAD_START = 0.3
+_GRACE = 0.2
 
 
 class NodeRoutes:
@@ -81,7 +82,8 @@ class NodeRoutes:
 
     async def _race(self, address: str, timeout: float, args: dict[str, Any]) -> Comm:
         direct = winner = asyncio.create_task(self._open_direct(address, timeout, args))
-        attempts, chosen = [direct], None
+        attempts = [direct]
+        chosen = None
         try:
             await asyncio.wait(attempts, timeout=_HEAD_START)
             if not _succeeded(direct):

@@ -60,7 +60,9 @@ class Position:
     def __init__(self, lanes: dict[str, Lane], sandbox: str) -> None:
         if (lane := lanes.get(sandbox)) is None:
             lane = lanes[sandbox] = Lane()
-        self._lanes, self._sandbox, self._lane = lanes, sandbox, lane
+        self._lanes = lanes
+        self._sandbox = sandbox
+        self._lane = lane
         #: 0 once it has finished.
         self._number = lane.issued = lane.issued + 1
         self._queued = False
@@ -100,7 +102,8 @@ class Position:
         """Stop holding later requests back; idempotent."""
         if not self._number:
             return
-        lane, self._number = self._lane, 0
+        lane = self._lane
+        self._number = 0
         if self._queued:
             lane.unsent.remove(self)
         self._land()
@@ -117,7 +120,8 @@ class Position:
             lane.unsent[0]._wake()  # noqa: SLF001 - of the same class
 
     def _wake(self) -> bool:
-        waiter, self._waiter = self._waiter, None
+        waiter = self._waiter
+        self._waiter = None
         if waiter is None or waiter.done():
             return False
         waiter.set_result(None)

@@ -150,7 +150,8 @@ class Session:
     def blocking(self) -> Session:
         """Return the same open session for threads other than its loop's."""
         other = copy.copy(self)
-        other.asynchronous, other.live_snapshot = False, None
+        other.asynchronous = False
+        other.live_snapshot = None
         other.runner = Runner(asynchronous=False, loop=self.loop)
         return other
 

@@ -32,8 +32,10 @@ class SessionCalls:
     """The `ActorCalls` of an open session."""
 
     def __init__(self, session: Session) -> None:
-        self.session, self.loop = session, session.loop
-        self._transport, self._runner = session.transport, session.runner
+        self.session = session
+        self.loop = session.loop
+        self._transport = session.transport
+        self._runner = session.runner
         self.in_flight: dict[ActorFuture[Any], object] = {}
         self.message_limit: Callable[[], int] | None = validation.message_limit
         self.owner = ActorOwner(session, self.in_flight)
@@ -97,7 +99,8 @@ class SessionCalls:
 
     async def _in_turn(self, sandbox: str, send: Callable[[], Coroutine[Any, Any, T]]) -> T:
         """Send a call of a durable actor once it has a slot."""
-        cluster, slots = self.cluster_id, self._durable_calls[sandbox]
+        cluster = self.cluster_id
+        slots = self._durable_calls[sandbox]
         with queued_in_client():
             await slots.acquire()
         try:

@@ -57,7 +57,8 @@ from superlearner.sandbox.protocol.statuses import OK
 
 logger = logging.getLogger(__name__)
 #: Initial and maximum seconds between reconnects; the delay doubles while the scheduler has no control plane.
-_RETRY, _MAX_RETRY = 0.05, 2.0
+_RETRY = 0.05
+_MAX_RETRY = 2.0
 #: Requests that the control plane handles without waiting, so a timeout means that it is frozen.
 _READ_VERBS = frozenset(
     {
@@ -246,7 +247,8 @@ class ClusterTransport:
         """Retry for as long as a restart of the control plane may take; return whether it succeeded."""
         timeout = setting.get("connect-timeout")
         loop = asyncio.get_running_loop()
-        deadline, pause = loop.time() + 2 * timeout, _RETRY
+        deadline = loop.time() + 2 * timeout
+        pause = _RETRY
         while not self._ended and loop.time() < deadline:
             try:
                 self._uninstalled = not await self._has_control_plane(timeout)
@@ -277,7 +279,8 @@ class ClusterTransport:
             return  # disconnected again: the next reconnect delivers the buffered events too
         except SuperlearnerError:
             missed = []
-        held, self._buffered = self._buffered or [], None
+        held = self._buffered or []
+        self._buffered = None
         wanted = (e for e in missed if self._kinds is None or e.kind in self._kinds)
         for event in sorted((*wanted, *held), key=lambda event: event.seq):
             if event.seq > self._seq:
@@ -335,7 +338,8 @@ class ClusterTransport:
             if verb != "sandboxes" or status != OK:
                 return unpack(status, body)
             if self._listed_body != body:
-                self._listed, self._listed_body = unpack(status, body), body
+                self._listed = unpack(status, body)
+                self._listed_body = body
             return list(self._listed)
 
     async def ask_exempt(self, verb: str, **kwargs: Any) -> Any:
@@ -429,7 +433,8 @@ class ClusterTransport:
 
     def submit(self, waiter: Waiter, verb: str, sandbox: str, target: Any, body: Payload) -> Position:
         """Try to send a request now, once and without a timeout; if that fails, its position has no `place`."""
-        position, place = Position(self._lanes, sandbox), self._instance_addresses.get(sandbox)
+        position = Position(self._lanes, sandbox)
+        place = self._instance_addresses.get(sandbox)
         channel = None if place is None else self._nodes.ready(place.address)
         if place is not None and isinstance(channel, Channel) and position.take(place):
             channel.submit(waiter, verb, sandbox, place.epoch, target, body, None)
@@ -459,7 +464,9 @@ class ClusterTransport:
         """
         deadline = None if timeout is None else asyncio.get_running_loop().time() + timeout
         stale: InstanceAddress | None = None
-        first, doubt, deaths = attempt is None, False, 0
+        first = attempt is None
+        doubt = False
+        deaths = 0
         position = position or Position(self._lanes, sandbox)
         try:
             while True:
@@ -468,7 +475,9 @@ class ClusterTransport:
                 channel = None if place is None else self._nodes.ready(place.address)
                 try:
                     if attempt is not None:
-                        place, response, attempt = position.place, attempt, None
+                        place = position.place
+                        response = attempt
+                        attempt = None
                         if isinstance(response, BaseException):
                             raise response
                         status, answer = response
@@ -493,7 +502,8 @@ class ClusterTransport:
                     continue
                 except ChannelClosed as closed:
                     _raise_local_error(closed, _named(sandbox, target))
-                    stale, doubt = place, True
+                    stale = place
+                    doubt = True
                     if decide("closed", idempotent=idempotent) == "unknown":
                         raise NoConnection(_named(sandbox, target), self._why_closed(place)) from None
                     report_retry()
@@ -577,7 +587,8 @@ class ClusterTransport:
         if status not in {"running", "suspended"}:
             return SandboxDown(sandbox, status)
         error = NoConnection(_named(sandbox, target), f"its node cannot be reached within {limit:g} s")
-        error.definite, error.advice = True, "Nothing was sent."
+        error.definite = True
+        error.advice = "Nothing was sent."
         return error
 
     async def connect_to_sandbox(

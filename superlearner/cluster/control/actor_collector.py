@@ -23,7 +23,8 @@ from superlearner.sandbox.pickling import payload
 from superlearner.sandbox.protocol.responses import unpack
 
 #: Seconds between two polls of a creator, and the limit of the backoff after failures.
-POLL_INTERVAL, MAX_BACKOFF = 2.0, 30.0
+POLL_INTERVAL = 2.0
+MAX_BACKOFF = 30.0
 #: Seconds that a released actor has to finish the calls it has received.
 DRAIN_TIMEOUT = 300.0
 _REASONS_KEPT = 10_000
@@ -89,7 +90,8 @@ class ActorCollector:
         """Return the error for a sandbox that does not exist; for an unnamed actor it says why."""
         if not _GENERATED_ID.fullmatch(str(sandbox)):
             return NoSandbox(sandbox, self._plane.state.sandboxes)
-        error, reason = NoSandbox(sandbox), self._reasons.get(sandbox)
+        error = NoSandbox(sandbox)
+        reason = self._reasons.get(sandbox)
         error.advice = (f"It was destroyed because {reason}. " if reason else "") + (
             "An unnamed actor lives only while its creator holds the proxy; copies do not keep it alive. "
             "Keep the original proxy, or give the actor a name."
@@ -113,9 +115,11 @@ class ActorCollector:
             await asyncio.sleep(delay)
             children -= {actor for actor in children if actor not in self._plane.state.sandboxes}
             try:
-                dropped, what = await self._dropped(creator, set(children)), "no longer held its proxy"
+                dropped = await self._dropped(creator, set(children))
+                what = "no longer held its proxy"
             except NoSandbox:
-                dropped, what = set(children), "was destroyed"
+                dropped = set(children)
+                what = "was destroyed"
             except _FAILURES:  # even a failed creator keeps its actors: it can be restarted
                 delay = min(2 * delay, MAX_BACKOFF)
                 continue

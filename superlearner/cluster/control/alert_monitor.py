@@ -101,9 +101,11 @@ class AlertMonitor:
         self.manager = AlertManager(waits, setting.get("alerts.keep"), prefix=prefix)  # type: ignore[arg-type]
         self.manager.restore(plane.log)
         self._show_alerts()
-        most, window = setting.get("alerts.flapping-most"), float(setting.get("alerts.flapping-window"))
+        most = setting.get("alerts.flapping-most")
+        window = float(setting.get("alerts.flapping-window"))
         self._flaps = FlapDetector(most, window)
-        self._lost, self._delayed = LostStates(), DelayedCheckpoints()
+        self._lost = LostStates()
+        self._delayed = DelayedCheckpoints()
         for event in plane.log:
             plane.snapshots.unsaved.note(event)
             self._lost.note(event)
@@ -134,7 +136,8 @@ class AlertMonitor:
     def evaluate(self) -> None:
         """Check all rules now."""
         self._timer.cancel()
-        began, now = self._loop.time(), self._plane.now()
+        began = self._loop.time()
+        now = self._plane.now()
         unwritten = self._plane.save_unwritten()
         recent = [*self._flaps.conditions(now), *self._lost.conditions(now), *unwritten]
         recent += of_failed_nodes(self._plane.failed)
@@ -179,7 +182,8 @@ class AlertMonitor:
 
     def score(self) -> ClusterScore:
         """Compute health scores from the newest samples."""
-        samples, limits = self._plane.samples, self._plane.thresholds
+        samples = self._plane.samples
+        limits = self._plane.thresholds
         nodes = [node_score(node, list(samples.get(node.name, ())), limits) for node in self.nodes()]
         sandboxes = [sandbox_score(one, self._samples_of(one), limits) for one in self.sandboxes()]
         return cluster_score(nodes, sandboxes, quorum=can_decide(*self._plane.state.reach), disk=self.disk())
@@ -221,7 +225,8 @@ class AlertMonitor:
             return DiskFacts(str(path), ROOM, str(error))
 
     def _node(self, name: str, facts: dict[str, Any]) -> NodeFacts:
-        fault, planned = silencing(name, self._plane.snapshots.faults), name in self.planned.nodes
+        fault = silencing(name, self._plane.snapshots.faults)
+        planned = name in self.planned.nodes
         if not facts["up"]:
             why = in_words(facts.get("reason"))
             return NodeFacts(name, reachable=False, reason=why, planned=planned, fault=fault)
@@ -242,7 +247,8 @@ class AlertMonitor:
     def _sandbox(self, record: SandboxRecord) -> SandboxFacts:
         samples = self._plane.samples.get(record.node or "")
         metrics = samples[-1]["sandboxes"].get(record.id, {}) if samples else {}
-        running, limit = record.status == "running", record.spec.resources.memory_bytes
+        running = record.status == "running"
+        limit = record.spec.resources.memory_bytes
         used = metrics.get("memory")
         return SandboxFacts(
             record.id,

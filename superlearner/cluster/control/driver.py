@@ -509,7 +509,8 @@ class ControlDriver(Effects):
         self._notify_waiters(changed)
 
     def _notify_waiters(self, sandboxes: AbstractSet[str] = frozenset()) -> None:
-        changed, self._changed = self._changed, asyncio.Event()
+        changed = self._changed
+        self._changed = asyncio.Event()
         changed.set()
         for id in sandboxes & self._record_waiters.keys():
             for future, record in self._record_waiters[id].items():

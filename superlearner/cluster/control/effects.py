@@ -326,7 +326,8 @@ class Effects:
 
     async def _store_seed(self, i: StartInstance, seed: CheckpointVersion) -> str | None:
         """Store the initial checkpoint on the node and its peers; return the reason if the node refuses it."""
-        plain, keep = asdict(seed), i.spec.checkpoint.keep
+        plain = asdict(seed)
+        keep = i.spec.checkpoint.keep
 
         async def store(address: str) -> str | None:
             try:

@@ -146,7 +146,8 @@ class FaultControl:
         links, rule = link_fault(kind, detail, sorted(self._plane.node_facts))
         self.rules.check_breakable()
         active = self._begin(kind, {**detail, "links": [list(link) for link in links]})
-        active.links, active.rule = links, rule
+        active.links = links
+        active.rule = rule
         named = await self._publish()
         if unnamed := sorted(node for node, name in named.items() if name != node):
             await self.revert(active.record.id)
@@ -213,7 +214,8 @@ class FaultControl:
         found = self._plane.state.sandboxes.get(sandbox)
         if found is None or found.address is None or found.node is None:
             raise NoSandbox(sandbox)
-        address, epoch = found.address, found.epoch
+        address = found.address
+        epoch = found.epoch
         detail = {"sandbox": sandbox, "seconds": seconds, "pid": found.pid}
         active = self._begin("pause_sandbox", detail, node=found.node)
 
@@ -255,7 +257,8 @@ class FaultControl:
 
     def _record(self, kind: str, fault: FaultRecord, node: str | None = None) -> None:
         self._show()
-        node, sandbox = node or fault.detail.get("node"), fault.detail.get("sandbox")
+        node = node or fault.detail.get("node")
+        sandbox = fault.detail.get("sandbox")
         detail = {"fault": fault.kind, "id": fault.id, **fault.detail}
         self._plane.record(
             Event(kind, at=self._plane.now(), sandbox=sandbox, node=node, cause=fault.id, detail=detail)

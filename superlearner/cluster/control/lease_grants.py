@@ -27,7 +27,9 @@ class LeaseGrants:
         send: Callable[..., None],
         report: Callable[[str, dict[str, Any], str], None],
     ) -> None:
-        self._length, self._send, self._report = length, send, report
+        self._length = length
+        self._send = send
+        self._report = report
         #: Whether the renewer request being handled was granted.
         self._renewer_granted = False
         #: Returns the monotonic time past which no lease may extend.

@@ -56,9 +56,11 @@ class LinkRulePublisher:
         they may be alive and applying old ones.
         """
         # Endpoints ignore older versions, and this machine's clock may have been set back since the last one.
-        version, plain = max(time.time_ns(), self._plane.endpoint.version + 1), plain_rules(rules)
+        version = max(time.time_ns(), self._plane.endpoint.version + 1)
+        plain = plain_rules(rules)
         self._plane.endpoint.adopt(version, plain)
-        changed, self._changed = self._changed, asyncio.Event()
+        changed = self._changed
+        self._changed = asyncio.Event()
         changed.set()
         named: dict[str, str] = {}
 

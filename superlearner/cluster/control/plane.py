@@ -61,7 +61,8 @@ _LEAVE_TIMEOUT = 10.0
 _JOIN_TIMEOUT = 10.0
 #: Delay in seconds between the start of an instance and the creation of its Dask actor, and the maximum while other
 #: instances are starting.
-_ACTOR_DELAY, _MAX_ACTOR_DELAY = 0.5, 5.0
+_ACTOR_DELAY = 0.5
+_MAX_ACTOR_DELAY = 5.0
 #: Key prefix of these actors.
 _ACTOR_KEY = "superlearner-"
 
@@ -92,7 +93,8 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         self._journal_path = journal
         self._takes_over = takes_over
         if launcher is None and isinstance(state, str):  # no daemon keeps this cluster's journal
-            self._journal_path, self._takes_over = str(Path(state) / "journal.sqlite"), True
+            self._journal_path = str(Path(state) / "journal.sqlite")
+            self._takes_over = True
             self.must_save = True
         self.launcher = launcher
 
@@ -106,7 +108,8 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
             await self._take_over_store(self.state_path)
         elif self._directory is not None:
             self._directory.lock()
-        lease, partition = setting.get("lease"), setting.get("partition")
+        lease = setting.get("lease")
+        partition = setting.get("partition")
         self.begin(ControlPolicy(lease=lease, partition=partition, object_store=self._store is not None))
         if (store := self._store) is not None:
             self.grants.grant_until = lambda: store.owned_until
@@ -441,7 +444,8 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         if self.state.starting and self._loop.time() < until:
             self._schedule_actors(until)
             return
-        unheld, self._without_actor = self._without_actor, {}
+        unheld = self._without_actor
+        self._without_actor = {}
         for address in set(unheld.values()):
             who = [key for key, where in unheld.items() if where == address]
             futures = self.client.map(
@@ -481,7 +485,8 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
 
     def watch(self, facts: dict[str, Any]) -> bool:
         """Watch a worker's process, if it runs on this machine."""
-        node, address = facts["node"], facts["address"]
+        node = facts["node"]
+        address = facts["address"]
         ended = partial(self._node_ended, node, address, "its process has ended")
         # If a cut link hides the node from the scheduler, the kernel's report is delayed until the link is healed.
         return self._process_watcher.watch(

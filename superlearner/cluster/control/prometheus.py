@@ -69,7 +69,8 @@ class Collector:
 
 def _metrics(snapshot: ClusterSnapshot) -> Iterator[tuple[str, str, Labels, Rows]]:
     """Yield the name, help text, label names and rows of each metric."""
-    nodes, sandboxes = snapshot.nodes(), snapshot.sandboxes()
+    nodes = snapshot.nodes()
+    sandboxes = snapshot.sandboxes()
     yield "nodes", "Nodes by state", ("state",), _counts((node.status,) for node in nodes)
     quorum = int(snapshot.status().quorum)
     yield "quorum", "1 while more than half of the nodes are reachable, else 0", (), [((), quorum)]

@@ -153,7 +153,8 @@ class Recorder:
         return {"written": len(kept), "missing": newest - last - len(kept)}
 
     def _drop(self) -> None:
-        journal, self._journal = self._journal, None
+        journal = self._journal
+        self._journal = None
         if journal is not None:
             with contextlib.suppress(sqlite3.Error):  # may fail on a full disk
                 journal.close()

@@ -42,7 +42,8 @@ def control_event(kind: str, fields: Mapping[str, Any], cause: str, at: float) -
             who = [*of("node", "address", "incarnation", "number"), kind == "renewer_heard"]
             return HeartbeatReceived(*who, cause=cause, at=at)
         case "node_sampled":
-            cpu, network = _fraction(fields["cpu"], 100), _fraction(fields["network"], FULL_NETWORK)
+            cpu = _fraction(fields["cpu"], 100)
+            network = _fraction(fields["network"], FULL_NETWORK)
             values = [*of("node", "memory_used", "memory_total"), cpu, network]
             return NodeSampled(*values, cause=cause, at=at)
         case "instance_started":

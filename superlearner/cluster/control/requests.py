@@ -266,7 +266,8 @@ class Requests:
                 remaining = until - loop.time() if (record.address, record.epoch) == stale else 0.0
                 if remaining <= 0:
                     standby = tuple(address for _, address in self._plane.state.standby_nodes(sandbox))
-                    node, address = str(record.node), str(record.address)
+                    node = str(record.node)
+                    address = str(record.address)
                     return node, address, record.epoch, record.pid, record.status, standby
             with suppress(TimeoutError):
                 async with asyncio.timeout(remaining):
@@ -319,7 +320,8 @@ class Requests:
         """Return a sandbox's checkpoints on all nodes, and in the state directory or the object store."""
         await self.sandbox(sandbox)
         state = self._plane.state
-        keep, discarded = state.sandboxes[sandbox].spec.checkpoint.keep, state.discarded(sandbox)
+        keep = state.sandboxes[sandbox].spec.checkpoint.keep
+        discarded = state.discarded(sandbox)
         (replies, failed), stored = await asyncio.gather(
             self._ask_nodes("held", sandbox, timeout=timeout),
             self._plane.stored_checkpoints(sandbox, timeout),
@@ -687,7 +689,8 @@ class Requests:
     ) -> None:
         """Record a fault before it takes effect."""
         detail = {"signal": signal_name(number), "pid": pid}
-        cause, now = self._plane.new_cause("chaos"), self._plane.now()
+        cause = self._plane.new_cause("chaos")
+        now = self._plane.now()
         self._plane.record(
             Event("fault_injected", at=now, sandbox=sandbox, node=node, cause=cause, detail=detail)
         )

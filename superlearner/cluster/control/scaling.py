@@ -34,7 +34,9 @@ class Scaling:
     def __init__(
         self, scheduler: Scheduler, hosts: Callable[[], Iterable[str | None]], waiting: Callable[[], bool]
     ) -> None:
-        self._scheduler, self._hosts, self._waiting = scheduler, hosts, waiting
+        self._scheduler = scheduler
+        self._hosts = hosts
+        self._waiting = waiting
         self._jobs = Jobs(scheduler)
         #: The job of each worker that has one, by address.
         self._handles: dict[str, object] = {}
@@ -79,7 +81,8 @@ class Scaling:
         self, memory_ratio: float | None = None, n: int | None = None, *args: Any, **options: Any
     ) -> Any:
         chosen = self._original(memory_ratio, n, *args, **options)
-        workers, target = self._scheduler.workers, options.get("target")
+        workers = self._scheduler.workers
+        target = options.get("target")
         wanted = n if n is not None else 0 if target is None else len(workers) - target
         if len(chosen) >= wanted:
             return chosen
@@ -93,7 +96,9 @@ class Scaling:
         if (size := self._jobs.size) == 1:
             return int(self._dask_target(target_duration))
         await self._cancel_exited_jobs()
-        target, workers, jobs = self._dask_target(target_duration), self._scheduler.workers, self._jobs.all()
+        target = self._dask_target(target_duration)
+        workers = self._scheduler.workers
+        jobs = self._jobs.all()
         present = {str(worker.name) for worker in workers.values()}
         kept = {str(workers[address].name) for address in self._kept()}
         if any(job.workers - present for job in jobs if self._waiting() or job.workers & kept):

@@ -110,7 +110,8 @@ class SnapshotPublisher:
     def _note_download(self, event: Event) -> None:
         id = event.sandbox or ""
         if event.kind == "checkpoint_downloading" and id in self._plane.state.sandboxes:
-            received, total = event.detail["bytes"], event.detail["total"]
+            received = event.detail["bytes"]
+            total = event.detail["total"]
             self._downloads[id] = (
                 f"it is downloading its checkpoints ({received / total:.0%} of {total / 1e6:,.1f} MB)"
             )
@@ -155,7 +156,8 @@ class SnapshotPublisher:
 
     def _changes(self, *earlier: ClusterSnapshot) -> Rows:
         """Return the rows that differ from the newest snapshot or an `earlier` one, without trees and measurements."""
-        state, known = self._plane.state, (self.snapshot, *earlier)
+        state = self._plane.state
+        known = (self.snapshot, *earlier)
         nodes, sandboxes, groups = state.take_changes()
         self._nodes |= nodes
         for before in known:
@@ -183,8 +185,10 @@ class SnapshotPublisher:
         )
 
     def _tree_rows(self) -> dict[str, TreeRows | None]:
-        changed, self._trees = self._trees, {}
-        quiet, self._quiet_trees = self._quiet_trees, set()
+        changed = self._trees
+        self._trees = {}
+        quiet = self._quiet_trees
+        self._quiet_trees = set()
         rows: dict[str, TreeRows | None] = dict(changed)
         for id in quiet:
             tree = self.snapshot.tree_rows.get(id)
@@ -197,7 +201,8 @@ class SnapshotPublisher:
         return rows | dict.fromkeys(id for id in gone if id in self.snapshot.tree_rows or id in rows)
 
     def _node(self, name: str) -> NodeInfo | None:
-        facts, record = self._plane.node_facts.get(name), self._plane.state.nodes.get(name)
+        facts = self._plane.node_facts.get(name)
+        record = self._plane.state.nodes.get(name)
         if facts is None:
             return None
         status: NodeStatus = "down"

@@ -17,7 +17,9 @@ class UnnamedActors:
     def __init__(
         self, destroy: Callable[[str], Awaitable[None]], spawn: Callable[..., object], grace: float = 300.0
     ) -> None:
-        self._destroy, self._spawn, self._grace = destroy, spawn, grace
+        self._destroy = destroy
+        self._spawn = spawn
+        self._grace = grace
         #: Each actor's expiry time and client.
         self._until: dict[str, tuple[float, object]] = {}
         self._changed = asyncio.Event()

@@ -19,7 +19,8 @@ from superlearner.core.health.alerts import Alert
 from superlearner.errors import InvalidSpec
 
 #: Timeout in seconds for one request, and the maximum number of queued alerts.
-TIMEOUT, WAITING = 5.0, 100
+TIMEOUT = 5.0
+WAITING = 100
 #: Discord rejects longer messages.
 _LONGEST_LINE = 2000
 

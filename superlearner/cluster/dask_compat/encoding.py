@@ -74,7 +74,8 @@ class MessageReader:
         Raises StreamClosedError or SSLError if the stream has closed, and EOFError for an invalid message.
         """
         while True:
-            start, end = self._start, self._end
+            start = self._start
+            end = self._end
             if end - start >= _HEAD.size:
                 behind, frames, size = _HEAD.unpack_from(self._buffer, start)
                 stop = start + 8 + behind
@@ -93,7 +94,8 @@ class MessageReader:
             if start:
                 # Move the start of an incomplete message to the front, to make room for the rest.
                 self._view[: end - start] = self._buffer[start:end]
-                self._start, self._end = 0, end - start
+                self._start = 0
+                self._end = end - start
             self._end += await self._stream.read_into(self._view[self._end :], partial=True)  # type: ignore[arg-type]
         return await self._read_frames(deserialize, deserializers, allow_offload)
 

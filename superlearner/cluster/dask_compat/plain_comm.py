@@ -16,7 +16,8 @@ import msgpack
 
 _HEAD = struct.Struct("QQQ")
 #: Bytes of the first number of `_HEAD`, and of the other two.
-_LENGTH, _BEHIND = 8, 16
+_LENGTH = 8
+_BEHIND = 16
 
 
 class PlainComm:
@@ -69,7 +70,8 @@ class PlainComm:
                 raise ConnectionError("the server has closed the connection")
             self._received += data
         size = self._first_size()
-        body, self._received = self._received[_HEAD.size : size], self._received[size:]
+        body = self._received[_HEAD.size : size]
+        self._received = self._received[size:]
         return msgpack.unpackb(body, strict_map_key=False)
 
     def _first_size(self) -> int:

@@ -58,7 +58,8 @@ def is_signal_handler_of_dask(handler: object) -> bool:
 
 def tls_options(worker: Worker) -> dict[str, Any] | None:
     """Return the TLS settings with which a worker connects, as plain data; None if it has no certificate."""
-    tls, arguments = worker.security.get_tls_config_for_role("worker"), connection_args(worker)
+    tls = worker.security.get_tls_config_for_role("worker")
+    arguments = connection_args(worker)
     context = arguments.get("ssl_context")
     if context is None or not (tls.get("ca_file") and tls.get("cert")):
         return None

@@ -48,7 +48,8 @@ __all__ = [
 def connector(scheme: str, make_comm: Callable[..., TCP], *, encrypted: bool) -> Any:
     """Return Dask's connector with a custom scheme and comm class."""
     made = TLSConnector() if encrypted else TCPConnector()
-    made.prefix, made.comm_class = f"{scheme}://", make_comm
+    made.prefix = f"{scheme}://"
+    made.comm_class = make_comm
     return made
 
 
@@ -62,7 +63,8 @@ def listener(
 ) -> Any:
     """Return Dask's listener with a custom scheme and comm class; it serves the `listening` socket, if given."""
     made = (TLSListener if encrypted else TCPListener)(*args, **options)
-    made.prefix, made.comm_class = f"{scheme}://", make_comm
+    made.prefix = f"{scheme}://"
+    made.comm_class = make_comm
     if listening is not None:
         made.start = partial(_serve_socket, made, listening)
     return made

@@ -276,14 +276,16 @@ def connect(
     if dask is not None:
         if dask.scheduler_address in {None, "", "<Not Connected>"}:
             raise InvalidSpec(f"{target!r} has not been started; nothing was changed. Await it first.")
-        address, keys = str(dask.scheduler_address), security or dask.security or Security()
+        address = str(dask.scheduler_address)
+        keys = security or dask.security or Security()
     elif isinstance(target, Client):
         if target.asynchronous and not asynchronous:
             raise InvalidSpec(
                 "This Dask client is asynchronous, and its event loop would be blocked; nothing was changed. Use "
                 "await connect(client, asynchronous=True)."
             )
-        address, keys = str(target.scheduler.address), target.security
+        address = str(target.scheduler.address)
+        keys = target.security
     else:
         keys = security or Security()
         address = foreign.check_address(target, keys)

@@ -191,7 +191,8 @@ class LocalNodes:
 
     async def remove(self, name: str) -> None:
         """Stop a node permanently."""
-        restart_task, nanny = self._restart_tasks.pop(name, None), self._nannies.pop(name, None)
+        restart_task = self._restart_tasks.pop(name, None)
+        nanny = self._nannies.pop(name, None)
         if restart_task is not None:
             restart_task.cancel()
             await asyncio.gather(restart_task, return_exceptions=True)
@@ -237,11 +238,13 @@ class LocalNodes:
 
     async def close(self) -> None:
         """Stop all nodes."""
-        restart_tasks, self._restart_tasks = self._restart_tasks, {}
+        restart_tasks = self._restart_tasks
+        self._restart_tasks = {}
         for restart_task in restart_tasks.values():
             restart_task.cancel()
         await asyncio.gather(*restart_tasks.values(), return_exceptions=True)
-        nannies, self._nannies = self._nannies, {}
+        nannies = self._nannies
+        self._nannies = {}
         await asyncio.gather(*(nanny.close(timeout=5) for nanny in nannies.values()))
 
 
@@ -309,7 +312,8 @@ async def _serve(
 ) -> None:
     """Start the nodes, report that the cluster is ready, and serve until cancelled."""
     # This can take minutes when a whole class starts clusters on one machine.
-    labels, patience = settings["labels"], setting.get("start-timeout")
+    labels = settings["labels"]
+    patience = setting.get("start-timeout")
     await asyncio.gather(*(nodes.add(name, labels.get(name), patience) for name in settings["nodes"]))
     await plane.wait_for_nodes(settings["nodes"])
     plane.restore()

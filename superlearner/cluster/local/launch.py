@@ -174,7 +174,8 @@ def _await_ready(
     descriptor: int, timeout: float, daemon: subprocess.Popen[bytes], log: IO[bytes], abort: int | None
 ) -> str:
     """Return the connection info that a daemon reports when ready; raise `DaemonFailed` if it exits or is too slow."""
-    deadline, received = time.monotonic() + timeout, b""
+    deadline = time.monotonic() + timeout
+    received = b""
     watched = [descriptor] if abort is None else [descriptor, abort]
     while ready := select.select(watched, [], [], max(0.0, deadline - time.monotonic()))[0]:
         if abort in ready:

@@ -34,7 +34,8 @@ async def connect(scheduler: SchedulerAddress | None = None) -> Cluster[Async]:
 
 
 async def _require_control_plane(scheduler: SchedulerAddress) -> None:
-    args, timeout = scheduler.security.get_connection_args("client"), setting.get("connect-timeout")
+    args = scheduler.security.get_connection_args("client")
+    timeout = setting.get("connect-timeout")
     try:
         if await has_control_plane(scheduler.address, args, timeout=timeout):
             return

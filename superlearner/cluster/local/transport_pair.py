@@ -93,12 +93,14 @@ class TransportPair:
             self.missing = error.what()
             self._retry_at = self._loop.time() + RETRY_DELAY
         else:
-            self.missing, self._remote = None, transport
+            self.missing = None
+            self._remote = transport
 
     async def _follow_events(self, transport: ClusterTransport) -> None:
         """Append the cluster's events to the log: the missed ones, then each new one."""
         if transport.address != self.address:
-            self.address, self._last_cluster_seq = transport.address, 0
+            self.address = transport.address
+            self._last_cluster_seq = 0
         pushed: list[Event] = []
         # Subscribe before fetching, so that no event is missed between the two.
         stop = transport.subscribe(pushed.append, None)

@@ -68,7 +68,8 @@ def node_name(worker_name: object) -> str:
 
 def spares_needed(node: Node) -> int:
     """Return how many spare hosts a node keeps for the sandboxes that may fail over to it."""
-    most, held = setting.get("spares"), node.checkpoints.sandboxes()
+    most = setting.get("spares")
+    held = node.checkpoints.sandboxes()
     if spare_hosts(len(held) - len(node.instances), most) == most:
         return most  # fast path: this runs whenever a sandbox stops
     running = {sandbox for sandbox, _ in node.instances}

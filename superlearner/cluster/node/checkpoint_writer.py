@@ -28,7 +28,8 @@ SYNC_OVERDUE = 10.0
 #: Seconds between reports on a download from an object store.
 PROGRESS_INTERVAL = 5.0
 #: Concurrent syncs, which a file system commits together; and concurrent requests to an object store.
-_THREADS, _REMOTE_THREADS = 8, 64
+_THREADS = 8
+_REMOTE_THREADS = 64
 _IN_DIRECTORY = {"in": "state directory"}
 
 
@@ -65,7 +66,8 @@ class CheckpointWriter:
 
     async def write(self, version: CheckpointVersion, policy: Checkpoint) -> Replication:
         """Write a checkpoint; return whether the directory has it, or why not."""
-        sandbox, keep = version.sandbox, version.kept(policy.keep)
+        sandbox = version.sandbox
+        keep = version.kept(policy.keep)
         sync = policy.fsync or sandbox in self._unsynced
         try:
             if sync or version.size > INLINE_WRITE_LIMIT or not self.files.is_quick(version):
@@ -194,7 +196,8 @@ class CheckpointWriter:
         detail: Mapping[str, object],
         reason: str | None = None,
     ) -> None:
-        node, (epoch, _) = self._node.node, version
+        node = self._node.node
+        (epoch, _) = version
         event = Event(
             kind, at=unix_time(), node=node, sandbox=sandbox, epoch=epoch, reason=reason, detail=detail
         )

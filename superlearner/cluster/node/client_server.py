@@ -25,7 +25,8 @@ class ClientServer:
     """The channels of the clients of `node`."""
 
     def __init__(self, node: Node, lease: Lease) -> None:
-        self._node, self._lease = node, lease
+        self._node = node
+        self._lease = lease
         self._clients = ServedChannels()
 
     async def leave(self) -> None:
@@ -34,7 +35,9 @@ class ClientServer:
 
     async def serve(self, comm: Comm) -> None:
         """Serve one client until it disconnects."""
-        node, lease, channel = self._node, self._lease, ServedChannel(comm)
+        node = self._node
+        lease = self._lease
+        channel = ServedChannel(comm)
 
         def answer(reply: list[Any]) -> None:
             if lease.holds:

@@ -28,7 +28,9 @@ class Departure:
     """
 
     def __init__(self, node: Node, lease: Lease, clients: ClientServer) -> None:
-        self._node, self._lease, self._clients = node, lease, clients
+        self._node = node
+        self._lease = lease
+        self._clients = clients
         self._task: asyncio.Task[list[dict[str, Any]]] | None = None
         #: Whether the worker was retired, which leaves more time.
         self._retired = False
@@ -78,7 +80,8 @@ class Departure:
 
     async def _keep(self, instance: SandboxActor) -> dict[str, Any] | None:
         """Write the newest checkpoint of an instance to the state directory, or else report and return it."""
-        id, writer = instance.spec.id, self._node.writer
+        id = instance.spec.id
+        writer = self._node.writer
         newest = next(iter(self._node.checkpoints.newest(id)), None)
         if newest is None or newest.epoch != instance.epoch:
             return None

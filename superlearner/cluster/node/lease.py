@@ -66,9 +66,12 @@ class Lease:
         grace: float = MAX_SUSPENSION,
     ) -> None:
         self._held = length if isinstance(length, HeldLease) else HeldLease(length)
-        self._ask, self._extended, self._ran_out = ask, extended, ran_out
+        self._ask = ask
+        self._extended = extended
+        self._ran_out = ran_out
         self._loop: Timers = asyncio.get_running_loop() if loop is None else loop
-        self._shared, self._grace = shared or SharedLease(), grace
+        self._shared = shared or SharedLease()
+        self._grace = grace
         self._timers: list[Timer] = []
         self._ended = True
         #: Actions waiting for the suspension to end, in order.
@@ -107,7 +110,8 @@ class Lease:
         """Request no more extensions; the lease is valid until it expires, unless it ends `now`."""
         self._cancel_timers()
         self._held.end()
-        self._held.until, self._ended = 0.0 if now else self.until, True
+        self._held.until = 0.0 if now else self.until
+        self._ended = True
         self._run_deferred()
 
     def defer(self, action: Callable[[], object]) -> bool:
@@ -139,7 +143,8 @@ class Lease:
             timer.cancel()
 
     def _run_deferred(self) -> None:
-        deferred, self.deferred = self.deferred, []
+        deferred = self.deferred
+        self.deferred = []
         for action in deferred:
             action()
 

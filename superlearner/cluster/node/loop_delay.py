@@ -28,7 +28,8 @@ class LoopDelay:
 
     def read(self) -> float:
         """Return the longest delay in seconds since the last reading."""
-        longest, self._longest = self._longest, 0.0
+        longest = self._longest
+        self._longest = 0.0
         return longest
 
     def close(self) -> None:

@@ -33,8 +33,13 @@ class Membership:
         extended: Callable[[], None],
         spawn: Spawn,
     ) -> None:
-        self._node, self._address, self._fenced = node, address, fenced
-        self._shared, self._announce, self._extended, self._spawn = shared, announce, extended, spawn
+        self._node = node
+        self._address = address
+        self._fenced = fenced
+        self._shared = shared
+        self._announce = announce
+        self._extended = extended
+        self._spawn = spawn
         self.lease = Lease(
             length,
             self._ask_for_lease,
@@ -48,7 +53,8 @@ class Membership:
 
     def join(self) -> None:
         """Start the lease, then report that the node can run sandboxes."""
-        self._shared.incarnation, self._reported = self._node.incarnation, monotonic()
+        self._shared.incarnation = self._node.incarnation
+        self._reported = monotonic()
         self.lease.begin()
         self._announce()
 

@@ -47,7 +47,10 @@ class MessageReceiver:
         push: Callable[[tuple[Any, ...]], None],
         defer: Defer = lambda _: False,
     ) -> None:
-        self._find, self._may_answer, self._push, self._defer = find, may_answer, push, defer
+        self._find = find
+        self._may_answer = may_answer
+        self._push = push
+        self._defer = defer
         self._loop = asyncio.get_running_loop()
         #: The refused generation, by stream.
         self._refused: dict[int, int] = {}
@@ -108,7 +111,8 @@ class MessageReceiver:
             self._push(("refused", stream, generation, seq))
 
     def _tell_accepted(self) -> None:
-        accepted, self._accepted = self._accepted, {}
+        accepted = self._accepted
+        self._accepted = {}
         for stream, seq in accepted.items():
             self._push(("accepted", stream, seq))
 
@@ -124,7 +128,8 @@ class MessageReceiver:
         if not self._may_answer():
             if self._defer(functools.partial(self._answer, instance, source, stream, generation, answer)):
                 return
-            status, body = REFUSED, FENCED
+            status = REFUSED
+            body = FENCED
         # A reply or exit notification must not overtake earlier messages from the same process.
         respond = functools.partial(self._push, ("answer", stream, seq, status, body))
         if instance.outgoing is None:

@@ -49,7 +49,9 @@ class MessageRouter:
         locator: Callable[[Callable[[Any], None]], Locator],
         defer: Defer = lambda _: False,
     ) -> None:
-        self._find, self._may_answer, self._defer = find, may_answer, defer
+        self._find = find
+        self._may_answer = may_answer
+        self._defer = defer
         self._loop = asyncio.get_running_loop()
         self._local_channel = _LocalChannel(MessageReceiver(find, may_answer, self._on_local_push, defer))
         self._locator = locator(self._on_push)
@@ -144,7 +146,8 @@ class OutgoingMessages:
     ) -> None:
         self._router = router
         self._sandbox = sandbox
-        self._answer, self._wait = answer, wait
+        self._answer = answer
+        self._wait = wait
         self._waiting = False
         self._loop = asyncio.get_running_loop()
         self._senders: dict[str, MessageSender] = {}

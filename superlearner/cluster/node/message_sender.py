@@ -96,7 +96,9 @@ class MessageSender:
         self.stream = stream
         self._source = source
         self.sandbox = sandbox
-        self._locate, self._answer, self._on_end = locate, answer, ended
+        self._locate = locate
+        self._answer = answer
+        self._on_end = ended
         self._loop = asyncio.get_running_loop()
         self._seqs = itertools.count(1)
         #: Messages to send, in order; empty while a channel is open.
@@ -176,7 +178,8 @@ class MessageSender:
     def _signal_room(self) -> None:
         """Let the host continue if there is room, or if the sandbox is being located, which may take any time."""
         if self.on_room is not None and (self.posted_bytes < HIGH_WATER / 2 or self._channel is None):
-            on_room, self.on_room = self.on_room, None
+            on_room = self.on_room
+            self.on_room = None
             on_room()
 
     def cancel(self, message: Message) -> None:
@@ -192,7 +195,9 @@ class MessageSender:
         """Cancel all messages that need a response, since the host has died; still send the others."""
         self._closed = True
         self._queue = {seq: message for seq, message in self._queue.items() if not message.number}
-        sent, self._sent, self._awaited_bytes = self._sent, {}, 0
+        sent = self._sent
+        self._sent = {}
+        self._awaited_bytes = 0
         for message in sent.values():
             self._post(message.route, "forget", message.seq)
         if not self._queue:
@@ -201,7 +206,8 @@ class MessageSender:
 
     def stop(self) -> asyncio.Task[None] | None:
         """Stop locating the sandbox, because the node is closing or no message is left; return the cancelled task."""
-        runner, self._locating = self._locating, None
+        runner = self._locating
+        self._locating = None
         if runner is not None:
             runner.cancel()
         return runner
@@ -228,7 +234,8 @@ class MessageSender:
                 self._place, self._channel = await self._locate(self.sandbox, self._stale, patience)
                 self._stale = None
                 self._generation += 1
-                queue, self._queue = self._queue, {}
+                queue = self._queue
+                self._queue = {}
                 for _, message in sorted(queue.items()):
                     if self._channel is None:
                         self._queue[message.seq] = message
@@ -237,7 +244,8 @@ class MessageSender:
         except Exception as error:  # passed on as the response
             self._stale = None
             body = dumps_error(error)
-            refused, self._queue = self._queue, {}
+            refused = self._queue
+            self._queue = {}
             for message in refused.values():
                 if message.may_have_run:
                     self._done(message, REFUSED, _LOST)
@@ -258,7 +266,8 @@ class MessageSender:
             self._channel, self._stale = None, self._place
             self._wait(message)
             return
-        message.route, message.generation = self._channel, self._generation
+        message.route = self._channel
+        message.generation = self._generation
         if message.number:
             self._sent[message.seq] = message
         else:
@@ -272,7 +281,8 @@ class MessageSender:
         if message is None or (message.verb == "once" and self._resend(message, status, body)):
             return
         if message.may_have_run and is_definite(status, body):
-            status, body = REFUSED, _LOST
+            status = REFUSED
+            body = _LOST
         self._done(message, status, body)
 
     def _resend(self, message: Message, status: int, body: Any) -> bool:

@@ -261,7 +261,8 @@ class Node(NodeServices):
 
         `own`: pids of the node itself, besides its fork server and spare hosts.
         """
-        measure, delay = self.meter(), LoopDelay()
+        measure = self.meter()
+        delay = LoopDelay()
         try:
             while True:
                 sample = await self._measure(measure, own)

@@ -19,7 +19,8 @@ class Peers:
 
     def __init__(self, client: ChannelNodeClient, timeout: float, spawn: Spawn) -> None:
         self.client = client
-        self._timeout, self._spawn = timeout, spawn
+        self._timeout = timeout
+        self._spawn = spawn
         #: Addresses of lost nodes that have not rejoined.
         self.lost: set[str] = set()
         self.silent = SilentPeers()

@@ -145,7 +145,8 @@ class NodePlugin(NodeAgent, WorkerPlugin):
 
 def _client_opener(worker: Worker) -> bytes | None:
     """Return the pickled function with which a host opens a Dask client, with the worker's keys."""
-    address, keys = plain_address(worker.scheduler.address), as_client(worker.security)
+    address = plain_address(worker.scheduler.address)
+    keys = as_client(worker.security)
     try:
         return pickle.dumps(partial(Client, address, security=keys))
     except (TypeError, AttributeError, pickle.PicklingError):  # its keys include a ready-made TLS context

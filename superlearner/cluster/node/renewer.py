@@ -69,7 +69,8 @@ class Renewer:
         self._stop()
 
     def _stop(self) -> None:
-        process, self._process = self._process, None
+        process = self._process
+        self._process = None
         if process is not None:
             with contextlib.suppress(BrokenPipeError), process:  # closes the pipe, and reaps it
                 process.kill()

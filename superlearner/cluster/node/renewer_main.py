@@ -26,7 +26,8 @@ _TIMEOUT = 60.0
 
 class _Renewer:
     def __init__(self, settings: Mapping[str, Any]) -> None:
-        self._settings, self._length = settings, settings["length"]
+        self._settings = settings
+        self._length = settings["length"]
         self._lease = SharedLease(settings["lease"])
         self._comm: PlainComm | None = None
         self._asked = -math.inf

@@ -30,8 +30,11 @@ class Replicator:
     def __init__(
         self, node: Node, address: str, lease: Lease, peers: Peers, reports: ConfirmedReports
     ) -> None:
-        self._node, self._address, self._lease = node, address, lease
-        self._peers, self._reports = peers, reports
+        self._node = node
+        self._address = address
+        self._lease = lease
+        self._peers = peers
+        self._reports = reports
 
     async def replicate(
         self,
@@ -47,11 +50,14 @@ class Replicator:
         """
         if not self._lease.holds and not await self._lease.wait():
             return Replication(trouble="its node's lease has expired", stale=True)
-        writer, client = self._node.writer, self._peers.client
+        writer = self._node.writer
+        client = self._peers.client
         policy = self._node.policy_of(version)
-        keep, written = version.kept(policy.keep), written or policy.fsync
+        keep = version.kept(policy.keep)
+        written = written or policy.fsync
         # A peer reads a large state, and the segments that it lacks, from here.
-        pulled, size = version.large or bool(version.manifest), version.total_size
+        pulled = version.large or bool(version.manifest)
+        size = version.total_size
         command, body = (
             ("copy", pickle.dumps((version.head(), keep, self._address)))
             if pulled
@@ -146,7 +152,8 @@ class Replicator:
 
         Copies only the segments missing from this node's versions or, if given, from the intact ones in `fetched`.
         """
-        fields, sandbox = dict(head), head["sandbox"]
+        fields = dict(head)
+        sandbox = head["sandbox"]
         if "manifest" in head:
             own = self._node.checkpoints.newest(sandbox)
             held = own if fetched is None else [version for version in fetched if version.intact]
@@ -160,7 +167,9 @@ class Replicator:
         found: bytes | str = await self._peers.ask(address, "segment", sandbox, id)
         if isinstance(found, bytes):
             return verified(id, found)
-        states, size, checksum = self._states(), size_of(id), checksum_of(id)
+        states = self._states()
+        size = size_of(id)
+        checksum = checksum_of(id)
         if (shared := states.link(found, size, checksum)) is not None:
             return shared
         with states.new() as writer:

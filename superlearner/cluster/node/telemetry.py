@@ -23,7 +23,8 @@ class ProcessMeter:
 
     def __init__(self, pid: int) -> None:
         self._pid = pid
-        self._since, self._spent = time.monotonic(), work(pid).cpu_time
+        self._since = time.monotonic()
+        self._spent = work(pid).cpu_time
         #: Its memory use, and the counters at the time of that reading.
         self._memory: tuple[int, Counters] | None = None
 
@@ -33,13 +34,15 @@ class ProcessMeter:
         Bytes are proportional: memory shared with other processes, such as the fork server, is divided among them.
         The CPU share is None if the last measurement was too recent.
         """
-        now, done = time.monotonic(), work(self._pid)
+        now = time.monotonic()
+        done = work(self._pid)
         if self._memory is None or may_have_changed(self._memory[1], done):
             self._memory = own_memory(self._pid), done
         if now - self._since < SHORTEST:
             return self._memory[0], None
         share = (done.cpu_time - self._spent) / (now - self._since)
-        self._since, self._spent = now, done.cpu_time
+        self._since = now
+        self._spent = done.cpu_time
         return self._memory[0], share
 
 
@@ -75,9 +78,12 @@ class NodeMeter:
         memory are the node's own if it has an ``own_limit``, otherwise the machine's. ``machine`` is the fraction of
         the machine's memory in use.
         """
-        memory, shares, sandboxes = 0, [], {}
+        memory = 0
+        shares = []
+        sandboxes = {}
         ids = {pid: id for id, pid in hosts.items()}
-        meters, self._meters = self._meters, {}
+        meters = self._meters
+        self._meters = {}
         for pid in dict.fromkeys((*own, *ids)):
             try:
                 meter = meters.get(pid) or ProcessMeter(pid)
@@ -93,7 +99,8 @@ class NodeMeter:
         used, total = machine_used, machine_total = _machine_memory()
         own_limit = self._memory_limit if self._memory_limit < machine_total else None
         if own_limit is not None:
-            used, total = memory, own_limit
+            used = memory
+            total = own_limit
         return {
             "at": time.time(),
             "memory": memory,
@@ -112,8 +119,10 @@ class NodeMeter:
         counters = psutil.net_io_counters()
         if counters is None:
             return None
-        now, total = time.monotonic(), counters.bytes_sent + counters.bytes_recv
-        before, self._network = self._network, (now, total)
+        now = time.monotonic()
+        total = counters.bytes_sent + counters.bytes_recv
+        before = self._network
+        self._network = (now, total)
         if before is None or now <= before[0]:
             return None
         return max(0, total - before[1]) / (now - before[0])

@@ -23,7 +23,9 @@ def close_on_sigterm(worker: Worker) -> Callable[[], None]:
 
     A program that handles the signal itself is left alone.
     """
-    previous, pid, loop = signal.getsignal(signal.SIGTERM), os.getpid(), asyncio.get_running_loop()
+    previous = signal.getsignal(signal.SIGTERM)
+    pid = os.getpid()
+    loop = asyncio.get_running_loop()
     closing: list[asyncio.Task[object]] = []
 
     def restore() -> None:

@@ -9,7 +9,8 @@ from superlearner._util.clocks import monotonic
 #: A child of Dask's logger, so that ``client.get_worker_logs()`` has its records.
 logger = logging.getLogger("distributed.worker.superlearner")
 #: Limits for one sandbox, which must neither block its worker nor flood the log.
-MAX_LINES_PER_SECOND, MAX_LINE_BYTES = 100, 2000
+MAX_LINES_PER_SECOND = 100
+MAX_LINE_BYTES = 2000
 
 
 class WorkerLog:
@@ -19,14 +20,16 @@ class WorkerLog:
         self._sandbox = sandbox
         self._unfinished = b""
         #: The end of the current second, and how many lines it may still have; negative once lines were dropped.
-        self._until, self._allowed = 0.0, 0
+        self._until = 0.0
+        self._allowed = 0
 
     def write(self, data: bytes) -> None:
         """Log the lines that `data` completes; empty data marks the end of the output."""
         if not data and self._unfinished:
             data = b"\n"
         if (now := monotonic()) >= self._until:
-            self._until, self._allowed = now + 1, MAX_LINES_PER_SECOND
+            self._until = now + 1
+            self._allowed = MAX_LINES_PER_SECOND
         *lines, rest = (self._unfinished + data).split(b"\n", max(self._allowed, 0))
         self._unfinished = rest[rest.rfind(b"\n") + 1 :][:MAX_LINE_BYTES]
         self._allowed -= len(lines)

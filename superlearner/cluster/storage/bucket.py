@@ -48,13 +48,16 @@ _URL = re.compile(r"s3://([A-Za-z0-9][\w.-]*)((?:/(?!\.\.?(?:/|$))[\w!*'()=.-]+)
 _PROBE_KEY = re.compile(r"probes/[0-9a-f]{32}/(access|\d+)")
 #: Read timeouts in seconds: (first attempt, after a timeout). Upload time counts towards them, so they depend on the
 #: body's size: under 1 MiB, one part, or multipart.
-_SMALL, _LARGE, _MULTIPART = (3.0, 3.0), (10.0, 120.0), (12.0, 120.0)
+_SMALL = (3.0, 3.0)
+_LARGE = (10.0, 120.0)
+_MULTIPART = (12.0, 120.0)
 _PART = 8 * 2**20
 _BACKOFF = Backoff(first=0.05, longest=1.0)
 #: Retries while the store seems to be down. They take about 2 s, so that a caller gets `NotDurable`, not a timeout.
 _RETRIES = 6
 #: The probe's number of concurrent races, and of writers in each.
-_RACES, _RACERS = 8, 3
+_RACES = 8
+_RACERS = 3
 #: Probe objects this much older than the current probe's were abandoned in an outage or a crash.
 _ABANDONED = timedelta(minutes=30)
 
@@ -151,7 +154,8 @@ class Bucket:
 
         Throttling, timeouts and broken connections do not count towards `retries`. With 0, there is only one attempt.
         """
-        deadline, timed_out = monotonic() + setting.get("store-lease") / 2, False
+        deadline = monotonic() + setting.get("store-lease") / 2
+        timed_out = False
         for attempt in itertools.count(1):
             if (timeouts, timed_out) not in self._stores:
                 self._stores[timeouts, timed_out] = self._open(timeouts, timed_out)
@@ -236,11 +240,13 @@ class Bucket:
 
         After a failure it resumes by range. Once it has begun, it also waits out a short outage.
         """
-        received, size = 0, math.inf
+        received = 0
+        size = math.inf
 
         def request(store: S3Store) -> tuple[int, Iterator[Any]]:
             found = _get(store, key, received)
-            total, blocks = found.meta["size"], found.stream(min_chunk_size=2**16)
+            total = found.meta["size"]
+            blocks = found.stream(min_chunk_size=2**16)
             first = next(blocks, b"")  # an attempt without progress has failed
             return total, itertools.chain([first], blocks)
 

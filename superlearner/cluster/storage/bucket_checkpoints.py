@@ -91,7 +91,8 @@ class BucketCheckpoints:
         """Commit a version, and keep the newest `keep`."""
         if (known := self._known.get(version.sandbox)) is None:
             raise StaleEpoch(version.sandbox, version.epoch)
-        listed, key = rules.as_listed(version, keep), f"{known.folder}/{checkpoint_name(version.version)}"
+        listed = rules.as_listed(version, keep)
+        key = f"{known.folder}/{checkpoint_name(version.version)}"
 
         def upload(name: str, content: Content) -> None:
             self._bucket.upload(

@@ -36,7 +36,8 @@ from superlearner.errors import InvalidSpec
 
 T = TypeVar("T")
 #: Renewals per term, and seconds between attempts while the store fails.
-RENEWALS, RETRY = 4, 0.5
+RENEWALS = 4
+RETRY = 0.5
 _OWN_KEY = re.compile(r"(sandboxes/[^/]+/[0-9a-f]{32})/([^/]+)")
 _DEPOSED = (
     "another scheduler has taken over the store, or its root object was deleted. Restart this scheduler"
@@ -76,7 +77,9 @@ class BucketRegistry:
         self.expired = False
         #: Called in any thread when `failure` or `expired` changes.
         self.on_failure: Callable[[], object] = lambda: None
-        self._bucket, self._term, self._owner = bucket, term, uuid.uuid4().hex
+        self._bucket = bucket
+        self._term = term
+        self._owner = uuid.uuid4().hex
         self._root: Tagged[Root] | None = None
         self._entries: dict[str, Entry] = {}
         self._groups: dict[str, bytes] = {}
@@ -144,7 +147,8 @@ class BucketRegistry:
 
     def _load(self, sandbox: str) -> None:
         entry = self._entries[sandbox]
-        head, data = read_head(self._bucket, entry.folder), b""
+        head = read_head(self._bucket, entry.folder)
+        data = b""
         with suppress(FileNotFoundError):
             data = b"".join(self._bucket.download(entry.spec))
         try:
@@ -162,7 +166,8 @@ class BucketRegistry:
     def close(self) -> None:
         """Commit the last changes and release the store, if it is reachable."""
         with self._changed:
-            self._closing, self.owned_until = True, -math.inf
+            self._closing = True
+            self.owned_until = -math.inf
             self._change()
         if self._committer.is_alive():
             self._committer.join()
@@ -214,7 +219,9 @@ class BucketRegistry:
         id = kept.spec.id
         with self._changed:
             if (old := self._entries.get(id)) is None:
-                folder, key, epoch = f"sandboxes/{id}/{uuid.uuid4().hex}", "", kept.epoch
+                folder = f"sandboxes/{id}/{uuid.uuid4().hex}"
+                key = ""
+                epoch = kept.epoch
                 create = lambda head: head or Head(kept.epoch)  # noqa: E731
                 self._uploads[f"{folder}/head"] = lambda: on_head(
                     self._bucket, folder, rules.update(Tagged(None, None), create)
@@ -224,7 +231,8 @@ class BucketRegistry:
             if self._specs.get(id) != kept.spec:
                 if key:
                     self._discard(key)
-                key, self._specs[id] = f"{folder}/spec-{uuid.uuid4().hex}", kept.spec
+                key = f"{folder}/spec-{uuid.uuid4().hex}"
+                self._specs[id] = kept.spec
                 self._uploads[key] = lambda: self._bucket.upload(key, sealed(pickle.dumps(kept.spec)))
             status = pickle.dumps((kept.down, kept.reason))
             self._entries[id] = Entry(folder, key, max(epoch, kept.epoch), status)
@@ -304,8 +312,11 @@ class BucketRegistry:
             with self._changed:
                 self._changed.wait_for(lambda: self._dirty, RETRY if self.failure else self._until_renewal())
                 saved = self._saved if self._dirty else None
-                closing, self._dirty = self._closing, False
-                registry, uploads, garbage = self._snapshot(), dict(self._uploads), list(self._garbage)
+                closing = self._closing
+                self._dirty = False
+                registry = self._snapshot()
+                uploads = dict(self._uploads)
+                garbage = list(self._garbage)
             failure = self.failure if self.deposed else self._commit(registry, uploads, closing=closing)
             if failure is None:
                 with self._changed:
@@ -315,7 +326,8 @@ class BucketRegistry:
                     self._delete(garbage) if closing else self._threads.submit(self._delete, garbage)
             expired = failure is not None and monotonic() >= self.owned_until
             if (failure, expired) != (self.failure, self.expired):
-                self.failure, self.expired = failure, expired
+                self.failure = failure
+                self.expired = expired
                 self.on_failure()
             if saved is not None:
                 saved.set_result(None) if failure is None else saved.set_exception(OSError(failure))

@@ -59,7 +59,8 @@ class CheckpointFiles:
 
         Raises `StaleEpoch` if the sandbox was destroyed or has a later epoch, and `OSError` if the write fails.
         """
-        sandbox, folder = version.sandbox, f"{self._sandboxes}/{version.sandbox}"
+        sandbox = version.sandbox
+        folder = f"{self._sandboxes}/{version.sandbox}"
         stored = stored_versions(folder)
         if stored and stored[0][0] > version.epoch:
             raise StaleEpoch(sandbox, version.epoch, stored[0][0])
@@ -93,7 +94,8 @@ class CheckpointFiles:
             self._mark_synced(sandbox, version.version)
 
     def _put_segments(self, version: CheckpointVersion, *, first: bool, sync: bool) -> None:
-        folder, key = Path(self._sandboxes, version.sandbox), (version.sandbox, version.epoch)
+        folder = Path(self._sandboxes, version.sandbox)
+        key = (version.sandbox, version.epoch)
         if key not in self._segments:
             # An epoch without segments still has to delete those of earlier ones.
             if not version.manifest and not (first and any(folder.glob("*.segment"))):

@@ -36,7 +36,8 @@ _SEALED = len(_MAGIC) + 4
 #: Maximum bytes of the fields of a version before its payload.
 _MAX_HEAD = 4096
 #: The header of binary data in msgpack, with four bytes for its size.
-_BINARY, _BIN32 = struct.Struct(">BI"), 0xC6
+_BINARY = struct.Struct(">BI")
+_BIN32 = 0xC6
 _VERSION = struct.Struct(">QQ")
 _SUFFIX = ".checkpoint"
 
@@ -50,7 +51,8 @@ def write_file(path: Path, body: bytes) -> None:
 def read_file(path: Path) -> bytes:
     """Return the body of a file; raise `SuperlearnerError` if its checksum is wrong."""
     data = path.read_bytes()
-    seal, body = data[:_SEALED], data[_SEALED:]
+    seal = data[:_SEALED]
+    body = data[_SEALED:]
     _check(path, seal, zlib.crc32(body))
     return body
 
@@ -202,10 +204,12 @@ def _write_sealed(handle: int, body: bytes) -> None:
 
 def _write_large(handle: int, version: CheckpointVersion) -> None:
     """Write a version as `_write_sealed` would write its msgpack, in blocks."""
-    checksum, size = 0, _SEALED
+    checksum = 0
+    size = _SEALED
     os.lseek(handle, size, os.SEEK_SET)
     for piece in _packed(version):
-        checksum, size = zlib.crc32(piece, checksum), size + len(piece)
+        checksum = zlib.crc32(piece, checksum)
+        size = size + len(piece)
         write_all(handle, piece)
     os.ftruncate(handle, size)
     os.lseek(handle, 0, os.SEEK_SET)
@@ -214,7 +218,8 @@ def _write_large(handle: int, version: CheckpointVersion) -> None:
 
 def _packed(version: CheckpointVersion) -> Iterator[bytes]:
     """Yield the fields of a version as msgpack, its large state in blocks."""
-    pack, fields = msgpack.Packer().pack, version.head()
+    pack = msgpack.Packer().pack
+    fields = version.head()
     yield msgpack.Packer().pack_map_header(len(fields))
     for name, value in fields.items():
         yield pack(name)
@@ -230,10 +235,12 @@ def _packed(version: CheckpointVersion) -> Iterator[bytes]:
 def _read_large(path: Path, states: StateFolder) -> CheckpointVersion:
     """Return the version in a file, with its state in a file of `states`; raise if a checksum is wrong."""
     with path.open("rb") as file:
-        seal, head = file.read(_SEALED), file.read(_MAX_HEAD)
+        seal = file.read(_SEALED)
+        head = file.read(_MAX_HEAD)
         unpacker = msgpack.Unpacker()
         unpacker.feed(head)
-        fields, count = {}, unpacker.read_map_header()
+        fields = {}
+        count = unpacker.read_map_header()
         while (name := unpacker.unpack()) != "payload":
             fields[name] = unpacker.unpack()
         start = unpacker.tell() + _BINARY.size

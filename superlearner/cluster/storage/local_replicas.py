@@ -30,7 +30,8 @@ from superlearner.sandbox.state_files import StateFolder, delete, open_private
 logger = logging.getLogger(__name__)
 #: The size and CRC-32 of what follows. Size 0 marks a slot that is being written.
 _HEADER = struct.Struct(">QI")
-_STATE, _SEGMENTS = ".state", ".segments"
+_STATE = ".state"
+_SEGMENTS = ".segments"
 _VALUES = attrgetter(*(field.name for field in fields(CheckpointVersion) if field.name != "segments"))
 #: A write within one page is not torn by a signal.
 _PAGE = 4096
@@ -97,7 +98,8 @@ class LocalReplicas(CheckpointStore):
 
     def _write(self, version: CheckpointVersion) -> None:
         slot = 1 - self._slots.get(version.sandbox, 1)
-        path, body = f"{self._folder}/{version.sandbox}.{slot}", self._pack(_VALUES(version))
+        path = f"{self._folder}/{version.sandbox}.{slot}"
+        body = self._pack(_VALUES(version))
         handle = self._handles.get(path) or self._open(path)
         if new_manifest := version.manifest != self._manifests.get(path, b""):
             self._add_segments(version)
@@ -155,7 +157,8 @@ class LocalReplicas(CheckpointStore):
         self, sandbox: str, slot: int, states: StateFolder, segments: SegmentReader
     ) -> CheckpointVersion | None:
         """Return the version in a slot; None if it has none, or an unfinished one, which was never confirmed."""
-        path, data = f"{self._folder}/{sandbox}.{slot}", b""
+        path = f"{self._folder}/{sandbox}.{slot}"
+        data = b""
         self._linked.add(path)  # it may have a state file
         with suppress(FileNotFoundError):
             data = Path(path).read_bytes()

@@ -114,7 +114,9 @@ class SegmentReader:
         states: StateFolder | None,
         blocks: Callable[[str], Iterator[bytes]] = _file_blocks,
     ) -> None:
-        self._locate, self._states, self._blocks = locate, states, blocks
+        self._locate = locate
+        self._states = states
+        self._blocks = blocks
         self._found: dict[SegmentId, Content] = {}
 
     def complete(self, version: CheckpointVersion) -> CheckpointVersion:

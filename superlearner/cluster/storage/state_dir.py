@@ -38,8 +38,13 @@ from superlearner.core.spec import validate_id
 from superlearner.errors import InvalidSpec, SuperlearnerError
 from superlearner.sandbox.state_files import open_private
 
-SANDBOXES, SPEC, STORED = "sandboxes", "spec", "stored"
-_OLD_SPEC, _MOVING, _RUNNING, _CLUSTER_ID = "spec.old", "moving", "running", "cluster-id"
+SANDBOXES = "sandboxes"
+SPEC = "spec"
+STORED = "stored"
+_OLD_SPEC = "spec.old"
+_MOVING = "moving"
+_RUNNING = "running"
+_CLUSTER_ID = "cluster-id"
 
 #: The state of an unfinished promotion. ``open``: only the cluster knows where the sandbox is. ``here``: the local
 #: sandbox has served requests since, so any copy in the cluster must be destroyed.
@@ -112,7 +117,8 @@ class StateDirectory:
         return created
 
     def _mark_running(self) -> None:
-        host, boot = os.uname().nodename, (machine_id() or "").partition(" ")[0]
+        host = os.uname().nodename
+        boot = (machine_id() or "").partition(" ")[0]
         with contextlib.suppress(OSError, SuperlearnerError):  # the last run was stopped
             last_host, _, last_boot = read_newest(self.path / _RUNNING).decode().rpartition(" ")
             self.rebooted = last_host == host and last_boot != boot
@@ -206,7 +212,8 @@ class StateDirectory:
 
     def checkpoints(self, sandbox: str) -> list[CheckpointInfo]:
         """List a sandbox's checkpoints, newest first, with the sizes and times of their files."""
-        folder, found = self.folder(sandbox), []
+        folder = self.folder(sandbox)
+        found = []
         for version in stored_versions(folder):
             with contextlib.suppress(FileNotFoundError):  # superseded meanwhile
                 status = (folder / checkpoint_name(version)).stat()

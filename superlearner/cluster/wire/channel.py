@@ -123,7 +123,8 @@ class Writer:
         if self._write is None or self._chunks.lanes or self._ready:
             self._start_writing()
             return
-        batch, self._queue = self._queue, []
+        batch = self._queue
+        self._queue = []
         try:
             self._write(self._pack(batch))
         except Exception as error:
@@ -151,7 +152,8 @@ class Writer:
 
     def _take_queue(self) -> None:
         """Move what may be written now to `_ready`."""
-        batch, self._queue = self._queue, []
+        batch = self._queue
+        self._queue = []
         if free := self._chunks.hold(batch):
             self._ready.append(self._pack(free))
         self._ready += self._chunks.take()
@@ -227,7 +229,8 @@ async def _read_all(
         comm.receive_with(receive)
         await asyncio.wait((comm.ended,))
         return False
-    receiver, read = ChunkReceiver(receive), sole_reader(comm)
+    receiver = ChunkReceiver(receive)
+    read = sole_reader(comm)
     try:
         while True:
             batch = await read()
@@ -393,10 +396,12 @@ class Channel:
 
     def _release(self, cause: Exception | None = None) -> None:
         """Close the comm and fail the requests in flight; idempotent."""
-        self.closed, self.leaving = True, False
+        self.closed = True
+        self.leaving = False
         self.comm.abort()
         self._writer.cancel()
-        pending, self._pending = self._pending, {}
+        pending = self._pending
+        self._pending = {}
         for future in pending.values():
             if not future.done():
                 closed = ChannelClosed()

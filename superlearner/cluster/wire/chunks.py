@@ -24,7 +24,8 @@ from superlearner.sandbox.pickling.parcel import Parcel
 from superlearner.sandbox.protocol.blob import Blob
 
 #: Bytes in a chunk, and the maximum number of unconfirmed chunks.
-CHUNK, WINDOW = ReusedBuffer.SIZE, 3
+CHUNK = ReusedBuffer.SIZE
+WINDOW = 3
 
 
 def find_parcel(message: Any) -> Parcel | None:

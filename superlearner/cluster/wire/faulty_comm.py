@@ -82,7 +82,8 @@ class FaultyTCP(tcp.TCP):
         """Set the queues of this connection, now that the peer's name is known."""
         theirs = handshake.get(HANDSHAKE, {}) if isinstance(handshake, dict) else {}
         self._peer = str(theirs.get("name", CLIENT))
-        me, peer = self._endpoint.name, self._peer
+        me = self._endpoint.name
+        peer = self._peer
         self.exempt = self.exempt or bool(theirs.get("exempt"))
         if me in {CLIENT, peer} or self.exempt:
             return
@@ -137,7 +138,8 @@ class FaultyTCP(tcp.TCP):
     async def read(self, deserializers: Any = None) -> Any:
         """Return the next message that the link lets pass."""
         if self._early_handshake is not None:
-            handshake, self._early_handshake = self._early_handshake, None
+            handshake = self._early_handshake
+            self._early_handshake = None
             return handshake
         if self._read_ahead_task is None and not self._received and not self._end_held:
             try:
@@ -215,7 +217,8 @@ class FaultyTCP(tcp.TCP):
 
     def _deliver_end(self, end: str) -> None:
         tcp.mark_closed(self)
-        self._end_held, self._end_reason = False, end
+        self._end_held = False
+        self._end_reason = end
         self._wake_reader()
 
     def _drop_held(self) -> None:

@@ -5,7 +5,8 @@ from __future__ import annotations
 from datetime import UTC, datetime
 
 #: The key alone proves membership. A validity period would only break clusters with a wrong clock or a long uptime.
-_FROM, _UNTIL = datetime(1970, 1, 1, tzinfo=UTC), datetime(9999, 12, 31, 23, 59, 59, tzinfo=UTC)
+_FROM = datetime(1970, 1, 1, tzinfo=UTC)
+_UNTIL = datetime(9999, 12, 31, 23, 59, 59, tzinfo=UTC)
 
 
 def new_keys() -> dict[str, str]:

@@ -83,7 +83,9 @@ class ChannelPool:
 
     async def close(self) -> None:
         """Close every channel; requests in flight fail."""
-        closing, self._opening, self._open = self._opening, {}, {}
+        closing = self._opening
+        self._opening = {}
+        self._open = {}
         for opening in closing.values():
             opening.cancel()
             with contextlib.suppress(OSError, asyncio.CancelledError):

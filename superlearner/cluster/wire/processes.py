@@ -20,5 +20,6 @@ def identity(pid: int) -> str | None:
         fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
     except OSError:
         return None
-    state, started = fields[0], fields[19]
+    state = fields[0]
+    started = fields[19]
     return None if state in {b"Z", b"X"} else f"{machine_id()} {int(started)}"

@@ -34,7 +34,8 @@ HANDSHAKE = "superlearner"
 #: Maximum size of a message in bytes, given by the 4-byte length of a frame.
 _MOST = 2**32 - 1
 #: Bytes of the key, and of the first message, which is the key.
-_KEY, _FIRST = 16, 18
+_KEY = 16
+_FIRST = 18
 #: The credentials of the peer (``SO_PEERCRED``): pid, user and group.
 _PEER = struct.Struct("3i")
 #: Seconds before retrying accept after running out of descriptors.
@@ -97,7 +98,8 @@ class NearbyComm:
         if self._key is not None:
             if not isinstance(message, bytes) or not hmac.compare_digest(message, self._key):
                 raise ConnectionRefusedError("the key is wrong")  # which closes the stream
-            self._key, self.stream.limit = None, _MOST
+            self._key = None
+            self.stream.limit = _MOST
         if self._faults is None or self._faults[1].passes_at_once:
             self._deliver(message)
         else:

@@ -125,7 +125,8 @@ def simplify(plan: Plan, boundaries: Sequence[Boundary], fails: Callable[[Plan],
     `boundaries` are those of the run without faults.
     """
     plan = shrink(plan, fails)
-    (fault, moment), rest = plan[0], plan[1:]
+    (fault, moment) = plan[0]
+    rest = plan[1:]
     position = next((n for n, boundary in enumerate(boundaries) if boundary.moment == moment), None)
     if position is None:
         return plan

@@ -171,7 +171,8 @@ class _Search:
 
     def _next(self, c: _Configuration) -> Iterator[_Configuration | None]:
         """Place one more operation in each possible way; yield None for one whose result does not fit."""
-        open_, first_end = [], inf
+        open_ = []
+        first_end = inf
         blocked: Operation | None = None
         for place in range(c.low, len(self._completed)):
             operation = self._completed[place]
@@ -181,7 +182,8 @@ class _Search:
                 open_.append((place, operation))
                 assert operation.completed is not None, f"{operation} was answered, so it has an end"
                 if operation.completed < first_end:
-                    first_end, blocked = operation.completed, operation
+                    first_end = operation.completed
+                    blocked = operation
         self._note(first_end, blocked, c.state)
         # Try completed operations first, by end time; those of unknown outcome only if these fail.
         for place, operation in sorted(open_, key=lambda both: both[1].completed or inf):
@@ -197,9 +199,11 @@ class _Search:
                 yield _Configuration(c.low, c.mask, used, state) if fits and state != c.state else None
 
     def _placed(self, c: _Configuration, place: int, state: Any) -> _Configuration:
-        low, mask = c.low, c.mask | 1 << (place - c.low)
+        low = c.low
+        mask = c.mask | 1 << (place - c.low)
         while mask & 1:
-            low, mask = low + 1, mask >> 1
+            low = low + 1
+            mask = mask >> 1
         return _Configuration(low, mask, c.used, state)
 
     def _note(self, end: float, blocked: Operation | None, state: Any) -> None:

@@ -16,7 +16,8 @@ def shrink(items: tuple[T, ...], same: Callable[[tuple[T, ...]], bool]) -> tuple
     """
     size = len(items) // 2
     while size >= 1:
-        kept, start = items, 0
+        kept = items
+        start = 0
         while start < len(kept):
             rest = kept[:start] + kept[start + size :]
             if same(rest):

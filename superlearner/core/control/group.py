@@ -273,7 +273,8 @@ class Group:
             entry = self._registry.entries.get(self.awaiting_stop)
             if entry is not None and entry.stopping:
                 return False
-            key, self.awaiting_stop = self.awaiting_stop, None
+            key = self.awaiting_stop
+            self.awaiting_stop = None
             self._stopped(key, ControlEvent(cause=self.cause, at=event.at))
             return True
         if self.starts and self.in_order:
@@ -458,7 +459,10 @@ class Group:
         """Start all members in their order, with a new supervisor."""
         self.sup = supervisor_of(self.spec)
         self.sup.handle(events.Begin())
-        self.status, self.reason, self.stopping, self.starting = "running", None, False, True
+        self.status = "running"
+        self.reason = None
+        self.stopping = False
+        self.starting = True
         self.save()
         self.inbox.clear()
         detail = {"group": self.spec.id, "starts": list(self.members)}
@@ -488,7 +492,8 @@ class Group:
 
     def _fail(self, event: ControlEvent) -> None:
         """Leave all members down until a client restarts the group."""
-        self.status, self.starting = "failed", False
+        self.status = "failed"
+        self.starting = False
         # Of the queued events, only a restart of the group still applies.
         self.inbox = deque(p for p in self.inbox if isinstance(p.event, events.StopRequested))
         error = GroupFailed(self.spec.id, self.reason)
@@ -505,7 +510,8 @@ class Group:
             self._reply_to_restarts(error)
 
     def _reply_to_restarts(self, error: SuperlearnerError | None = None) -> None:
-        causes, self.restart_requests = self.restart_requests, []
+        causes = self.restart_requests
+        self.restart_requests = []
         for cause in causes:
             self._outbox.add(Reply(cause, self.info) if error is None else Refuse(cause, error))
 

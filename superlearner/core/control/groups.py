@@ -107,7 +107,8 @@ class Groups:
         group = self._new(spec)
         group.cause = event.cause
         if saved.failed:
-            group.status, group.reason = "failed", saved.reason
+            group.status = "failed"
+            group.reason = saved.reason
         places = {id: place for place, id in enumerate(saved.members)}
         down = set()
         for sandbox in sorted(sandboxes, key=lambda sandbox: places.get(sandbox.spec.id, len(places))):

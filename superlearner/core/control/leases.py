@@ -57,7 +57,8 @@ class Leases:
 
     def info(self, name: str) -> LeaseInfo | None:
         """Return a node's lease, if it has one."""
-        record, lease = self._nodes.records.get(name), self._policy.lease
+        record = self._nodes.records.get(name)
+        lease = self._policy.lease
         if record is None or lease is None:
             return None
         ends_at = record.heard_at + self._excused.get(name, 0.0) + safe_expiry(lease)
@@ -96,8 +97,10 @@ class Leases:
         check = self._checks.pop(event.token, None)
         if check is None:
             return None
-        name, late = check.node, event.at - check.due
-        node, lease = self._nodes.records[name], self._policy.lease
+        name = check.node
+        late = event.at - check.due
+        node = self._nodes.records[name]
+        lease = self._policy.lease
         assert lease is not None
         if late > MARGIN:
             # A long block may have begun at any time since the last check.
@@ -108,7 +111,8 @@ class Leases:
                 self._check_later(name, event.at, min(late, STALL), postponed=True)
                 return None
         silent = event.at - node.heard_at
-        counted, over = silent - self._excused.get(name, 0.0), safe_expiry(lease)
+        counted = silent - self._excused.get(name, 0.0)
+        over = safe_expiry(lease)
         if counted >= over:
             return node, silent
         if counted >= lease / 2 and not node.suspected:

@@ -160,7 +160,9 @@ class ControlState:
     def take_changes(self) -> tuple[set[str], set[str], set[str]]:
         """Return the nodes, sandboxes and groups that may have changed since the last call."""
         changes = self._nodes.changed, self._registry.changed, self._groups.changed
-        self._nodes.changed, self._registry.changed, self._groups.changed = set(), set(), set()
+        self._nodes.changed = set()
+        self._registry.changed = set()
+        self._groups.changed = set()
         return changes
 
     @property

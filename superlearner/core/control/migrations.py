@@ -75,7 +75,9 @@ class Migrations:
         active = _active(entry)
         target = self._nodes.records[active.target]
         entry.highest_epoch += 1
-        active.epoch, active.quiesced_at, active.size = entry.highest_epoch, event.at, fact.size
+        active.epoch = entry.highest_epoch
+        active.quiesced_at = event.at
+        active.size = fact.size
         active.peers = self._replicas.choose_peers(entry, target.name)
         self._registry.set(entry, "moving")
         detail = {"target": active.target, "bytes": active.size}
@@ -98,7 +100,8 @@ class Migrations:
     def finish(self, entry: SandboxEntry, fact: Started, event: ControlEvent) -> None:
         """Make the new instance the owner, and stop the old one."""
         active = _active(entry)
-        old_epoch, old_pid = entry.record.epoch, entry.record.pid
+        old_epoch = entry.record.epoch
+        old_pid = entry.record.pid
         migration = _migration(entry, active, event.at)
         self._take_over(entry, "running", pid=fact.pid, moved=migration)
         detail = migration.as_detail() | {"old_pid": old_pid}
@@ -112,7 +115,8 @@ class Migrations:
 
     def old_instance_stopped(self, entry: SandboxEntry, event: InstanceStopped) -> None:
         """Record how many buffered requests the old instance has forwarded to the new one."""
-        moved, handover = entry.record.moved, entry.handover
+        moved = entry.record.moved
+        handover = entry.handover
         if handover is None or handover[0] != event.epoch:
             return
         entry.handover = None
@@ -144,7 +148,8 @@ class Migrations:
         detail = {"target": active.target}
         self._outbox.record("move_rolled_back", event, entry, reason=reason, detail=detail)
         if resume:
-            node, address = str(record.node), str(record.address)
+            node = str(record.node)
+            address = str(record.address)
             self._outbox.add(ResumeInstance(entry.id, node, address, record.epoch, event.cause))
         self._outbox.add(Refuse(active.cause, MoveFailed(entry.id, reason, resume)))
         if resume and entry.waiters:
@@ -199,5 +204,7 @@ def _active(entry: SandboxEntry) -> ActiveMigration:
 
 def _migration(entry: SandboxEntry, active: ActiveMigration, at: float) -> Migration:
     phases = {"quiesce": active.quiesced_at - active.requested_at, "start": at - active.quiesced_at}
-    source, target, pause = active.source, active.target, at - active.requested_at
+    source = active.source
+    target = active.target
+    pause = at - active.requested_at
     return Migration(entry.id, source, target, active.epoch, phases, bytes=active.size, pause=pause)

@@ -80,7 +80,8 @@ class NodeEvents:
             self._lose(node, event, str(event.reason))
 
     def _lose(self, node: NodeRecord, event: ControlEvent, why: str) -> None:
-        name, entries = node.name, self._registry.entries
+        name = node.name
+        entries = self._registry.entries
         self._nodes.remove(name)
         self._leases.unwatch(name)
         self._outbox.add(AbandonNode(name, node.address))

@@ -21,7 +21,8 @@ class Outbox:
 
     def take(self) -> list[Instruction]:
         """Return the instructions added since the last call."""
-        taken, self._instructions = self._instructions, []
+        taken = self._instructions
+        self._instructions = []
         return taken
 
     def add(self, instruction: Instruction) -> None:
@@ -40,13 +41,15 @@ class Outbox:
 
     def reply(self, entry: SandboxEntry, value: Any = None) -> None:
         """Reply to all requests that wait for this sandbox."""
-        waiters, entry.waiters = entry.waiters, []
+        waiters = entry.waiters
+        entry.waiters = []
         for waiter in waiters:
             self.add(Reply(waiter.cause, value))
 
     def refuse(self, entry: SandboxEntry, errors: Mapping[str, SuperlearnerError]) -> None:
         """Fail the waiting requests that have an error for their verb; the others keep waiting."""
-        waiters, entry.waiters = entry.waiters, [w for w in entry.waiters if w.verb not in errors]
+        waiters = entry.waiters
+        entry.waiters = [w for w in entry.waiters if w.verb not in errors]
         for waiter in waiters:
             if waiter.verb in errors:
                 self.add(Refuse(waiter.cause, errors[waiter.verb]))

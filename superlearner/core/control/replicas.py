@@ -45,8 +45,10 @@ class Replicas:
             return
         checkpoint = CheckpointInfo(event.epoch, event.seq, event.size, event.at)
         if event.safe or entry.record.spec.checkpoint.durability != "reply":
-            entry.floor, entry.chosen = max(entry.floor or ANY_VERSION, _version(checkpoint)), None
-        before, changed = entry.record.checkpoint, False
+            entry.floor = max(entry.floor or ANY_VERSION, _version(checkpoint))
+            entry.chosen = None
+        before = entry.record.checkpoint
+        changed = False
         holders = [node for node in event.nodes if not self._has_restarted(node, event)]
         for node in holders:
             known = entry.replicas.get(node)
@@ -99,7 +101,8 @@ class Replicas:
         """
         wanted = self._registry.policy.replica_count(entry.record.spec)
         kept = tuple(peer for peer in keep if peer in self._nodes.records and peer != node)[:wanted]
-        spread, distance = self._nodes.spread, None
+        spread = self._nodes.spread
+        distance = None
         if spread and node in self._nodes.records:
             distance = partial(self._nodes.distance, node)
             if all(distance(peer) < spread for peer in kept):

@@ -87,7 +87,8 @@ class Reports:
         entry = self._registry.entries.get(event.sandbox)
         role = role_of(entry, event.epoch)
         if entry is not None and role is Role.AWAITED:
-            early, entry.early = entry.early, []
+            early = entry.early
+            entry.early = []
             self._lifecycle.apply(entry, facts.Started(event.pid, event.restored, event.restored_at), event)
             for report in early:
                 if isinstance(report, InstanceExited):
@@ -100,7 +101,9 @@ class Reports:
             self._stop_stale(entry, event)
 
     def _stop_stale(self, entry: SandboxEntry | None, event: InstanceStarted) -> None:
-        sandbox, node, epoch = event.sandbox, event.node, event.epoch
+        sandbox = event.sandbox
+        node = event.node
+        epoch = event.epoch
         self._outbox.record("stale_instance", event, sandbox=sandbox, node=node, epoch=epoch)
         if entry is not None:
             self._sandboxes.stop_instance(entry, epoch, node, event, "its epoch is over")

@@ -65,7 +65,8 @@ class Requests:
 
     def _register(self, event: CreateRequested) -> SandboxEntry:
         """Add a sandbox to the registry, with an epoch above that of any destroyed sandbox with its id."""
-        spec, seed = event.spec, event.checkpoint
+        spec = event.spec
+        seed = event.checkpoint
         before = above = self._registry.last_epoch(spec.id)
         if seed is not None:
             # It gets an epoch of its own before the first instance's, so that no store rejects it as stale.

@@ -134,7 +134,8 @@ class Sandboxes:
         self._registry.set(entry, "rebooting")
         self._outbox.record("sandbox_restarting", event, entry, reason=ASKED)
         record = entry.record
-        node, address = str(record.node), str(record.address)
+        node = str(record.node)
+        address = str(record.address)
         self._outbox.add(RestartInstance(entry.id, node, address, record.epoch, RESTART, event.cause))
 
     # -- Stop --
@@ -214,7 +215,8 @@ class Sandboxes:
 
     def discard_state(self, entry: SandboxEntry, event: ControlEvent) -> None:
         """Make the next instance of a sandbox that is down ignore all checkpoints so far."""
-        entry.above, entry.floor = entry.highest_epoch, None
+        entry.above = entry.highest_epoch
+        entry.floor = None
         self._replicas.forget(entry)
         self._registry.set(entry, checkpoint=None, reason="it was reset")
         self._outbox.record("sandbox_reset", event, entry)

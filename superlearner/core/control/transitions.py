@@ -89,7 +89,9 @@ class Lifecycle:
 
     def serve(self, entry: SandboxEntry, fact: Started, event: ControlEvent) -> None:
         """Mark the sandbox as running, and reply to the requests that wait for that."""
-        first, entry.fresh, entry.seed = entry.fresh, False, None
+        first = entry.fresh
+        entry.fresh = False
+        entry.seed = None
         self._registry.set(entry, "running", pid=fact.pid, restarts=entry.record.restarts + (not first))
         kind = "sandbox_started" if first else "sandbox_restarted"
         self._outbox.record(kind, event, entry, detail=_restored(fact))

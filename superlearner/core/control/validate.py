@@ -125,7 +125,8 @@ def _check_loads(registry: Registry, nodes: Nodes) -> Iterator[Violation]:
             yield None, f"Node {name!r} carries labels of {sorted(known)}, not of {sorted(labelled)}."
         memory = sum(spec.resources.memory_bytes or 0 for spec in specs)
         cpu = sum(spec.resources.cpu for spec in specs)
-        load, expected = node.load, f"{len(here)} sandboxes, {memory} bytes, {cpu} cores"
+        load = node.load
+        expected = f"{len(here)} sandboxes, {memory} bytes, {cpu} cores"
         same_cpu = abs(load.reserved_cpu - cpu) <= 1e-6
         if (load.sandboxes, load.reserved_memory) != (len(here), memory) or not same_cpu:
             yield None, f"Node {name!r} reserves {load}, not {expected}."

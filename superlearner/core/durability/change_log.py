@@ -23,7 +23,8 @@ Record: TypeAlias = bytes | tuple[Any, ...]
 #: The segments that exist, each with its content until the node has it.
 Store: TypeAlias = dict[SegmentId, bytes | None]
 #: Maximum bytes of the tail, and minimum bytes of a piece of the base.
-TAIL, PIECE = 2**13, 2**16
+TAIL = 2**13
+PIECE = 2**16
 PIECES = 32
 #: How many times as large as its layers a base is when it is replaced.
 RATIO = 16
@@ -69,7 +70,8 @@ class ChangeLog:
     @classmethod
     def load(cls, saved: SavedLog, contents: Mapping[SegmentId, Any]) -> ChangeLog:
         """Continue a saved log, given the contents of its segments."""
-        log, records = cls(), {}
+        log = cls()
+        records = {}
         for id in saved.base:
             records.update(pickle.loads(contents[id]))
         for id in saved.layers:
@@ -77,7 +79,9 @@ class ChangeLog:
             log._layers.append((id, list(layer)))
         records.update(saved.tail)
         log.records = {number: record for number, record in records.items() if record is not None}
-        log._base, log._size, log._peak = saved.base, saved.size, saved.peak
+        log._base = saved.base
+        log._size = saved.size
+        log._peak = saved.peak
         log._set_tail(saved.tail)
         return log
 
@@ -126,8 +130,12 @@ class ChangeLog:
         self._tail, self._tail_size = dict(tail), sum(map(_estimate, tail.values()))
 
     def _start_afresh(self, store: Store) -> None:
-        self._base, self._layers, self._written, self._unwritten = [], [], [], []
-        self._peak, self._replaced = self._size, 0
+        self._base = []
+        self._layers = []
+        self._written = []
+        self._unwritten = []
+        self._peak = self._size
+        self._replaced = 0
         self._set_tail(self.records if self.is_small else {})
         if not self.is_small:
             self._begin_base()
@@ -135,7 +143,8 @@ class ChangeLog:
             self._add_piece(store)
 
     def _add_layer(self, store: Store) -> None:
-        numbers, size = set(self._tail), self._tail_size
+        numbers = set(self._tail)
+        size = self._tail_size
         while len(self._layers) > self._replaced and size_of(self._layers[-1][0]) <= 2 * size:
             id, older = self._layers.pop()
             numbers.update(older)
@@ -160,7 +169,8 @@ class ChangeLog:
         self._unwritten.pop()
         if not self._unwritten:
             self._base, self._layers = self._written[::-1], self._layers[self._replaced :]
-            self._written, self._replaced = [], 0
+            self._written = []
+            self._replaced = 0
 
 
 def _add(store: Store, records: Mapping[int, Record | None]) -> SegmentId:

@@ -6,7 +6,8 @@ import math
 
 #: The next large checkpoint waits this multiple of the last one's duration, up to this many seconds: on a busy machine,
 #: a longer duration does not mean a higher cost.
-DELAY_FACTOR, MAX_DELAY = 10, 60.0
+DELAY_FACTOR = 10
+MAX_DELAY = 60.0
 #: Seconds after which an unconfirmed checkpoint counts as finished.
 MAX_DURATION = 120.0
 

@@ -82,7 +82,8 @@ class CheckpointVersion:
         segments: tuple[Content, ...] = (),
     ) -> CheckpointVersion:
         """Build a version with the size and the checksum of its payload."""
-        size, checksum = len(payload), _checksum(payload)
+        size = len(payload)
+        checksum = _checksum(payload)
         return cls(sandbox, epoch, seq, at, size, checksum, payload, next_serial, manifest, segments)
 
     def plain(self) -> dict[str, Any]:

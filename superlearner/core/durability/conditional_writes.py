@@ -99,7 +99,8 @@ def acquire(owner: str, term: float, empty: Any) -> Requests[tuple[Tagged[Root],
     """
     seen: Tagged[Root] = yield Read()
     for _ in range(2):  # the last write of a dead owner may arrive late
-        before, seen = seen, (yield from _watch(seen))
+        before = seen
+        seen = yield from _watch(seen)
         if seen == before:
             break
     else:

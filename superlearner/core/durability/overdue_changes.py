@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 #: Changes are overdue after this many checkpoint intervals, but not before this many seconds.
-INTERVALS, MINIMUM = 5, 10.0
+INTERVALS = 5
+MINIMUM = 10.0
 
 
 class OverdueChanges:
@@ -30,7 +31,9 @@ class OverdueChanges:
     def saved(self) -> bool:
         """Record that a checkpoint was stored; return whether the changes had been reported as overdue."""
         reported = self._reported
-        self._since, self._cause, self._reported = None, "", False
+        self._since = None
+        self._cause = ""
+        self._reported = False
         return reported
 
     def check(self, at: float) -> str | None:

@@ -52,11 +52,13 @@ class GroupCommit:
 
     def begin(self) -> None:
         """Record that a checkpoint was taken, which covers all replies so far."""
-        self._due, self._in_flight = False, True
+        self._due = False
+        self._in_flight = True
 
     def end(self) -> bool:
         """Record that it was stored or has failed; return whether to take the next one now."""
-        was_in_flight, self._in_flight = self._in_flight, False
+        was_in_flight = self._in_flight
+        self._in_flight = False
         return was_in_flight and self._due
 
 
@@ -202,7 +204,8 @@ def why_not_durable(peers: Collection[str], replication: Replication) -> str | N
 
 
 #: Seconds that a peer may take to store a checkpoint: if another replica can release the replies, and if not.
-OPTIONAL_TIMEOUT, REQUIRED_TIMEOUT = 0.5, 5.0
+OPTIONAL_TIMEOUT = 0.5
+REQUIRED_TIMEOUT = 5.0
 #: The bandwidth of a slow network in bytes per second, which extends these timeouts.
 _SLOW = 10 * 2**20
 

@@ -22,7 +22,8 @@ LONGEST_ID = 200
 #: executed, and its reply ``evicted``.
 Verdict = Literal["new", "running", "another", "evicted"]
 #: The status of a request whose reply was dropped; and that of a watermark, whose digest is its number.
-EVICTED, _WATERMARK = -1, -2
+EVICTED = -1
+_WATERMARK = -2
 
 
 def validate_request_id(id: Any) -> str:
@@ -82,7 +83,9 @@ class RequestMemory:
     """
 
     def __init__(self, limit: int, age: float, budget: float = math.inf) -> None:
-        self._limit, self._age, self.budget = limit, age, budget
+        self._limit = limit
+        self._age = age
+        self.budget = budget
         #: The bytes of all replies.
         self.size = 0
         #: In flight, without an effect yet: id -> digest.

@@ -43,7 +43,8 @@ class Retention:
 
     def begin_sync(self) -> Version | None:
         """Return the version to sync, whose file is protected from now on; None if there is nothing new."""
-        version, self.due = self.due, None
+        version = self.due
+        self.due = None
         self._unsynced -= {version}
         return version
 

@@ -85,7 +85,8 @@ class SegmentLedger:
     def __init__(self, epoch: int) -> None:
         self.epoch = epoch
         #: The manifest in use, and the newest version that was begun.
-        self.manifest, self.newest = b"", (epoch, 0)
+        self.manifest = b""
+        self.newest = (epoch, 0)
         #: The segments that were written, and whether they are synced.
         self.written: dict[SegmentId, bool] = {}
         #: For each name that is no longer in use: no later version needs it.

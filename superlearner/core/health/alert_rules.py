@@ -217,7 +217,8 @@ def of_failed_nodes(nodes: Mapping[str, str]) -> list[Condition]:
 
 
 def _of_node(node: NodeFacts, limits: Thresholds) -> Iterator[Condition]:
-    failure, wait = Subject("node_failure", node.name), REPLACED_WITHIN if node.planned else 0.0
+    failure = Subject("node_failure", node.name)
+    wait = REPLACED_WITHIN if node.planned else 0.0
     if not node.reachable:
         why = "" if node.reason is None else f" ({node.reason.rstrip('.')})"
         yield Condition(failure, "critical", f"Node {node.name} is unreachable{why}.", wait=wait)
@@ -245,7 +246,8 @@ def _of_node(node: NodeFacts, limits: Thresholds) -> Iterator[Condition]:
 
 
 def _of_sandbox(sandbox: SandboxFacts, limits: Thresholds) -> Iterator[Condition]:
-    failure, who = Subject("sandbox_failure", sandbox=sandbox.id), f"Sandbox {sandbox.id}"
+    failure = Subject("sandbox_failure", sandbox=sandbox.id)
+    who = f"Sandbox {sandbox.id}"
     wait = REPLACED_WITHIN if sandbox.planned else 0.0
     why = "" if sandbox.reason is None else f" ({sandbox.reason.rstrip('.')})"
     if sandbox.status == "failed" and is_state_lost(sandbox.reason):

@@ -204,7 +204,8 @@ class AlertManager:
         resolved = tuple(
             self._resolve(subject, at) for subject in list(self._active) if subject not in holding
         )
-        fired, due = [], []
+        fired = []
+        due = []
         for condition in holding.values():
             before = self._active.get(condition.subject)
             alert = self._updated(condition, at)

@@ -32,7 +32,8 @@ OUTLIER = 3.5
 #: What makes the median absolute deviation comparable with a standard deviation: the 0.75 quantile of a normal one.
 NORMAL = 0.6745
 #: The weight of each new sample in the moving average, and how many of its sigmas its limits are away.
-WEIGHT, SIGMAS = 0.25, 3.0
+WEIGHT = 0.25
+SIGMAS = 3.0
 
 Point = tuple[float, float]
 

@@ -58,8 +58,10 @@ def of_node(node: NodeFacts, samples: Sequence[Sample], full_network: float) -> 
     """Return the resources of a node; none if it is unreachable."""
     if not node.reachable:
         return []
-    cpu, network = steady(samples, "cpu"), steady(samples, "network")
-    used, limit = steady(samples, "memory"), steady(samples, "own_limit")
+    cpu = steady(samples, "cpu")
+    network = steady(samples, "network")
+    used = steady(samples, "memory")
+    limit = steady(samples, "own_limit")
     return [
         Resource(node.name, "node", "cpu", None if cpu is None else cpu / 100),
         *([Resource(node.name, "node", "memory limit", used / limit)] if used and limit else []),

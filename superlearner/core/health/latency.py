@@ -35,8 +35,10 @@ class LatencyHistogram:
 
     def take(self) -> dict[str, float | None]:
         """Return the maximum (``latency``), ``p50`` and ``p99`` in seconds, or None without calls, and reset."""
-        counts, slowest = self._counts, self._slowest
-        self._counts, self._slowest = defaultdict(int), 0.0
+        counts = self._counts
+        slowest = self._slowest
+        self._counts = defaultdict(int)
+        self._slowest = 0.0
         if not counts:
             return {"latency": None, "p50": None, "p99": None}
         buckets = sorted(counts)

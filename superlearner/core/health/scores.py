@@ -192,7 +192,8 @@ def cluster_score(
     >>> scored.score, scored.why
     (50, 'It is the mean of its nodes: 2 of 2 are scored.')
     """
-    nodes, sandboxes = tuple(nodes), tuple(sandboxes)
+    nodes = tuple(nodes)
+    sandboxes = tuple(sandboxes)
     advice = tuple(text for one in (*nodes, *sandboxes) for text in one.advice)
     room = 100 if disk is None else disk_points(disk)
     if disk is not None and room < 100:

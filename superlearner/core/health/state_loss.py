@@ -27,10 +27,12 @@ class Risk(NamedTuple):
 
 def risk_of(event: Event) -> Risk | None:
     """Return the risk that an event reports, if any."""
-    sandbox, detail = str(event.sandbox), event.detail
+    sandbox = str(event.sandbox)
+    detail = event.detail
     match event.kind:
         case "state_at_risk":
-            advice, until_restart = detail.get("advice", ""), detail.get("until_restart", False)
+            advice = detail.get("advice", "")
+            until_restart = detail.get("until_restart", False)
             return Risk(sandbox, detail.get("risk", ""), str(event.reason), advice, until_restart)
         case "checkpoint_incomplete" if detail.get("skipped"):
             reason = "; ".join(f"{path}: {why}" for path, why in detail["skipped"].items())
@@ -39,7 +41,8 @@ def risk_of(event: Event) -> Risk | None:
             reason = f"its latest checkpoint is not safely in the state directory ({event.reason})"
             return Risk(sandbox, "disk", reason, until_restart=True)
         case "state_on_self":
-            cls, kept = str(detail.get("class")), (f"self.{name}" for name in detail.get("attributes", ()))
+            cls = str(detail.get("class"))
+            kept = (f"self.{name}" for name in detail.get("attributes", ()))
             return Risk(sandbox, cls, f"{cls} keeps {', '.join(kept)} outside of its state")
     return None
 

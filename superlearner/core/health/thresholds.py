@@ -10,7 +10,8 @@ from superlearner.core.info import Health
 from superlearner.core.scheduling.quorum import has_quorum
 
 #: The free bytes below which a disk counts as full, and as low on space for checkpoints.
-FULL, ROOM = 2**20, 200 * 2**20
+FULL = 2**20
+ROOM = 200 * 2**20
 ClusterHealth = Literal["healthy", "degraded", "critical"]
 
 

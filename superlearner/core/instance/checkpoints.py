@@ -109,7 +109,8 @@ class InstanceCheckpoints:
         yield RunExclusively(_REPLICATION, self._complete(reports))
 
     def _complete(self, reports: bool) -> Steps[None]:
-        newest, held = self._newest, self.stored
+        newest = self._newest
+        held = self.stored
         if newest is None or held is None or held["seq"] != newest.seq:
             return
         others = tuple(peer for peer in self.peers if peer[0] not in held["nodes"])
@@ -185,7 +186,8 @@ class InstanceCheckpoints:
     def _report(self, *, now: bool) -> Steps[None]:
         at: float = yield ReadClock()
         if now or self._reported_at is None or at >= self._reported_at + REPORT_INTERVAL:
-            self._reported_at, self._report_due = at, False
+            self._reported_at = at
+            self._report_due = False
             assert self.stored is not None
             yield Report("checkpoint_stored", self.stored | {"addresses": dict(self._addresses)})
         elif not self._report_due:
@@ -217,7 +219,8 @@ class InstanceCheckpoints:
 
     def set_peers(self, peers: Sequence[tuple[str, str]]) -> Steps[None]:
         """Replicate to these nodes from now on, starting with the newest version. Only the owner is sent its peers."""
-        before, self.peers = set(self.peers), tuple((node, address) for node, address in peers)
+        before = set(self.peers)
+        self.peers = tuple((node, address) for node, address in peers)
         if self.tentative:
             yield from self.confirm_owner()
         elif set(self.peers) - before and self._newest is not None:

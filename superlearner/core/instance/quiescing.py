@@ -22,7 +22,8 @@ QUIESCE_TIMEOUT = 5.0
 #: Additional seconds for handlers that are still working on such a request.
 LONG_REQUESTS = 15.0
 #: The same limits when the node is shutting down.
-LAST_REQUESTS, LAST_MESSAGES = 2.0, 0.5
+LAST_REQUESTS = 2.0
+LAST_MESSAGES = 0.5
 
 
 def quiesce(state: InstanceState, target: str | None = None) -> Steps[dict[str, Any]]:
@@ -32,7 +33,8 @@ def quiesce(state: InstanceState, target: str | None = None) -> Steps[dict[str, 
     """
     if state.status != "running":
         raise CheckpointFailed(state.spec.id, f"the sandbox is {state.status}")
-    state.status, state.migrating = "migrating", True
+    state.status = "migrating"
+    state.migrating = True
     yield RefuseRequests("moving")
     try:
         if not (yield DrainRequests(QUIESCE_TIMEOUT)):

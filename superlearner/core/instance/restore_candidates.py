@@ -123,7 +123,8 @@ class RestoreCandidates:
         if self._queue is None:
             self._queue = deque((yield from self._own()))
         if not self._queue and self._tried is not None:
-            tried, self._tried = self._tried, None
+            tried = self._tried
+            self._tried = None
             # Another node may have an intact replica of a damaged version.
             self._queue.extend(
                 v

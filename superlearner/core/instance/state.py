@@ -43,7 +43,8 @@ from superlearner.errors import CheckpointFailed, StaleEpoch, StartFailed, Super
 Status = Literal["starting", "running", "restarting", "migrating", "stopping", "stopped", "failed"]
 #: Seconds that the control plane has to handle the report of a restart before requests are passed to the new host.
 REPORT_TIMEOUT = 0.25
-_LAUNCHES, _RESTARTS = "launches", "restarts"
+_LAUNCHES = "launches"
+_RESTARTS = "restarts"
 _INTERRUPTED = "it was stopped meanwhile"
 _AFTER_DAMAGE = (
     "It is running again. Repeat the lost changes, and check the disk and what else writes to those files."
@@ -148,7 +149,8 @@ class InstanceState:
             raise StartFailed(damage(version), self.spec.id)
         if self.stopping:
             raise Interrupted(_INTERRUPTED, self.spec.id)
-        self.gave_up, self.host_up = None, False
+        self.gave_up = None
+        self.host_up = False
         pid: int | None = yield StartHost(version, dirty, strict)
         self.host_up = True
         return pid
@@ -200,7 +202,8 @@ class InstanceState:
         yield Report("instance_exited", {"reason": reason, "gave_up": gave_up})
 
     def _close(self, reason: Any, status: Literal["stopped", "failed"]) -> Steps[None]:
-        self.status, self.reason = status, reason
+        self.status = status
+        self.reason = reason
         yield RefuseRequests(status)
         yield FailRequests(reason)
 
@@ -287,7 +290,8 @@ class InstanceState:
 
     def refuse_all(self, why: str) -> Steps[None]:
         """Reject all requests, and start nothing more."""
-        self.status, self.stopping = "stopping", True
+        self.status = "stopping"
+        self.stopping = True
         yield CancelSleeps()
         yield RefuseRequests(why)
 

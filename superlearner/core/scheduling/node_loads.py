@@ -86,7 +86,8 @@ class NodeLoad:
         )
 
     def _add(self, spec: SandboxSpec, sign: int, *, fresh: bool) -> NodeLoad:
-        memory, cpu = sign * (spec.resources.memory_bytes or 0), sign * spec.resources.cpu
+        memory = sign * (spec.resources.memory_bytes or 0)
+        cpu = sign * spec.resources.cpu
         reservations = self.reservations
         if spec.worker_resources:
             changed = Counter(reservations)
@@ -164,7 +165,8 @@ class Ranking:
 
     def put(self, load: NodeLoad) -> None:
         """Add a node, or change its load."""
-        rank, known = Rank.of(load), self._ranks.get(load.node)
+        rank = Rank.of(load)
+        known = self._ranks.get(load.node)
         self._loads[load.node] = load
         if rank != known:
             if known is not None:

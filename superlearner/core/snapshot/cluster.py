@@ -162,7 +162,8 @@ class ClusterSnapshot:
 
     def status(self, now: float | None = None) -> ClusterStatus:
         """Return a summary of the cluster."""
-        nodes, row = self.nodes(now), self.cluster
+        nodes = self.nodes(now)
+        row = self.cluster
         quorum = can_decide(row.reachable, row.known) and not self.ended
         failed = sum(info.status in {"failed", "lost"} for info in self.sandbox_rows.values())
         health = cluster_health([node.health for node in nodes], failed) if quorum else "critical"
@@ -224,7 +225,8 @@ class ClusterSnapshot:
 
         For a sandbox that is not running, this is its last tree, with every process marked as exited.
         """
-        row, tree = self.sandbox_rows.get(sandbox), self.tree_rows.get(sandbox, {})
+        row = self.sandbox_rows.get(sandbox)
+        tree = self.tree_rows.get(sandbox, {})
         if row is None or row.status not in _ALIVE or self.ended:
             tree = {path: replace(process, status="exited", pid=None) for path, process in tree.items()}
         return trees.nested(tree)
@@ -234,7 +236,8 @@ class ClusterSnapshot:
     def _node(self, row: NodeInfo, now: float, sandboxes: tuple[str, ...]) -> NodeInfo:
         if self.ended:
             row = replace(row, status="down", reason=row.reason or "the cluster has ended")
-        sample, up = self.measured.get(row.name, {}), row.status != "down"
+        sample = self.measured.get(row.name, {})
+        up = row.status != "down"
         lease = self._lease(row)
         metrics = sample if up else {}
         health = node_health(

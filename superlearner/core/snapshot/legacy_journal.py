@@ -71,7 +71,8 @@ def _count(snapshot: ClusterSnapshot, rows: Rows) -> Rows:
 
 
 def _node(snapshot: ClusterSnapshot, event: Event) -> NodeInfo:
-    name, status = str(event.node), _NODES[event.kind]
+    name = str(event.node)
+    status = _NODES[event.kind]
     known = snapshot.node_rows.get(name) or NodeInfo(name, "", None, status, "healthy")
     if event.kind == "node_joined":
         known = replace(known, address=str(event.detail.get("address", "")), joined_at=event.at)
@@ -79,7 +80,8 @@ def _node(snapshot: ClusterSnapshot, event: Event) -> NodeInfo:
 
 
 def _sandbox(snapshot: ClusterSnapshot, event: Event) -> SandboxInfo:
-    id, status = str(event.sandbox), _SANDBOXES[event.kind]
+    id = str(event.sandbox)
+    status = _SANDBOXES[event.kind]
     known = snapshot.sandbox_rows.get(id) or SandboxInfo(id, status, created_at=event.at)
     return replace(
         known,
@@ -92,7 +94,8 @@ def _sandbox(snapshot: ClusterSnapshot, event: Event) -> SandboxInfo:
 
 
 def _process(event: Event) -> ProcessInfo:
-    path, detail = tuple(map(str, event.detail["path"])), event.detail
+    path = tuple(map(str, event.detail["path"]))
+    detail = event.detail
     status = _PROCESSES[event.kind]
     return ProcessInfo(
         id=path[-1] if path else "root",

@@ -18,7 +18,9 @@ from superlearner.core.snapshot.trees import TreeRows
 #: The kind of the events that carry measurements. They are not logged and have no sequence number.
 MEASURED = "measured"
 #: The event kinds that a client uses to report the state of its control-plane connection to its subscribers.
-RECONNECTING, RECONNECTED, ENDED = "reconnecting", "reconnected", "ended"
+RECONNECTING = "reconnecting"
+RECONNECTED = "reconnected"
+ENDED = "ended"
 
 
 @immutable

@@ -25,5 +25,6 @@ def event_to_plain(event: Event) -> dict[str, Any]:
 
 def event_from_plain(plain: Mapping[str, Any]) -> Event:
     """Rebuild an event from the output of `event_to_plain`."""
-    event, rows = Event.from_dict(plain), plain.get("rows")
+    event = Event.from_dict(plain)
+    rows = plain.get("rows")
     return event if rows is None else with_rows(event, from_plain(Rows, rows))

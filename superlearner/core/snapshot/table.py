@@ -39,7 +39,8 @@ class Table(Mapping[str, T], Generic[T]):
         return table
 
     def _with(self, changes: Mapping[str, T | None]) -> tuple[tuple[dict[str, T], ...], int]:
-        buckets, copied = list(self._buckets), set()
+        buckets = list(self._buckets)
+        copied = set()
         length = self._length
         for key, row in changes.items():
             place = _place(key)

@@ -9,9 +9,12 @@ from superlearner._util.immutable import immutable
 
 Restart = Literal["permanent", "transient", "temporary"]
 #: The reasons for requested restarts: of a sandbox, of its OS process, and (a prefix) from a chosen checkpoint.
-ASKED, RESTART, RESTORED = "it was asked for", "restart", "restored from checkpoint"
+ASKED = "it was asked for"
+RESTART = "restart"
+RESTORED = "restored from checkpoint"
 #: The reasons for a worker's graceful exit: its own shutdown, and retirement by Dask.
-LEFT, RETIRED = "it has left", "it was retired"
+LEFT = "it has left"
+RETIRED = "it was retired"
 
 
 def was_requested(reason: Any) -> bool:

@@ -373,7 +373,8 @@ class SupervisorState:
     # -- Requests---------------------------------------------------------------------------------
 
     def _start(self, event: events.StartRequested) -> list[Instruction]:
-        spec, key = event.spec, event.spec.id
+        spec = event.spec
+        key = event.spec.id
         validate_significant(spec, self.spec.auto_shutdown)
         if self.spec.kind == "dynamic":
             limit = self.spec.max_children
@@ -443,7 +444,8 @@ class SupervisorState:
         return {name: getattr(self.spec, name) for name in _OPTIONS}
 
     def _change(self, event: events.SpecChanged) -> list[Instruction]:
-        spec, old = event.spec, self.children
+        spec = event.spec
+        old = self.children
         self.adjusted = event.adjusted
         wanted = dict(initial_children(spec))
         self.intensity = Intensity(spec.max_restarts, spec.max_seconds, self.intensity.restarts)

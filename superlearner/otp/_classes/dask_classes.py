@@ -20,11 +20,9 @@ from superlearner.otp._classes.identity import ClassId
 from superlearner.otp._classes.variables import assignable, initial_values
 
 _PREFIX = "superlearner"
-_new_id, _track, _set_state = (
-    cloudpickle._get_or_create_tracker_id,
-    cloudpickle._lookup_class_or_track,
-    cloudpickle._class_setstate,
-)
+_new_id = cloudpickle._get_or_create_tracker_id
+_track = cloudpickle._lookup_class_or_track
+_set_state = cloudpickle._class_setstate
 #: Classes of this process that stand in for one that is being unpickled, and keep their own variables.
 _standing_in: WeakSet[type] = WeakSet()
 
@@ -69,7 +67,8 @@ def _class_for(tracked: str | None, new: Any) -> Any:
             identity.adopt(new, id)
     cls = _track(tracked, new)
     if not (record := identity.identify(cls)).defined_here:
-        record.complete, record.versions = True, None
+        record.complete = True
+        record.versions = None
         identity.registry().classes[id] = cls  # an actor's replies use the copy of the latest task
     return cls
 

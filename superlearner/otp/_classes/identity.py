@@ -128,7 +128,8 @@ def _is_named(cls: type) -> bool:
 
 
 def _record(cls: type) -> None:
-    named, own = _is_named(cls), registry()
+    named = _is_named(cls)
+    own = registry()
     bases = [base.__name__ if is_installed(base) else str(identify(base).id) for base in cls.__bases__]
     id = ClassId(module_of(cls), _qualname(cls), definition(cls, bases, with_data=not named))
     if not named:

@@ -52,7 +52,8 @@ class ClassPickle:
         pickler = new_pickler(file)
         pickler.dump(cls)
         self._bytes = file.getvalue().removesuffix(pickle.STOP) + pickle.POP
-        self._memo, self._globals = pickler.memo.copy(), pickler.globals_ref
+        self._memo = pickler.memo.copy()
+        self._globals = pickler.globals_ref
         #: What is compared by the identity of its contents, and the other objects, which are compared by their hash.
         self._mutable: list[Any] = []
         self._others: list[Any] = []
@@ -90,13 +91,15 @@ class ClassPickle:
 
     def is_current(self) -> bool:
         """Return whether pickling the class again would give the same result."""
-        now, then = _contents(self._mutable), self._contents
+        now = _contents(self._mutable)
+        then = self._contents
         return len(now) == len(then) and all(map(operator.is_, now, then)) and self._hashed() == self._context
 
     def prime(self, pickler: Any, file: io.BytesIO) -> None:
         """Put a new pickler and its file into the state that they would have after pickling the class."""
         file.write(self._bytes)
-        pickler.memo, pickler.globals_ref = self._memo, dict(self._globals)
+        pickler.memo = self._memo
+        pickler.globals_ref = dict(self._globals)
 
 
 class _SmallFile(io.BytesIO):
@@ -141,7 +144,8 @@ def _current(cls: type, kind: type, new_pickler: NewPickler) -> ClassPickle | No
         try:
             known = ClassPickle(cls, new_pickler) if 0 < misses < _MAX_MISSES else None
         except Exception:  # if the class cannot be pickled at all, the caller's own attempt reports that
-            known, misses = None, _MAX_MISSES
+            known = None
+            misses = _MAX_MISSES
     cache[cls, kind] = known, misses + 1
     return known
 

@@ -51,7 +51,8 @@ def accepts(new: Version, own: Version, *, edited: bool, in_program: bool) -> bo
 
     `edited`: it has changed its value since `own`. `in_program`: the variable is a client's, not a copy.
     """
-    (origin, source, since), (own_origin, own_source, own_since) = new, own
+    (origin, source, since) = new
+    (own_origin, own_source, own_since) = own
     untouched = own_source == INITIAL and not edited
     if in_program:
         return source == COMPUTED and (since > own_since or (untouched and origin == own_origin))
@@ -88,7 +89,8 @@ class _Variable(NamedTuple):
 
     def fingerprint(self) -> Any:
         """Return what changes with the value; it keeps no class alive."""
-        kind, value = type(self.value), self.value
+        kind = type(self.value)
+        value = self.value
         if kind in SCALARS:
             return kind, value if value == value else None  # noqa: PLR0124 - NaN
         if kind is FunctionType and not (value.__defaults__ or value.__kwdefaults__ or vars(value)):
@@ -150,10 +152,12 @@ def _variables(cls: type, by_name: Callable[[Any], bool] = is_installed) -> dict
 
     def enter(path: str, part: Any) -> None:
         if isinstance(part, ModuleType):
-            scope, kind = vars(part), "."
+            scope = vars(part)
+            kind = "."
             names = [name for name in list(scope) if not name.startswith("__")]
         else:
-            scope, kind = part.__globals__, ":"
+            scope = part.__globals__
+            kind = ":"
             names = [name for name in _extract_code_globals(part.__code__) if name in scope]
             for name, cell in cells(part):
                 add(f"{path}/{name}", cell, name, cell.cell_contents)
@@ -193,7 +197,8 @@ def _versions(
 ) -> dict[str, _Variable]:
     """Return the attributes of a class and its other variables, or `only` some; give each a version if it has none."""
     record = identity.records[cls]
-    used, program = _USED in (record.versions or ()), _in_program(record)
+    used = _USED in (record.versions or ())
+    program = _in_program(record)
     variables = {
         p: v for p, v in _variables(cls, by_name).items() if only is None or p in only or v.owner is cls
     }
@@ -318,7 +323,8 @@ def reloading() -> Iterator[Reload]:
 @contextmanager
 def unpickling(purpose: Reload | Literal["restore"]) -> Iterator[None]:
     """Unpickle a checkpoint or a new application within the block, instead of a message."""
-    before, thread.purpose = thread.purpose, purpose
+    before = thread.purpose
+    thread.purpose = purpose
     try:
         yield
     finally:
@@ -369,7 +375,8 @@ def apply_updates(value: Any, updates: list[Update]) -> Any:
             _record(cls, values)
             record.complete = True
         elif not isinstance(thread.purpose, Reload):
-            merged, versions = identity.registry().merged, [version for version, _ in values.values()]
+            merged = identity.registry().merged
+            versions = [version for version, _ in values.values()]
             if merged.get(id(cls)) != versions:
                 _merge(cls, state, values)
                 merged[id(cls)] = versions
@@ -400,8 +407,10 @@ def _record(cls: type, values: Values) -> None:
 
 
 def _merge(cls: type, state: Any, values: Values) -> None:
-    record, own = identity.records[cls], _versions(cls, only=values)
-    program, taken = _in_program(record), {}
+    record = identity.records[cls]
+    own = _versions(cls, only=values)
+    program = _in_program(record)
+    taken = {}
     for path, (version, value) in values.items():
         if (variable := own.get(path)) is None:
             wanted = path in state[0] and (not program or version[1] == COMPUTED)

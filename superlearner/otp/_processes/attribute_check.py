@@ -45,7 +45,8 @@ class AttributeCheck:
         """Compare the attributes, and report only the first change."""
         if self.due == math.inf:
             return
-        process, handled = self._process, self._process.handled
+        process = self._process
+        handled = self._process.handled
         changed = [name for name, value in vars(process.server).items() if self._has_changed(name, value)]
         if changed:
             # After several messages it is unknown which of them changed the attributes.

@@ -14,7 +14,8 @@ class _Brief(reprlib.Repr):
 
     def __init__(self) -> None:
         super().__init__()
-        self.maxlevel, self.maxdict = 2, 3
+        self.maxlevel = 2
+        self.maxdict = 3
         self.maxlist = self.maxtuple = self.maxset = self.maxfrozenset = 4
         self.maxstring = self.maxlong = LENGTH // 2
 

@@ -101,7 +101,8 @@ class RemoteProcess:
     def __init__(self, gateway: Gateway, address: SandboxAddress, ref: Ref, watcher: Process) -> None:
         #: The pid or address that was monitored; the actual pid may remain unknown.
         self.pid = address.target if isinstance(address.target, Pid) else str(address)
-        self._ref, self._watcher = ref, watcher
+        self._ref = ref
+        self._watcher = watcher
         self._end = gateway.watch(address, self._ended)
 
     def _ended(self, pid: Pid | None, reason: Any) -> None:

@@ -68,6 +68,7 @@ class InPlaceChanges:
         self._waiting[key] = work
 
     def _do_waiting(self) -> None:
-        waiting, self._waiting = self._waiting, {}
+        waiting = self._waiting
+        self._waiting = {}
         for work in waiting.values():
             work()

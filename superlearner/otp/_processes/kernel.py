@@ -62,9 +62,12 @@ class Kernel:
         self.gateway = gateway
         #: Plain names that stand for processes of other sandboxes, such as the peers in a protocol.
         self.aliases: Mapping[str, SandboxAddress] = {}
-        self.node, self.sandbox, self.epoch = node, sandbox, epoch
+        self.node = node
+        self.sandbox = sandbox
+        self.epoch = epoch
         self.copy_messages = copy_messages
-        self.log, self.on_event = log, on_event
+        self.log = log
+        self.on_event = on_event
         self.next_serial = first_serial
         #: Live processes, by name and by pid.
         self.addresses: dict[Any, Process] = {}

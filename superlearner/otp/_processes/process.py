@@ -312,7 +312,8 @@ class Process:
         elif word != "normal" or source == self.pid:
             self.ended_by = source
             if cause is not None:
-                self.exit_cause, self.ended_by_name = str(cause.seq), cause.name
+                self.exit_cause = str(cause.seq)
+                self.ended_by_name = cause.name
             self.die("killed" if word == "kill" and not by_link else reason)
 
     def retire(self, retired: bool) -> None:
@@ -331,14 +332,22 @@ class Process:
         """Exit immediately: when this returns, the process is dead to all others."""
         if self.dead:
             return
-        self.dead, self.reason, self.status, self.idle = True, reason, "exited", False
+        self.dead = True
+        self.reason = reason
+        self.status = "exited"
+        self.idle = False
         self.set_outcome(("error", reason))
         self.kernel.remove(self)
         self._fail_callers(reason)
         for ref, watched in self.monitors.items():
             watched.unwatch(ref)
-        links, watchers, waiters = list(self.links), list(self.watchers.items()), self._waiters
-        self.links, self.watchers, self.monitors, self._waiters = {}, {}, {}, []
+        links = list(self.links)
+        watchers = list(self.watchers.items())
+        waiters = self._waiters
+        self.links = {}
+        self.watchers = {}
+        self.monitors = {}
+        self._waiters = []
         self._stop_running()
         for other in links:
             other.links.pop(self, None)
@@ -366,7 +375,8 @@ class Process:
 
     def _stop_running(self) -> None:
         """Cancel a running handler, and close its coroutine if it does not unwind."""
-        task, coro = self.task, self._coro
+        task = self.task
+        coro = self._coro
         if task is None or coro is None:
             return
         # This may be the current task, if its own code killed the process: it is then cancelled at its next await.
@@ -383,11 +393,13 @@ class Process:
         if turns:
             self.loop.call_soon(self._unwind, task, coro, turns - 1)
             return
-        swallowed, error = "CancelledError", None
+        swallowed = "CancelledError"
+        error = None
         try:
             coro.close()
         except BaseException as escaped:
-            swallowed, error = "GeneratorExit", escaped
+            swallowed = "GeneratorExit"
+            error = escaped
         self.kernel.record("process_orphaned", self, reason=error, detail={"swallowed": swallowed})
         task.cancel()
 

@@ -96,11 +96,9 @@ class ServerProcess(Process):
 
     def adopt(self, server: GenServer) -> None:
         self.server = server
-        self._on_call, self._on_cast, self._on_info = (
-            server.handle_call,
-            server.handle_cast,
-            server.handle_info,
-        )
+        self._on_call = server.handle_call
+        self._on_cast = server.handle_cast
+        self._on_info = server.handle_info
 
     def _when_done(self, result: Any, then: Callable[[Any], Any]) -> None:
         if is_async(result):
@@ -198,7 +196,9 @@ class ServerProcess(Process):
                     self.loop.call_soon(self.drain, context=self.context)
                     return
                 if self._continuation is not ABSENT and not self.suspended:
-                    value, self._continuation, self._timeout = self._continuation, ABSENT, None
+                    value = self._continuation
+                    self._continuation = ABSENT
+                    self._timeout = None
                     if not self._run_handler("handle_continue", self.server.handle_continue, value):
                         return
                     continue
@@ -240,7 +240,8 @@ class ServerProcess(Process):
     def _serve_call(self, sender: Sender) -> bool:
         self.current = "handle_call"
         self.unanswered[sender] = None
-        request, sender.request = sender.request, None
+        request = sender.request
+        sender.request = None
         result = self._on_call(request, sender, self.state)
         if result.__class__ is Reply and result.continue_ is ABSENT and result.timeout is None:
             self.state = result.state
@@ -386,7 +387,8 @@ class ServerProcess(Process):
             self._finish(reason)  # `terminate` has raised
             return
         self._check_attributes(reason)
-        self._terminating, self._final_reply = True, then
+        self._terminating = True
+        self._final_reply = then
         self.status = "stopping"
         self.current = "terminate"
         try:

@@ -50,7 +50,8 @@ class AsyncRuntime:
         self.traces = Traces(self.kernel)
 
     async def start(self) -> None:
-        kernel, root = self.kernel, self.root
+        kernel = self.kernel
+        root = self.root
         kernel.add(root, self.app.name or "root")
         exited = root.exited()
         exited.add_done_callback(self._root_ended)
@@ -94,7 +95,8 @@ class AsyncRuntime:
         """Mark all processes as dead, from another thread, because `blocking` blocks the event loop."""
         blocked = Exit(Interrupted(), blocking.stack)
         for process in list(self.kernel.processes.values()):
-            process.dead, process.status = True, "exited"
+            process.dead = True
+            process.status = "exited"
             process.reason = blocked if process is blocking.process else "killed"
             process.links = {}
             self.kernel.remove(process)

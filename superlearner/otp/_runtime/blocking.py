@@ -112,12 +112,15 @@ def find_blocking(thread: threading.Thread) -> Blocking | None:
 
 def blocking_at(frame: FrameType | None) -> Blocking | None:
     """Return the event loop's call that a frame is part of; None if there is none."""
-    code, process, innermost = None, None, frame
+    code = None
+    process = None
+    innermost = frame
     while frame is not None and innermost is not None:
         if frame.f_code is _CALLBACK:
             return Blocking(frame, code, innermost, process)
         if not _is_runtime_code(frame):
-            code, process = frame, None
+            code = frame
+            process = None
         elif process is None and isinstance(owner := frame.f_locals.get("self"), Process):
             process = owner
         frame = frame.f_back

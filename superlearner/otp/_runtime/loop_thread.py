@@ -201,11 +201,13 @@ class LoopThread:
     def unblock(self, until: threading.Event, patience: float, limit: float = math.inf) -> Blocking | None:
         """Wait as `blocked` does, and interrupt blocking code; return code that cannot be interrupted."""
         end = time.monotonic() + limit
-        first, began = None, 0.0
+        first = None
+        began = 0.0
         while (busy := self.blocked(until, patience, end - time.monotonic())) is not None:
             now = time.monotonic()
             if busy != first:
-                first, began = busy, now
+                first = busy
+                began = now
             if now - began > _INTERRUPT_LIMIT:
                 if self._blocking[1] != _ALREADY_LOGGED:
                     self._blocking = busy, _ALREADY_LOGGED
@@ -264,9 +266,11 @@ def _run_in_thread(work: Callable[[], object]) -> None:
 
 def _run_callback(answer: Future[Any], work: Callable[[], Any]) -> None:
     try:
-        value, error = work(), None
+        value = work()
+        error = None
     except Exception as raised:
-        value, error = None, raised
+        value = None
+        error = raised
     if not answer.set_running_or_notify_cancel():
         return
     if error is None:

@@ -159,7 +159,8 @@ def _check_returns(plan: _ReloadPlan, upgraded: dict[ServerProcess, type]) -> No
     """Reject classes that would receive a converted state without converting it back."""
     for process, spec in plan.servers:
         if process in upgraded and not _converts(spec.start):
-            new, old = upgraded[process].__name__, spec.start.__name__
+            new = upgraded[process].__name__
+            old = spec.start.__name__
             refused = ReloadFailed(
                 process.id,
                 f"{new}.code_change has converted its state, and {old} has no code_change to convert it back",
@@ -297,7 +298,8 @@ def _replace_code(process: ServerProcess, spec: Any, server: GenServer, state: A
         process.adopt(old[1])
         process.attribute_check = AttributeCheck(process)
 
-    process.spec, process.state = spec, state
+    process.spec = spec
+    process.state = state
     process.adopt(server)
     process.trapping = process.trapping or bool(server.trap_exit)
     process.behaviour = (spec.args[0] if isinstance(server, ClassHost) else type(server)).__name__

@@ -15,7 +15,8 @@ from superlearner.otp.tracing import Collector, Trace, begin_collecting, end_col
 #: Maximum number of traces kept; the oldest finished one is evicted first.
 MAX_TRACES = 8
 #: Limits of one trace; the duration is in seconds.
-MAX_EVENTS, MAX_DURATION = 10_000, 3600.0
+MAX_EVENTS = 10_000
+MAX_DURATION = 3600.0
 
 
 class Traces:
@@ -72,7 +73,9 @@ class Traces:
 
 class _RunningTrace:
     def __init__(self, kernel: Kernel, id: str, duration: float, collector: Collector) -> None:
-        self._kernel, self._id, self._collector = kernel, id, collector
+        self._kernel = kernel
+        self._id = id
+        self._collector = collector
         self._began = unix_time()
         self._ends = self._began + duration
         self._timer: TimerHandle | None = kernel.loop.call_later(duration, self.end)

@@ -42,7 +42,8 @@ class ConversionError(TypeError):
 
 def reloaded_class(cls: type) -> type:
     """Return the reloaded class of the same name."""
-    own, arrived = identity.registry(), current_reload().classes
+    own = identity.registry()
+    arrived = current_reload().classes
     if not own.sandbox:
         return identity.defined(module_of(cls), cls.__qualname__) or cls
     if cls in arrived or (cls not in identity.records and cls not in identity.foreign):
@@ -175,7 +176,8 @@ def _survey(
     state: Any, successor: Successor
 ) -> tuple[dict[int, Any], dict[int, list[int]], dict[type, type]]:
     """Return the objects in a state and their holders, both by id, and the classes among them that have a successor."""
-    objects, pending = {id(state): state}, [state]
+    objects = {id(state): state}
+    pending = [state]
     holders: dict[int, list[int]] = defaultdict(list)
     while pending:
         holder = pending.pop()

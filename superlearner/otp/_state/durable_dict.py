@@ -77,7 +77,10 @@ class DurableDict(MutableMapping[K, V]):
     def __new__(cls, /, *_args: Any, **_kwargs: Any) -> Self:
         """Create an empty dictionary; unpickling does not call ``__init__``."""
         self = super().__new__(cls)
-        self._numbers, self._items, self._touched, self._inline = {}, {}, {}, {}
+        self._numbers = {}
+        self._items = {}
+        self._touched = {}
+        self._inline = {}
         self._code, self._log, self._next = [], ChangeLog(), 0
         cls._instances[id(self)] = self
         return self
@@ -98,7 +101,8 @@ class DurableDict(MutableMapping[K, V]):
     def __setitem__(self, key: K, value: V) -> None:
         if (number := self._numbers.get(key)) is None:
             number = self._next = self._next + 1
-            self._items[number], self._numbers[key] = (key, value), number
+            self._items[number] = (key, value)
+            self._numbers[key] = number
         else:
             self._items[number] = self._items[number][0], value
         self._touched[number] = None
@@ -187,9 +191,11 @@ class DurableDict(MutableMapping[K, V]):
         return self._code, tuple(log.save(store)), inline, self._next
 
     def _updated_log(self) -> ChangeLog:
-        touched, self._touched = self._touched, {}
+        touched = self._touched
+        self._touched = {}
         untouched = [number for number in self._inline if number not in touched]
-        encoder, shared = _Encoder(self._code), 0
+        encoder = _Encoder(self._code)
+        shared = 0
         try:
             for number in touched:
                 self._record(number, encoder)
@@ -206,7 +212,8 @@ class DurableDict(MutableMapping[K, V]):
 
     def _record(self, number: int, encoder: _Encoder) -> bool:
         """Update the record of an item; if it cannot have one, make it the last inline item, and return False."""
-        item, old = self._items.get(number), self._log.records.get(number)
+        item = self._items.get(number)
+        old = self._log.records.get(number)
         record = None if item is None else encoder.encode(item)
         done = item is None or record is not None
         # Equal scalars may differ, as 1 and True do.

@@ -69,7 +69,8 @@ class CheckedReducers(dict[type, Reducer]):
         return self._check
 
     def _check(self, obj: Any) -> Any:
-        cls, reduced = type(obj), _REDUCE(obj)
+        cls = type(obj)
+        reduced = _REDUCE(obj)
         if not isinstance(obj, BaseException):  # whether an exception loads depends on its arguments
             self[cls] = _REDUCE
         if not isinstance(reduced, tuple) or not 2 <= len(reduced) <= 5:
@@ -171,7 +172,8 @@ def _bind(function: Any, args: tuple[Any, ...]) -> None:
     if not isinstance(function, FunctionType):
         return
     code = function.__code__
-    count, names = code.co_argcount, code.co_varnames
+    count = code.co_argcount
+    names = code.co_varnames
     if len(args) > count and not code.co_flags & inspect.CO_VARARGS:
         raise TypeError(f"{function.__name__}() got too many arguments")
     missing = list(names[len(args) : max(0, count - len(function.__defaults__ or ()))])
@@ -231,7 +233,8 @@ class _SkeletonPickler(pickle.Pickler):
 
     def __init__(self, file: io.BytesIO, reducers: Mapping[type, Reducer], nodes: set[type]) -> None:
         super().__init__(file, 5)
-        self._reducers, self._nodes = reducers, nodes
+        self._reducers = reducers
+        self._nodes = nodes
 
     def reducer_override(self, obj: Any) -> Any:
         if obj is _Placeholder:

@@ -57,10 +57,12 @@ class SharingCheck:
 
     def _search(self, values: Iterable[Any], objects: dict[int, Any], inner: dict[int, int]) -> bool:
         """Collect the mutable objects in `values`, and count their references; return False if one must be shared."""
-        pending, array = list(values), getattr(sys.modules.get("numpy"), "ndarray", ())
+        pending = list(values)
+        array = getattr(sys.modules.get("numpy"), "ndarray", ())
         while pending:
             obj = pending.pop()
-            kind, key = type(obj), id(obj)
+            kind = type(obj)
+            key = id(obj)
             if kind in SCALARS:
                 continue
             if key in objects:
@@ -68,7 +70,8 @@ class SharingCheck:
             elif key in self._shared or kind is self._opaque:
                 return False
             elif kind is list or kind is dict or not _is_immutable(obj):
-                objects[key], inner[key] = obj, 1
+                objects[key] = obj
+                inner[key] = 1
                 pending += gc.get_referents(obj)
                 if issubclass(kind, array):
                     # An array hides its references from the garbage collector.

@@ -215,9 +215,12 @@ def ended_kept(kernel: Kernel, processes: list[Process]) -> Iterator[None]:
 def ended_restored(kernel: Kernel) -> Iterator[None]:
     """Restore the states of processes that reloads have stopped, if they start within the block."""
     before = kernel.saved_states, kernel.saved_children, kernel.saved_options
-    states, children, options = kernel.ended["states"], kernel.ended["children"], kernel.ended["options"]
+    states = kernel.ended["states"]
+    children = kernel.ended["children"]
+    options = kernel.ended["options"]
     kernel.saved_states = {path: partial(_load, kernel, state, {}) for path, state in states.items()}
-    kernel.saved_children, kernel.saved_options = dict(children), dict(options)
+    kernel.saved_children = dict(children)
+    kernel.saved_options = dict(options)
     try:
         yield
         kernel.ended = {

@@ -98,7 +98,8 @@ class ActorClass:
         >>> found.attributes, str(found.methods["add"][1])
         (('n',), '(amount=1)')
         """
-        methods, attributes = {}, []
+        methods = {}
+        attributes = []
         for name in dir(described):
             if _is_private(name):
                 continue
@@ -251,7 +252,8 @@ class ActorServer(ClassHost):
         if inspect.isclass(factory):
             self._adopt(factory)
         if held_actors.sandbox is not None:
-            ActorServer.hosted, Timers.hosted = self._process, self.timers
+            ActorServer.hosted = self._process
+            Timers.hosted = self.timers
             os.register_at_fork(after_in_child=_leave_actor)
         return NoReply(_Unmade(), continue_="__init__")
 
@@ -302,7 +304,8 @@ class ActorServer(ClassHost):
 
     def activate(self, expected: Collection[str], on_stop_hook: Callable[[bool], None]) -> None:
         """Start the object, as this instance owns the sandbox; see `ClassHost.activate`."""
-        self._hooks.expected, self._hooks.on_stop_hook = expected, on_stop_hook
+        self._hooks.expected = expected
+        self._hooks.on_stop_hook = on_stop_hook
         if not isinstance(self._process.state, _Unmade):
             self._hooks.schedule(self._process.state)
 
@@ -388,7 +391,8 @@ class ActorServer(ClassHost):
 
     def blocking_calls(self) -> str:
         """Describe the running calls if others are queued behind them; else return an empty string."""
-        process, calls = self._process, self._concurrent
+        process = self._process
+        calls = self._concurrent
         if calls is not None and calls.waiting is not None:
             return f"all {calls.limit} slots of max_concurrency are taken by calls of {calls.describe()}"
         if calls is not None and calls.thread.locked() and len(calls.running) > 1:
@@ -607,7 +611,8 @@ def stepped(coroutine: Coroutine[Any, Any, Any], context: contextvars.Context) -
         try:
             step, value = coroutine.send, (yield awaited)
         except BaseException as error:
-            step, value = coroutine.throw, error
+            step = coroutine.throw
+            value = error
 
 
 def _is_async(state: Any, method: str) -> bool:

@@ -39,7 +39,8 @@ _PASSIVE = {
 #: Containers whose changes are detected by their length.
 _CONTAINERS = (list, dict, set, deque, bytearray)
 #: Maximum number of arrays on one buffer that are compared, and NumPy's maximum effort for each pair.
-_MAX_VIEWS, _MAX_WORK = 16, 100
+_MAX_VIEWS = 16
+_MAX_WORK = 100
 
 
 def passive(found: Iterable[str]) -> list[str]:
@@ -139,7 +140,8 @@ def _shared_memory(arrays: dict[str, Any]) -> Iterator[str]:
             by_buffer[id(array)].append(name)  # a restored array has a base, but its views refer to the array
     for names in by_buffer.values():
         for one, other in itertools.combinations(names[:_MAX_VIEWS], 2):
-            a, b = arrays[one], arrays[other]
+            a = arrays[one]
+            b = arrays[other]
             with suppress(RuntimeError):  # exceeded _MAX_WORK
                 writable = a.flags.writeable or b.flags.writeable
                 if a is not b and writable and sys.modules["numpy"].shares_memory(a, b, _MAX_WORK):

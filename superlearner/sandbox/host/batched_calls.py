@@ -66,8 +66,10 @@ class ResponseBatcher:
             self._stream.flush()
 
     def _write_batch(self) -> None:
-        numbers, self._numbers = self._numbers, []
-        payloads, self._payloads = self._payloads, []
+        numbers = self._numbers
+        self._numbers = []
+        payloads = self._payloads
+        self._payloads = []
         self._stream.write(response_frame(numbers, payloads))
 
 
@@ -134,14 +136,17 @@ class BatchedCalls:
         self._kernel = kernel
         self._loop = kernel.loop
         self._timeout = timeout
-        self.reply, self.fail = reply, fail
+        self.reply = reply
+        self.fail = fail
         #: By number. All have the same timeout, so they are in the order of their deadlines.
         self.waiting: dict[int, BatchedCall] = {}
         self._timer: asyncio.TimerHandle | None = None
 
     def take(self, first: int, target: Any, callee: Process, payloads: Iterable[bytes]) -> None:
         """Deliver a batch of calls to the callee, in order; the calls are numbered from `first`."""
-        kernel, waiting, caller = self._kernel, self.waiting, self._kernel.outside
+        kernel = self._kernel
+        waiting = self.waiting
+        caller = self._kernel.outside
         due = float("inf") if self._timeout is None else self._loop.time() + self._timeout
         for number, payload in enumerate(payloads, first):
             try:
@@ -155,7 +160,8 @@ class BatchedCalls:
             self._timer = self._loop.call_at(due, self._expire)
 
     def _expire(self) -> None:
-        now, self._timer = self._loop.time(), None
+        now = self._loop.time()
+        self._timer = None
         for asked in list(takewhile(lambda asked: asked.due <= now, self.waiting.values())):
             asked.fail(CallTimeout(asked.target, self._timeout))
         if self.waiting:

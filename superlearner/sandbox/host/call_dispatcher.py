@@ -40,13 +40,17 @@ class CallDispatcher:
         flush_events: Callable[[], None],
         exit: Callable[[int], NoReturn],
     ) -> None:
-        self._kernel, self._once_calls, self._encoder = kernel, once_calls, encoder
-        self._flush_events, self._exit = flush_events, exit
+        self._kernel = kernel
+        self._once_calls = once_calls
+        self._encoder = encoder
+        self._flush_events = flush_events
+        self._exit = exit
         self._loop = kernel.loop
         self._durable = checkpointed is not None
         self._write: Write = batcher.write_unbatched if checkpointed is None else checkpointed.write
         self._write_covered: Write = self._write if checkpointed is None else checkpointed.write_covered
-        self._write_batched, self._after_handlers = batcher.write, batcher.after_handlers
+        self._write_batched = batcher.write
+        self._after_handlers = batcher.after_handlers
         self._post_call: Callable[[Any, Any, Any], asyncio.Future[Any]] = (
             functools.partial(post_deferred, kernel) if self._durable else kernel.post_call
         )

@@ -20,7 +20,8 @@ class CheckpointedResponses:
         self, loop: asyncio.AbstractEventLoop, write: Callable[[list[Any]], None], save: Callable[[], None]
     ) -> None:
         self._loop = loop
-        self._write, self._save = write, save
+        self._write = write
+        self._save = save
         self._commit = GroupCommit()
         #: Returns whether the instance has confirmed all responses so far.
         self.all_confirmed = self._commit.idle

@@ -31,7 +31,8 @@ _PING_INTERVAL = 1.0
 _FIRST_SAVE = 0.5
 _SETTLE_INTERVAL = 0.002
 #: Checkpoint duration in seconds from which the next checkpoint is forked, and the forked child's timeout.
-_FORK_FROM, _FORK_TIMEOUT = 0.05, 60.0
+_FORK_FROM = 0.05
+_FORK_TIMEOUT = 60.0
 #: Bytes allocated by the application from which the first checkpoint is forked.
 _FORK_FROM_MEMORY = 2**26
 
@@ -50,8 +51,11 @@ class Checkpointer:
         stream: FrameStream,
         write: Callable[[list[Any]], None],
     ) -> None:
-        self._kernel, self._once_calls, self._config = kernel, once_calls, config
-        self._stream, self._write = stream, write
+        self._kernel = kernel
+        self._once_calls = once_calls
+        self._config = config
+        self._stream = stream
+        self._write = write
         self._loop = kernel.loop
         self._unsaved = UnsavedStates(kernel)
         self._segments = SegmentSender(config.get("manifest", b""), config["states"], write)
@@ -176,7 +180,8 @@ class Checkpointer:
             if self._background != before:  # the last checkpoint has the old list
                 self._saved_at = -1
         if self._idle_since is not None and self._dirty:
-            due, self._idle_since = self._idle_since + self._config["every"], None
+            due = self._idle_since + self._config["every"]
+            self._idle_since = None
             self._loop.call_at(due, self._on_time)
 
     def _on_count(self) -> None:
@@ -300,7 +305,9 @@ class Checkpointer:
                 return
             delete(path)
             if self._forked is forked:
-                self._forked, self._forks, self._fork_stalled = None, False, True
+                self._forked = None
+                self._forks = False
+                self._fork_stalled = True
                 self._pace = CheckpointPace()  # waiting for the child is not a checkpoint cost
                 reason = "its forked child stalled or died; the sandbox now takes checkpoints without forking"
                 self._write(["not_saved", 0, reason])

@@ -50,8 +50,10 @@ class CommandRunner:
         write_durable: Write,
     ) -> None:
         self._requests = requests
-        self._rt, self._encoder = runtime, encoder
-        self._write, self._write_durable = write, write_durable
+        self._rt = runtime
+        self._encoder = encoder
+        self._write = write
+        self._write_durable = write_durable
 
     async def run(self, number: int, verb: str, payload: bytes) -> None:
         """Run a command and send its response."""

@@ -13,7 +13,8 @@ class ConcurrentCalls:
     """The running calls of one process; at most `limit`."""
 
     def __init__(self, process: Process, limit: int) -> None:
-        self._process, self.limit = process, limit
+        self._process = process
+        self.limit = limit
         #: The name of the method that each task runs, oldest first.
         self.running: dict[asyncio.Task[Any], str] = {}
         #: Held by the call that uses the actor's thread.

@@ -161,7 +161,8 @@ class OnceCalls:
     def _record(self, id: str, outcome: Response) -> None:
         status, body = outcome
         if len(body) > self.memory.budget:  # too large to store
-            status, body = EVICTED, b""
+            status = EVICTED
+            body = b""
         self.memory.complete(id, status, bytes(body), monotonic())
         self._resolve(id, outcome)
 

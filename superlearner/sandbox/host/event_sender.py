@@ -64,7 +64,8 @@ class EventSender:
         now = self._loop.time()
         self._budget = min(BURST, self._budget + RATE * (now - self._filled_at))
         self._filled_at = now
-        events, self._events = self._events, []
+        events = self._events
+        self._events = []
         allowed = events[: int(self._budget)]
         self._budget -= len(allowed)
         for event in events[len(allowed) :]:

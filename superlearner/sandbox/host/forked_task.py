@@ -17,7 +17,8 @@ from superlearner.sandbox.spawn import usage
 
 _MOST = 2**16
 #: Seconds between checks of the child, and the number of consecutive idle checks after which it has stalled.
-_CHECK_INTERVAL, _IDLE_CHECKS = 0.25, 6
+_CHECK_INTERVAL = 0.25
+_IDLE_CHECKS = 6
 #: CPU seconds between two checks below which a child is idle; polling for a lock takes a clock tick now and then.
 _IDLE_CPU = 0.015
 

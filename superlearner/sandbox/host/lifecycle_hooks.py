@@ -16,7 +16,8 @@ from superlearner.otp.lowlevel import INFO, Process
 from superlearner.sandbox.host import background_work, state_losses
 
 #: The methods that are called before the first call to an object, and before a planned stop.
-START_HOOK, STOP_HOOK = "__actor_start__", "__actor_stop__"
+START_HOOK = "__actor_start__"
+STOP_HOOK = "__actor_stop__"
 #: Seconds that cancelled tasks have to finish.
 _CANCEL_TIMEOUT = 2.0
 #: Modules whose tasks and timers serve the host or another task, even if the hook has triggered them.
@@ -28,7 +29,8 @@ class LifecycleHooks:
     """The hooks of the objects that one process runs, in `context`; each reload creates a new object."""
 
     def __init__(self, process: Process, context: Context) -> None:
-        self._process, self._context = process, context
+        self._process = process
+        self._context = context
         #: Reports to the node whether the stop hook has yet to run; None while this instance does not own the sandbox.
         self.on_stop_hook: Callable[[bool], None] | None = None
         #: The background work in the restored checkpoint.
@@ -48,16 +50,21 @@ class LifecycleHooks:
             self._process.deliver((INFO, START_HOOK))
             self._process.mailbox.rotate()
         else:
-            self.started, self.is_new = state, False
+            self.started = state
+            self.is_new = False
             state_losses.expect_background(self._process.kernel, self.expected)
 
     async def start(
         self, state: Any, run: Callable[[str, Any], Awaitable[Any]], threads: Callable[[type], Iterable[str]]
     ) -> None:
         """Call the start hook through `run`; after a reload, first cancel the work it started for the old object."""
-        cls, kernel = type(state), self._process.kernel
-        reloaded, self.started, self.is_new = self.started is not None, state, False
-        expected, self.expected = self.expected, ()
+        cls = type(state)
+        kernel = self._process.kernel
+        reloaded = self.started is not None
+        self.started = state
+        self.is_new = False
+        expected = self.expected
+        self.expected = ()
         if reloaded:
             for _ in range(2):  # a cancelled task may start new work as it unwinds
                 await _cancel(_started_by_hook())

@@ -315,7 +315,8 @@ class Host:
             case ["save", number, settle]:
                 self._checkpointer.save_soon(number, settle)
             case ["own"] if self._started and self._expected is not None:
-                expected, self._expected = self._expected, None
+                expected = self._expected
+                self._expected = None
                 if isinstance(actor := actor_of(self._kernel), ActorServer):
                     actor.activate(expected, lambda pending: self.write(["stop_hook", pending]))
                     actor.timers.pause(False)
@@ -430,13 +431,16 @@ class Host:
         self._answers.after_handlers = self._checkpointer.save_if_due
         self._trees = TreeReports(lambda: self._rt.tree_now, lambda: len(kernel.processes), self.report_tree)
         kernel.on_change = self._trees.schedule
-        kernel.on_dropped, kernel.save_then = report_dropped, self._checkpointer.save_then
+        kernel.on_dropped = report_dropped
+        kernel.save_then = self._checkpointer.save_then
         if isinstance(actor := actor_of(kernel), ActorServer):
-            actor.timers.report, actor.timers.deaths = self._report_timer, config["timer_deaths"]
+            actor.timers.report = self._report_timer
+            actor.timers.deaths = config["timer_deaths"]
         write_durable = self.write
         if config["durable"]:
             self._checkpointed = CheckpointedResponses(self._loop, self.write, self._checkpointer.save_soon)
-            write_durable, kernel.on_reset = self._checkpointed.write, report_reset
+            write_durable = self._checkpointed.write
+            kernel.on_reset = report_reset
             kernel.save_then = self._checkpointed.save_then
             once_calls.all_confirmed = self._checkpointed.all_confirmed
         self._commands = CommandRunner(self._rt, once_calls.memory, encoder, self.write, write_durable)

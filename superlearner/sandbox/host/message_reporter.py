@@ -15,7 +15,8 @@ from superlearner.otp.tracing import Tracer
 
 #: Maximum burst of messages, and messages per second after that. Each produces up to two reports, which count against
 #: the larger limit of the `EventSender`.
-BURST, RATE = 600, 100
+BURST = 600
+RATE = 100
 _VERBS = {CALL: "call", CAST: "cast", INFO: "send"}
 
 
@@ -30,7 +31,8 @@ class MessageReporter(Tracer):
         self._emit = kernel.on_event
         self._prefix = f"{kernel.sandbox} {unix_time()}"
         self._numbers = itertools.count()
-        self._budget, self._filled_at = float(BURST), kernel.loop.time()
+        self._budget = float(BURST)
+        self._filled_at = kernel.loop.time()
         self._warned_at = float("-inf")
         #: When the current call to another sandbox began; it may arrive before `note_call` runs.
         self._sending_since: float | None = None
@@ -102,7 +104,8 @@ class MessageReporter(Tracer):
         request_id: str | None = None,
     ) -> str | None:
         """Emit a message's first report and return its id; None above the rate limit."""
-        at, self._sending_since = self._sending_since or unix_time(), None
+        at = self._sending_since or unix_time()
+        self._sending_since = None
         if not self._admit():
             return None
         id = f"{self._prefix} {next(self._numbers)}"
@@ -111,7 +114,8 @@ class MessageReporter(Tracer):
         name = "" if process is None else self._address(process)
         text = message_text(message)
         if isinstance(message, Down | ExitSignal):
-            verb, text = "signal", f"{type(message).__name__}({message_text(message.reason)})"
+            verb = "signal"
+            text = f"{type(message).__name__}({message_text(message.reason)})"
         report = MessageReport(phase, at, id, text, pid, target, verb, request_id, name)
         if verb == "call":
             self._report(report)
@@ -121,7 +125,8 @@ class MessageReporter(Tracer):
 
     def _admit(self) -> bool:
         now = self._kernel.loop.time()
-        self._budget, self._filled_at = min(BURST, self._budget + RATE * (now - self._filled_at)), now
+        self._budget = min(BURST, self._budget + RATE * (now - self._filled_at))
+        self._filled_at = now
         if self._budget >= 1:
             self._budget -= 1
             return True

@@ -20,7 +20,8 @@ from superlearner.sandbox.host.batched_calls import MAX_BATCH, BatchedCall
 from superlearner.sandbox.host.deduplication import OnceSender
 
 #: Maximum seconds that a quick method takes, and that the event loop blocks.
-_QUICK, _BLOCK = 0.0002, 0.002
+_QUICK = 0.0002
+_BLOCK = 0.002
 #: The result of a call that has not run.
 NOT_RUN = object()
 
@@ -39,7 +40,10 @@ class QuickCalls:
         method_of: Callable[[Any], str | None],
         invoke: Callable[[Any], Any],
     ) -> None:
-        self._process, self._thread, self._method_of, self._invoke = process, thread, method_of, invoke
+        self._process = process
+        self._thread = thread
+        self._method_of = method_of
+        self._invoke = invoke
         self._changes = process.kernel.in_place
         self._quick: set[str | None] = set()
         #: The thread's current batch, until all its results are taken; its requests, and how many have started.
@@ -92,7 +96,9 @@ class QuickCalls:
         return kind is BatchedCall or (kind is Sender and sender.pid != self._process.kernel.outside)
 
     def _start(self, request: Any) -> None:
-        self._requests, self._started, self._stop = [request], 0, False
+        self._requests = [request]
+        self._started = 0
+        self._stop = False
         for kind, sender in islice(self._process.mailbox, MAX_BATCH - 1):
             if kind != CALL or not self._is_quick(sender.request, sender):
                 break
@@ -124,5 +130,6 @@ class QuickCalls:
     def _end_if_done(self, _: object = None) -> None:
         # In this order: a thread that is not done may add a result at any time.
         if self._batch is not None and self._batch.done() and not self._results:
-            self._batch, self._requests = None, []
+            self._batch = None
+            self._requests = []
             self._changes.end()

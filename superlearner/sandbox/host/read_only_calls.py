@@ -29,4 +29,5 @@ class ReadOnlyCalls:
         if is_read_only(getattr(type(state), method or getattr(request, "attribute", ""), None)):
             self._process.kernel.in_place.skip_message(counted=method is None)
             if type(sender) is OnceSender:
-                sender.read_only, sender.covered = True, covered
+                sender.read_only = True
+                sender.covered = covered

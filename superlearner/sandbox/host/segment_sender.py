@@ -20,7 +20,8 @@ class SegmentSender:
     """
 
     def __init__(self, restored: bytes, folder: str | None, write: Callable[[list[Any]], None]) -> None:
-        self._folder, self._write = folder, write
+        self._folder = folder
+        self._write = write
         self._store: Store = dict.fromkeys(ids_in(restored))
         #: None forces a new manifest.
         self._manifest: list[SegmentId] | None = list(self._store)
@@ -63,4 +64,5 @@ class SegmentSender:
 
     def forget(self) -> None:
         """Send everything again with the next checkpoint: the node has lost a segment."""
-        self._store, self._manifest = {}, None
+        self._store = {}
+        self._manifest = None

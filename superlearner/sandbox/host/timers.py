@@ -27,7 +27,8 @@ from superlearner.sandbox.pickling.payload import dumps, loads
 #: The message that makes an actor run its earliest timer.
 TIMER_DUE = "timer due"
 #: Bounds of one sleep in seconds; the wall clock may be adjusted meanwhile.
-_MIN_SLEEP, _MAX_SLEEP = 0.001, 5.0
+_MIN_SLEEP = 0.001
+_MAX_SLEEP = 5.0
 #: A timer's deadline in Unix time, and its number.
 Key = tuple[float, int]
 #: By key: the name of the method, and its positional and keyword arguments.
@@ -93,7 +94,8 @@ class Timers:
     hosted: Timers | None = None
 
     def __init__(self, process: ServerProcess) -> None:
-        self._process, self.actor = process, process.kernel.sandbox
+        self._process = process
+        self.actor = process.kernel.sandbox
         self._now: Callable[[], float] = getattr(process.loop, "unix_time", time.time)
         #: Becomes a `DurableDict` with the first timer, so that other actors do not pay for one.
         self.table: Table = {}
@@ -113,7 +115,8 @@ class Timers:
 
     def add(self, seconds: float, callback: Any, arguments: tuple[Any, Any]) -> TimerHandle:
         """Set a timer."""
-        owner, running = getattr(callback, "__self__", None), self._process.current
+        owner = getattr(callback, "__self__", None)
+        running = self._process.current
         is_own = owner is self._process.state or running in ("__init__", "__setstate__")  # not the state yet
         name = _name_of(callback) if is_own and inspect.ismethod(callback) else None
         if name is None:
@@ -218,7 +221,10 @@ class TimerCall(Sender):
 
     def __init__(self, timers: Timers, process: Process, key: Key, method: str) -> None:
         super().__init__(process.pid)
-        self._timers, self._process, self.key, self.method = timers, process, key, method
+        self._timers = timers
+        self._process = process
+        self.key = key
+        self.method = method
         #: Without the deadline, which differs if a restart has to set the timer again.
         self.id = f"{key[1]} {method}"
 

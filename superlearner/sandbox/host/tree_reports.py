@@ -12,11 +12,13 @@ from superlearner.core.snapshot.trees import Tree, TreeRows, after, changes, row
 
 #: Time budget for reading the tree: a burst in seconds, and a long-run share of the host's time. During many restarts a
 #: large tree is therefore reported less often.
-BURST, SHARE = 0.05, 0.05
+BURST = 0.05
+SHARE = 0.05
 #: Maximum size of a reported tree; a larger one is read only on request.
 MAX_PROCESSES = 2000
 #: Seconds until changed states are reported, and minimum seconds between two such reports.
-STATE_DELAY, STATE_INTERVAL = 0.05, 2.0
+STATE_DELAY = 0.05
+STATE_INTERVAL = 2.0
 
 
 class TreeReports:

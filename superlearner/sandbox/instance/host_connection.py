@@ -94,8 +94,10 @@ class HostConnection:
         self.pid = process.pid
         self._spec = spec
         self._process = process
-        self._services, self._fork_server = services, services.fork_server
-        self._requests, self._owner = requests, owner
+        self._services = services
+        self._fork_server = services.fork_server
+        self._requests = requests
+        self._owner = owner
         self._loop = loop
         self._output: Output | None = None
         self.stream: FrameStream
@@ -140,7 +142,8 @@ class HostConnection:
         segments: Mapping[SegmentId, Content],
     ) -> HostConnection:
         """Take a host from the fork server, send it its configuration and `segments`; then await `started`."""
-        load, fork_server = load_frame(spec), services.fork_server
+        load = load_frame(spec)
+        fork_server = services.fork_server
         if (process := fork_server.take_spare(load)) is not None:
             load = b""  # already sent
         else:
@@ -264,7 +267,8 @@ class HostConnection:
         # Read its last frames: they contain used serials and responses.
         await asyncio.wait((self._drained,), timeout=_DRAIN_TIMEOUT)
         self._watchdog.close()
-        self._segments, self._manifest = {}, None
+        self._segments = {}
+        self._manifest = None
         for timer in filter(None, (self._linger_timer, self._delay_timer)):
             timer.cancel()
         for saved in self._saves.values():
@@ -311,7 +315,9 @@ class HostConnection:
             case ["events", events, tree]:
                 self._owner.on_events(events, tree)
             case ["pong", handled, mailbox, processes, delay]:
-                self.handled, self.mailbox, self.processes = handled, mailbox, processes
+                self.handled = handled
+                self.mailbox = mailbox
+                self.processes = processes
                 self._watchdog.pong()
                 if delay is not None:
                     self._overdue.unsaved(delay, self._loop.time())
@@ -330,7 +336,8 @@ class HostConnection:
                 if self._manifest is None:
                     self._on_not_saved(number, SEGMENT_LOST)
                     return
-                missing, mark = tuple((a, b) for a, b in skipped), self._requests.mark()
+                missing = tuple((a, b) for a, b in skipped)
+                mark = self._requests.mark()
                 self._on_saved(number, HostCheckpoint(state, next_serial, missing, mark, *self._manifest))
             case ["segment", id, content]:
                 with contextlib.suppress(CheckpointFailed):  # noticed with the manifest
@@ -363,7 +370,8 @@ class HostConnection:
         return self._services.states.adopt(*content)
 
     def _on_manifest(self, manifest: bytes) -> None:
-        ids, held = ids_in(manifest), self._segments
+        ids = ids_in(manifest)
+        held = self._segments
         self._segments = {id: held[id] for id in ids if len(held.get(id, b"")) == size_of(id)}
         self._manifest = manifest, tuple(self._segments.values())
         if len(self._segments) < len(ids):
@@ -393,7 +401,8 @@ class HostConnection:
             self._delay_timer.cancel()
         if self._delayed:
             self._owner.record("state_safe", risk="delayed")
-        self._delay_timer, self._delayed = None, False
+        self._delay_timer = None
+        self._delayed = False
         if saved.skipped:
             self.checkpoint_kept()  # an incomplete checkpoint has its own alert
         else:

@@ -38,7 +38,8 @@ from superlearner.sandbox.state_files import StateFile
 
 T = TypeVar("T")
 #: Timeout in seconds of a requested checkpoint, plus a second per this many bytes of the last one.
-SAVE_TIMEOUT, SAVED_IN_A_SECOND = 10.0, 10 * 2**20
+SAVE_TIMEOUT = 10.0
+SAVED_IN_A_SECOND = 10 * 2**20
 #: Maximum length of an exit reason in the message that a supervisor gave up.
 MAX_REASON = 200
 #: Maximum bytes of a dead host's output in the event of its exit.
@@ -164,7 +165,8 @@ class Instance:
 
     async def _execute(self, decision: Decision) -> Any:
         """Execute an asynchronous decision."""
-        services, host = self._services, self._host
+        services = self._services
+        host = self._host
         match decision:
             case decisions.RunExclusively(name, steps):
                 async with self._locks[name]:
@@ -198,7 +200,9 @@ class Instance:
 
     def _execute_now(self, decision: Decision) -> Any:
         """Execute a synchronous decision."""
-        services, host, durable = self._services, self._host, self._durable_requests
+        services = self._services
+        host = self._host
+        durable = self._durable_requests
         match decision:
             # Hot path: every durable reply needs the first five cases.
             case decisions.StoreVersion(version):
@@ -246,7 +250,8 @@ class Instance:
         return None
 
     async def _start_host(self, version: CheckpointVersion | None, *, dirty: bool, strict: bool) -> int:
-        policy, states = self.spec.checkpoint, self._services.states
+        policy = self.spec.checkpoint
+        states = self._services.states
         settings = {
             "sandbox": self.spec.id,
             "node": self.node,
@@ -356,7 +361,8 @@ class Instance:
             return known | {"pid": None, "memory": None, "cpu": None, "mailbox": 0, "responsive": False}
         memory, cpu_time = host.measure()
         now = monotonic()
-        (before, used), self._last_cpu = self._last_cpu, (now, cpu_time)
+        (before, used) = self._last_cpu
+        self._last_cpu = (now, cpu_time)
         # After a restart the CPU time is lower than before, so no rate can be computed yet.
         cpu = (cpu_time - used) / (now - before) if before and cpu_time >= used and now > before else None
         return known | {
@@ -378,7 +384,8 @@ class Instance:
 
     def traffic(self) -> dict[str, float | None]:
         """Return the counts of completed and failed calls, the call rate since the last reading, and latencies."""
-        (since, before), requests = self._last_traffic, self._requests
+        (since, before) = self._last_traffic
+        requests = self._requests
         self._last_traffic = now, answered = monotonic(), requests.answered
         rate = (answered - before) / (now - since) if now > since else None
         return {"answered": answered, "errors": requests.errors, "calls": rate, **requests.latency.take()}
@@ -439,5 +446,6 @@ def _as_frame(payload: bytes | LargeState) -> Any:
 
 
 def _describe_give_up(gave_up: Mapping[str, Any]) -> str:
-    child, reason = gave_up["detail"].get("child"), cut(in_words(gave_up["reason"]), MAX_REASON)
+    child = gave_up["detail"].get("child")
+    reason = cut(in_words(gave_up["reason"]), MAX_REASON)
     return f"{gave_up['name']!r} gave up: its child {child!r} exited too often, most recently with {reason!r}"

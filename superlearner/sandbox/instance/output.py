@@ -77,7 +77,8 @@ class Output(asyncio.Protocol):
             self._transport.pause_reading()
 
     def _resume(self) -> None:
-        self._timer, self._burst = None, 0
+        self._timer = None
+        self._burst = 0
         if self._transport is not None and not self._transport.is_closing():
             self._transport.resume_reading()
 
@@ -94,7 +95,8 @@ class Output(asyncio.Protocol):
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
-        transport, self._transport = self._transport, None
+        transport = self._transport
+        self._transport = None
         if transport is None:
             return
         if not transport.is_closing():
@@ -113,9 +115,12 @@ class OutputReporter:
     """Passes one host's output to `report` as text with its time, up to `REPORTED`, and all of it to `log`."""
 
     def __init__(self, report: Callable[[float, str], None], log: Callable[[bytes], None] | None) -> None:
-        self._report, self._log, self._loop = report, log, asyncio.get_running_loop()
+        self._report = report
+        self._log = log
+        self._loop = asyncio.get_running_loop()
         self._decode = codecs.getincrementaldecoder("utf-8")(errors="replace").decode
-        self._second, self._left = 0, 0
+        self._second = 0
+        self._left = 0
         self._pieces: list[str] = []
 
     def write(self, data: bytes) -> None:
@@ -123,7 +128,8 @@ class OutputReporter:
         if self._log is not None:
             self._log(data)
         if int(now := unix_time()) != self._second:
-            self._second, self._left = int(now), REPORTED
+            self._second = int(now)
+            self._left = REPORTED
         if not data or self._left < 0:
             return
         if not self._pieces:
@@ -135,7 +141,8 @@ class OutputReporter:
             self._pieces.append("\n[further output of this second is omitted]\n")
 
     def _flush(self, at: float) -> None:
-        text, self._pieces = "".join(self._pieces), []
+        text = "".join(self._pieces)
+        self._pieces = []
         self._report(at, text)
 
 

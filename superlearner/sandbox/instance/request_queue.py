@@ -76,19 +76,25 @@ class RequestQueue:
 
     def open(self, host: FrameStream) -> None:
         """Send the queued requests to the host, in order, and pass on new ones."""
-        self._host, self._closed, self.turned_away = host, None, 0
-        waiting, self._waiting = self._waiting, deque()
+        self._host = host
+        self._closed = None
+        self.turned_away = 0
+        waiting = self._waiting
+        self._waiting = deque()
         for entry in waiting:
             self._send(host, entry.release(), entry.respond, entry.came)
 
     def hold(self) -> None:
         """Queue new requests."""
-        self._host, self._closed = None, None
+        self._host = None
+        self._closed = None
 
     def close(self, word: str) -> None:
         """Refuse queued and new requests; `word` is the reason: ``moving``, ``stopped``, ``failed``."""
-        self._host, self._closed = None, word
-        waiting, self._waiting = self._waiting, deque()
+        self._host = None
+        self._closed = word
+        waiting = self._waiting
+        self._waiting = deque()
         for entry in waiting:
             self._refuse(entry.release(), entry.respond, self._stale_refusal(entry.frame, word))
 
@@ -103,7 +109,9 @@ class RequestQueue:
         suspects = set() if self._timers else self._suspects(handled)
         self.timer_deaths.update(self._timers)
         self._timers.clear()
-        unanswered, self._inflight, self._watches = {**self._inflight, **self._watches}, {}, {}
+        unanswered = {**self._inflight, **self._watches}
+        self._inflight = {}
+        self._watches = {}
         for number, (call_id, respond, target, came) in unanswered.items():
             bystander = bool(came) and number not in suspects
             why = statuses.process_died(reason, target, bystander=bystander, error=errors.get(number))
@@ -146,7 +154,8 @@ class RequestQueue:
 
     def thaw(self) -> None:
         """Pass on the held responses, and new ones: no other instance will start."""
-        held, self._frozen = self._frozen or [], None
+        held = self._frozen or []
+        self._frozen = None
         for response in held:
             self.reply(*response)
 
@@ -253,7 +262,9 @@ class RequestQueue:
             if respond is not way:
                 if way is not None:
                     _deliver(way, response_frame(ids, bodies))
-                ids, bodies, way = [], [], respond
+                ids = []
+                bodies = []
+                way = respond
             self.answered += 1
             self.latency.add(now - came)
             ids.append(call_id)

@@ -44,12 +44,15 @@ class Parcel:
     __slots__ = ("blob", "envelope", "spans")
 
     def __init__(self, blob: Blob, spans: Sequence[Sequence[int]], envelope: bytes = b"") -> None:
-        self.blob, self.spans, self.envelope = blob, spans, envelope
+        self.blob = blob
+        self.spans = spans
+        self.envelope = envelope
 
     @classmethod
     def of(cls, pieces: Sequence[Any], buffers: Sequence[memoryview]) -> Parcel:
         """Copy the pieces of a pickle, and its buffers, into a new blob."""
-        blob, spans = Blob.create(size_of((*pieces, *buffers))), []
+        blob = Blob.create(size_of((*pieces, *buffers)))
+        spans = []
         for part in (pieces, *([buffer] for buffer in buffers)):
             blob.append(bytes(-blob.size % mmap.PAGESIZE))  # mappings are page-aligned
             spans.append((blob.size, size_of(part)))

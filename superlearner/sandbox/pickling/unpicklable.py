@@ -23,7 +23,9 @@ def find_unpicklable(value: Any, dump: Callable[[Any], object]) -> tuple[str, An
     >>> find_unpicklable({"stock": [1, threading.Lock()]}, pickle.dumps)[0]
     "['stock'][1]"
     """
-    path, count, seen = "", 0, {id(value)}
+    path = ""
+    count = 0
+    seen = {id(value)}
     while len(seen) <= _MAX_STEPS:
         for step, part in _parts(value):
             count += 1

@@ -32,5 +32,6 @@ class Turn:
         return self._alone
 
     def _end(self) -> None:
-        self._alone, self._count = self._count == 1, 0
+        self._alone = self._count == 1
+        self._count = 0
         self._flush()

@@ -46,7 +46,8 @@ class Blob:
     """
 
     def __init__(self, fd: int | None = None, size: int = 0) -> None:
-        self.fd, self.size = fd, size
+        self.fd = fd
+        self.size = size
         self._memory = bytearray()
         #: The end offsets of the allocated huge pages, and of the wanted ones.
         self._allocated = self._wanted = 0
@@ -132,7 +133,8 @@ class Blob:
         _shared.discard(self)
 
     def _close(self) -> None:
-        fd, self.fd = self.fd, None
+        fd = self.fd
+        self.fd = None
         if fd is not None:
             _free(self.size, os.close, fd)
 

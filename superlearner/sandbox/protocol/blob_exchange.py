@@ -31,7 +31,8 @@ class BlobSender:
     """The sending half; `pack` returns the bytes of a frame, and `send_descriptor` is the transport's."""
 
     def __init__(self, pack: Callable[[Any], bytes], send_descriptor: Callable[[bytes, int], None]) -> None:
-        self._pack, self._send_descriptor = pack, send_descriptor
+        self._pack = pack
+        self._send_descriptor = send_descriptor
         self._numbers = itertools.count()
         self._unanswered: dict[int, Blob] = {}
 

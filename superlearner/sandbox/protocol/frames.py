@@ -248,7 +248,8 @@ class FrameStream(asyncio.BufferedProtocol):
         if self._outgoing and not self.blocked and not self.closed and self._transport is not None:
             pieces = self._outgoing if self.queued >= MUCH or self._has_blobs else [b"".join(self._outgoing)]
             self._outgoing = []
-            self.queued, self._has_blobs = 0, False
+            self.queued = 0
+            self._has_blobs = False
             for piece in pieces:
                 self._transport.write(piece)
 
@@ -297,7 +298,8 @@ class FrameStream(asyncio.BufferedProtocol):
             self.abort()
 
     def _parse(self) -> None:
-        start, end = self._start, self._end
+        start = self._start
+        end = self._end
         view = memoryview(self._buffer)
         try:
             while end - start >= 4:
@@ -361,7 +363,9 @@ class FrameStream(asyncio.BufferedProtocol):
         self.closed = True
         self._outgoing.clear()
         # Free their blobs now, not at the next garbage collection.
-        self._blobs_in, self._blobs_out, self._transport = BlobReceiver(self.write), None, None
+        self._blobs_in = BlobReceiver(self.write)
+        self._blobs_out = None
+        self._transport = None
         self.queued = 0
         self._on_close(self._error or exc)
 

@@ -13,10 +13,14 @@ from typing import Any
 HUGE_PAGE = 2**21
 #: ``MFD_CLOEXEC | MFD_ALLOW_SEALING``
 _MFD_FLAGS = 0x3
-_F_ADD_SEALS, _F_GET_SEALS = 1033, 1034
+_F_ADD_SEALS = 1033
+_F_GET_SEALS = 1034
 #: ``F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_WRITE``
 _SEALS = 0xE
-_MAP_FIXED, _MADV_HUGEPAGE, _MADV_POPULATE_READ, _MADV_COLLAPSE = 0x10, 14, 22, 25
+_MAP_FIXED = 0x10
+_MADV_HUGEPAGE = 14
+_MADV_POPULATE_READ = 22
+_MADV_COLLAPSE = 25
 
 
 def create(name: str) -> int:
@@ -90,5 +94,6 @@ def _libc() -> Any:
     from ctypes import CDLL, c_int, c_long, c_size_t, c_ssize_t, c_void_p
 
     libc = CDLL(None, use_errno=True)
-    libc.mmap.restype, libc.mmap.argtypes = c_ssize_t, (c_void_p, c_size_t, c_int, c_int, c_int, c_long)
+    libc.mmap.restype = c_ssize_t
+    libc.mmap.argtypes = (c_void_p, c_size_t, c_int, c_int, c_int, c_long)
     return libc

@@ -37,8 +37,10 @@ class UnixTransport(asyncio.Transport):
     ) -> None:
         super().__init__()
         sock.setblocking(False)
-        self._socket, self._fd = sock, sock.fileno()
-        self._protocol, self._on_descriptor = protocol, on_descriptor
+        self._socket = sock
+        self._fd = sock.fileno()
+        self._protocol = protocol
+        self._on_descriptor = on_descriptor
         self._loop = asyncio.get_running_loop()
         self._unsent: deque[Piece] = deque()
         #: Bytes in `_unsent`, and the number above which the protocol is paused.
@@ -165,7 +167,8 @@ class UnixTransport(asyncio.Transport):
 
 async def until_ready(sock: socket.socket, *, write: bool = False) -> None:
     """Wait until a socket is readable, or writable."""
-    loop, ready = asyncio.get_running_loop(), asyncio.Event()
+    loop = asyncio.get_running_loop()
+    ready = asyncio.Event()
     add, remove = (loop.add_writer, loop.remove_writer) if write else (loop.add_reader, loop.remove_reader)
     add(sock, ready.set)
     try:

@@ -407,7 +407,8 @@ class ForkServer:
                 # Mark the exception as retrieved: after a timeout nobody awaits it.
                 answer.exception()
         control.close()
-        process, root = self._process, self._root
+        process = self._process
+        root = self._root
         if process is not None:
             await asyncio.to_thread(_reap, process)
         if root is not None:

@@ -131,7 +131,8 @@ class _Server:
         try:
             data, descriptors, _, _ = socket.recv_fds(self._control, 65536, 64)
         except OSError:
-            data, descriptors = b"", []
+            data = b""
+            descriptors = []
         if not data:
             self._open = False
             self._selector.unregister(self._control)

@@ -83,7 +83,8 @@ def _lower(kind: int, soft: int, hard: int | None = None) -> None:
     _, ceiling = resource.getrlimit(kind)
     wanted = soft if hard is None else hard
     if ceiling != resource.RLIM_INFINITY:
-        soft, wanted = min(soft, ceiling), min(wanted, ceiling)
+        soft = min(soft, ceiling)
+        wanted = min(wanted, ceiling)
     resource.setrlimit(kind, (soft, wanted))
 
 

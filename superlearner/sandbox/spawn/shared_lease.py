@@ -52,7 +52,8 @@ class SharedLease:
     def close(self) -> None:
         """Release the shared memory, and keep a private copy."""
         if self.descriptor is not None:
-            shared, self._slots = self._slots, memoryview(bytearray(self._slots)).cast("d")
+            shared = self._slots
+            self._slots = memoryview(bytearray(self._slots)).cast("d")
             shared.release()
             self._memory.close()
             os.close(self.descriptor)
@@ -85,7 +86,8 @@ class SharedLease:
     @property
     def suspension(self) -> tuple[float, float]:
         """When the hosts were last suspended and resumed; infinity while they are suspended, zeros if never."""
-        began, ended = self._slots[_SUSPENDED_AT], self._slots[_RESUMED_AT]
+        began = self._slots[_SUSPENDED_AT]
+        ended = self._slots[_RESUMED_AT]
         return began, math.inf if began > ended else ended
 
     def suspended_since(self, time: float) -> bool:

@@ -29,7 +29,9 @@ class Suspension(Generic[Process]):
         resume: Callable[[Process], object],
     ) -> None:
         self.lease = lease
-        self._running, self._stop, self._resume = running, stop, resume
+        self._running = running
+        self._stop = stop
+        self._resume = resume
         #: The processes that it has stopped; None while the lease is valid.
         self.stopped: dict[Process, None] | None = None
 
@@ -37,13 +39,15 @@ class Suspension(Generic[Process]):
         """Suspend or resume; return the seconds until the next check. `changed`: a process may have begun to run."""
         if (left := self.lease.until - now) > 0:
             if self.stopped is not None:
-                stopped, self.stopped = self.stopped, None
+                stopped = self.stopped
+                self.stopped = None
                 for process in stopped:
                     self._resume(process)
                 self.lease.resumed(now)
             return left
         if self.stopped is None:
-            self.stopped, changed = {}, True
+            self.stopped = {}
+            changed = True
             self.lease.suspended(now)
         while changed:  # a process may have forked before it stopped
             known = len(self.stopped)

@@ -39,7 +39,11 @@ def usage(pid: int) -> Usage:
     """
     if sys.platform != "linux":
         return _usage_elsewhere(pid)
-    memory, ticks, processes, waiting, found = 0, 0, -1, [pid], []
+    memory = 0
+    ticks = 0
+    processes = -1
+    waiting = [pid]
+    found = []
     while waiting and processes < MOST_COUNTED:
         current = waiting.pop()
         with contextlib.suppress(OSError):
@@ -81,7 +85,8 @@ def work(pid: int) -> Counters:
         fields = _stat(pid)
     except FileNotFoundError:
         raise ProcessLookupError from None
-    ticks, faults = int(fields[11]) + int(fields[12]), int(fields[7]) + int(fields[9])
+    ticks = int(fields[11]) + int(fields[12])
+    faults = int(fields[7]) + int(fields[9])
     return Counters(ticks / _TICKS, faults, int(fields[21]) * PAGE)
 
 
@@ -101,7 +106,8 @@ def private_memory(pids: tuple[int, ...]) -> int | None:
     Memory that they share with each other is counted only if it is shared memory. Pages unchanged since the fork belong
     to the fork server.
     """
-    private, shared = 0, 0
+    private = 0
+    shared = 0
     for pid in pids:
         rollup = _rollup(pid)
         if rollup is None:
@@ -121,7 +127,8 @@ def disk_usage(directory: str, most: int) -> int:
     >>> disk_usage("/no/such/directory", most=1)
     0
     """
-    total, waiting = 0, [directory]
+    total = 0
+    waiting = [directory]
     while waiting and total <= most:
         with contextlib.suppress(OSError), os.scandir(waiting.pop()) as entries:
             for entry in entries:
@@ -211,7 +218,10 @@ def _read(path: str) -> bytes:
 def _usage_elsewhere(pid: int) -> Usage:
     import psutil
 
-    resident, seconds, processes, found = 0, 0.0, -1, []
+    resident = 0
+    seconds = 0.0
+    processes = -1
+    found = []
     with contextlib.suppress(psutil.Error):
         root = psutil.Process(pid)
         for process in (root, *root.children(recursive=True)):

@@ -54,7 +54,8 @@ def notebook(
         if cell.kind == "code":
             after_experiment = after_experiment or "with q.experiment(" in source
         elif after_experiment:
-            source, after_experiment = folded(source), False
+            source = folded(source)
+            after_experiment = False
         metadata: dict[str, Any] = {"tags": sorted(cell.tags)} if cell.tags else {}
         if "hide-input" in cell.tags:
             metadata["jupyter"] = {"source_hidden": True}
@@ -91,7 +92,8 @@ def folded(text: str) -> str:
     """
     heading = re.search(r"^#|^\*\*Keep this|^(?:.+\n)*.*:\Z", text, re.MULTILINE)
     end = heading.start() if heading else len(text)
-    result, rest = text[:end].strip(), text[end:]
+    result = text[:end].strip()
+    rest = text[end:]
     if not result:
         return text
     summary = f"<summary><b>{_READ_ON}</b></summary>"
@@ -117,7 +119,8 @@ def build(lessons: Iterable[Lesson], notebooks: Path | None = None) -> list[Path
     """
     changed = []
     for lesson in lessons:
-        path, text = target(lesson, notebooks), _rendered(lesson)
+        path = target(lesson, notebooks)
+        text = _rendered(lesson)
         if text is not None and _text(path) != text:
             path.parent.mkdir(parents=True, exist_ok=True)
             if path.exists() and edited(path):

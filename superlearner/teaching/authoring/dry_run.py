@@ -27,7 +27,8 @@ def _run(lesson: Lesson) -> list[str]:
     with tempfile.TemporaryDirectory(prefix="superlearner-check-") as scratch:
         report, errors, notebooks = (Path(scratch) / name for name in ("report", "errors", "notebooks"))
         report.touch()
-        folder, environment = lesson.folder.absolute(), prepare_scratch(lesson, notebooks)
+        folder = lesson.folder.absolute()
+        environment = prepare_scratch(lesson, notebooks)
         with (
             errors.open("wb") as stderr,
             subprocess.Popen(
@@ -55,14 +56,16 @@ def _run(lesson: Lesson) -> list[str]:
 
 def _wait(child: subprocess.Popen[bytes], report: Path) -> int | None:
     """Return the exit code of `child`; kill it and return None once `report` has not grown for `STEP_LIMIT`."""
-    size, since = 0, time.monotonic()
+    size = 0
+    since = time.monotonic()
     try:
         while time.monotonic() - since < STEP_LIMIT:
             try:
                 return child.wait(0.25)
             except subprocess.TimeoutExpired:
                 if (now := report.stat().st_size) != size:
-                    size, since = now, time.monotonic()
+                    size = now
+                    since = time.monotonic()
         return None
     finally:
         child.kill()

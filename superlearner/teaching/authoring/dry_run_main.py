@@ -29,7 +29,8 @@ class DryRun:
     """Finds the problems of one lesson; `step` is given the place of each piece of code before it runs."""
 
     def __init__(self, lesson: Lesson, step: Callable[[str], None]) -> None:
-        self._lesson, self._step = lesson, step
+        self._lesson = lesson
+        self._step = step
         self._cells = [cell for cell in lesson.cells() if cell.kind == "code"]
 
     def problems(self) -> Iterator[str]:
@@ -74,7 +75,8 @@ class DryRun:
         return None
 
     def _prediction_problems(self, prediction: Prediction) -> Iterator[str]:
-        id, memory = prediction.id, NOTEBOOK.memory(self._lesson)
+        id = prediction.id
+        memory = NOTEBOOK.memory(self._lesson)
         place = place_in_checks(self._lesson, id)
         if id not in memory.seen:
             if id not in memory.verdicts:
@@ -96,7 +98,8 @@ class DryRun:
             yield f"{place}: the solution predicts {usual!r} for {id}, but the experiment results in {result[0]!r}."
 
     def _case_problems(self, case: Case, cluster: Any) -> Iterator[str]:
-        exercise, raised = case.exercise, list[Exception]()
+        exercise = case.exercise
+        raised = list[Exception]()
         place = (
             place_in_checks(self._lesson, case.mistake) if case.mistake else self._exercise_place(exercise)
         )

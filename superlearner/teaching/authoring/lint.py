@@ -65,7 +65,8 @@ def _text_problems(lesson: Lesson) -> Iterator[str]:
 def _tag_problems(lesson: Lesson, cells: list[Cell], exercises: dict[str, Exercise]) -> Iterator[str]:
     tagged: dict[str, Cell] = {}
     for cell in cells:
-        place, id = f"{lesson.name}/lesson.md:{cell.line}", cell.exercise
+        place = f"{lesson.name}/lesson.md:{cell.line}"
+        id = cell.exercise
         if id is None:
             continue
         if id in tagged:

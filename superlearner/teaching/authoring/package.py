@@ -21,7 +21,8 @@ from superlearner.teaching.lesson import Lesson, find_lessons
 from superlearner.teaching.new_files import create, replace
 
 #: The most files, and the most uncompressed bytes, in one lesson.
-MAX_FILES, MAX_BYTES = 500, 50 * 2**20
+MAX_FILES = 500
+MAX_BYTES = 50 * 2**20
 #: One part of a path that means the same on Linux, macOS and Windows.
 _PORTABLE = re.compile(
     r'(?!(con|prn|aux|nul|com\d|lpt\d)(\.|$))[^\\:*?"<>|\x00-\x1f]{1,120}(?<![. ])', re.IGNORECASE
@@ -96,7 +97,8 @@ def _install(files: Mapping[str, bytes], staging: Path) -> Lesson:
     if broken := unbuildable([staged]):
         raise InvalidPackage(f"{broken[0]} Ask its author for a corrected package")
     _check_conflicts(staged)
-    target, previous = added_folder() / staged.name, staging / "previous"
+    target = added_folder() / staged.name
+    previous = staging / "previous"
     if target.exists():
         target.rename(previous)
     try:

@@ -58,7 +58,8 @@ class Incident:
             start(application(), show, node=nodes[number % len(nodes)], **OPTIONS)
             for number, show in enumerate(rng.sample(SHOWS, len(SHOWS)))
         ]
-        self._cluster, self._start = boxes[0].cluster, start
+        self._cluster = boxes[0].cluster
+        self._start = start
         self._names = (f"customer {number}" for number in itertools.count(1))
         #: The ids of the halls' sandboxes.
         self.halls: list[str] = sorted(box.id for box in boxes)
@@ -124,7 +125,9 @@ class Incident:
 
         They would fire for five more minutes, unless their sandboxes are replaced. The tickets are carried over.
         """
-        halls, self._near_printer, self.broken_node = self._near_printer, [], None
+        halls = self._near_printer
+        self._near_printer = []
+        self.broken_node = None
         for hall in halls:
             node = self._cluster.sandbox(hall).info().node
             box = self._start(application(), hall.rpartition("-")[2], node=node, **OPTIONS)

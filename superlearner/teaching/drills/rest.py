@@ -37,7 +37,9 @@ class Api:
     def __init__(
         self, send: Send, close: Callable[[], object] = lambda: None, access: Access = "admin"
     ) -> None:
-        self.send, self.close, self._access = send, close, access
+        self.send = send
+        self.close = close
+        self._access = access
 
     def __repr__(self) -> str:
         return f"<REST client with {self._access} access>"
@@ -79,7 +81,8 @@ def open_api(cluster: Any, registry: Registry | None = None) -> Api:
 
     folder = TemporaryDirectory(prefix="superlearner-api-")
     tokens = Path(folder.name) / "tokens.json"
-    address, security = cluster.scheduler_address, cluster.security
+    address = cluster.scheduler_address
+    security = cluster.security
 
     async def reconnect() -> Any:
         return await connect(address, security=security, asynchronous=True)
@@ -117,7 +120,8 @@ def _send_in_process(
 ) -> bytes:
     """Route, validate and run a request as the server does."""
     path, _, text = path.partition("?")
-    match, query = registry.find(method, path), parse_qs(text, keep_blank_values=True)
+    match = registry.find(method, path)
+    query = parse_qs(text, keep_blank_values=True)
     operation = match.target
     if operation is None:
         raise _response(MethodNotAllowed(method, match.allowed) if match.allowed else NoRoute())

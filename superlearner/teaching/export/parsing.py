@@ -94,7 +94,8 @@ def _from_json(text: str, course: Course) -> list[Row]:
     for lesson, entries in read_entries(document).items():
         name = _spelling(lesson, course)
         recorded[name] = {_spelling(id, course.get(name, ())): entry for id, entry in entries.items()}
-    learner, saved = _fold(document.get("learner") or ""), _date(str(document.get("saved", "")))
+    learner = _fold(document.get("learner") or "")
+    saved = _date(str(document.get("saved", "")))
     return [replace(row, learner=learner, exported=saved) for row in to_rows(course, recorded)]
 
 

@@ -58,9 +58,11 @@ def load_course(lessons: Iterable[Lesson]) -> Course:
 def to_rows(course: Course, recorded: Mapping[str, Mapping[str, Entry]]) -> Iterator[Row]:
     """Yield a row for every question of the lessons, and for everything else that was recorded."""
     for lesson in sorted({*course, *recorded}, key=course_order):
-        questions, entries = course.get(lesson, {}), recorded.get(lesson, {})
+        questions = course.get(lesson, {})
+        entries = recorded.get(lesson, {})
         for id in entries if lesson in ROUNDS else {**questions, **entries}:
-            question, entry = questions.get(id), entries.get(id, Entry())
+            question = questions.get(id)
+            entry = entries.get(id, Entry())
             kind = "quiz" if lesson in ROUNDS else type(question).__name__.lower() if question else ""
             done = kind == "quiz" or (is_done(question, entry) if question else entry.outcome == "passed")
             first = entry.outcome if kind == "quiz" else entry.first or ""

@@ -60,7 +60,8 @@ def _restart_after(seen: Observation, step: Event | Operation) -> Event | None:
     """Return the restart that a supervisor has decided on after the exit `step`, if there was one."""
     if isinstance(step, Operation) or step.kind != "process_exited" or step not in seen.events:
         return None
-    who, later = (step.sandbox, step.name), seen.events[seen.events.index(step) + 1 :]
+    who = (step.sandbox, step.name)
+    later = seen.events[seen.events.index(step) + 1 :]
     after = next((event for event in later if (event.sandbox, event.name) == who), None)
     return after if after is not None and after.kind == "restart_scheduled" else None
 
@@ -86,7 +87,8 @@ def _placed(seen: Observation, step: Event | Operation, homes: dict[str, Any]) -
     for node in dict.fromkeys([step.node, detail.get("a"), detail.get("b"), *grouped]):
         for name in sandboxes:
             if (owner_at(seen, name, step.at) or ("",))[0] == node:
-                before, homes[name] = homes.get(name, node), node
+                before = homes.get(name, node)
+                homes[name] = node
                 carries.setdefault(node, []).append(
                     name if before == node else f"{name} (before on {before})"
                 )

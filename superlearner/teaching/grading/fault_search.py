@@ -67,7 +67,8 @@ def repeat(
 ) -> Observation:
     """Return the record of the run that a search has found, with other code."""
     assert failed.found_by is not None
-    (plan, token), records = failed.found_by, list[Observation]()
+    (plan, token) = failed.found_by
+    records = list[Observation]()
     scenario = partial(_scenario, exercise, plan, script, given, records, quick=False)
     report = explore(scenario, nodes=plan.nodes, replay=token, timeout=_TIMEOUT)
     if report.counterexample is not None:

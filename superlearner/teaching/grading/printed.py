@@ -43,6 +43,8 @@ def shortened(output: str, advice: str = "") -> str:
     """Return `output`, with a mark in place of its middle if it is too long."""
     if len(output) <= SHOWN:
         return output
-    head, tail = output[: SHOWN // 2], output[-SHOWN // 2 :]
-    head, tail = head.rpartition("\n")[0] or head, tail.partition("\n")[2] or tail
+    head = output[: SHOWN // 2]
+    tail = output[-SHOWN // 2 :]
+    head = head.rpartition("\n")[0] or head
+    tail = tail.partition("\n")[2] or tail
     return f"{head}\n[{len(output) - len(head) - len(tail)} characters omitted{advice}]\n{tail}"

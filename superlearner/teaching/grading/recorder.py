@@ -79,7 +79,9 @@ class ClusterRecorder:
     """
 
     def __init__(self, manager: Any, id: str, *, replayable: bool = True) -> None:
-        self._manager, self._id, self.replayable = manager, id, replayable
+        self._manager = manager
+        self._id = id
+        self.replayable = replayable
         self._events: list[Event] = []
         self._calls: list[Operation] = []
         self.run = RecordedRun(Recording(manager), id)

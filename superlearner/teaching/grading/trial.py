@@ -71,7 +71,8 @@ class Trial:
         self.failed_action: Raised | None = None
         #: What was printed in a simulation of the script's own.
         self.output = ""
-        self._id, self._record = id, record
+        self._id = id
+        self._record = record
         self._started: list[str] = []
         #: The names of the processes that run the learner's class.
         self._own: list[str] = []
@@ -239,7 +240,8 @@ class Trial:
 
     def until(self, condition: Callable[[], object], timeout: float = STEP_TIMEOUT) -> bool:
         """Wait for a condition that no event reports, such as a queued message; return whether it held in time."""
-        deadline, never = self.cluster.clock() + timeout, threading.Event()
+        deadline = self.cluster.clock() + timeout
+        never = threading.Event()
         while not condition():
             if self.cluster.clock() > deadline:
                 return False
@@ -414,7 +416,9 @@ def observe(
             return observe(script, given, own, id)
     from superlearner.testing.virtual.runaway_handlers import NeverEnds
 
-    crash, aborted, line = None, None, ""
+    crash = None
+    aborted = None
+    line = ""
     with ClusterRecorder(manager, id, replayable=not quick) as record:
         trial = Trial(given, manager, id, record)
         try:
@@ -493,4 +497,5 @@ def without_shutdown(events: tuple[Event, ...]) -> tuple[Event, ...]:
 
 
 # Released names.
-BrokenOff, silent = CheckAborted, timed_out
+BrokenOff = CheckAborted
+silent = timed_out

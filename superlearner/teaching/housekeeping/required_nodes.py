@@ -46,7 +46,8 @@ def difference(up: Iterable[str], known: Iterable[str]) -> str | None:
     >>> difference([*NODES, "delta"], [*NODES, "delta"])
     'The lesson expects only the nodes alpha, beta, gamma. To stop the others: cluster.drain("delta")'
     """
-    up, known = list(up), list(known)
+    up = list(up)
+    known = list(known)
     needed = ", ".join(NODES)
     missing = [name for name in NODES if name not in known]
     down = [name for name in NODES if name in known and name not in up]

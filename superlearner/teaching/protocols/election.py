@@ -17,7 +17,8 @@ from superlearner.testing.network.violations import Contradiction
 from superlearner.testing.network.world import World
 
 #: Seconds in which a connected majority must agree on a leader, and for which a leader must last without faults.
-DEADLINE, LASTING = 5.0, 3.0
+DEADLINE = 5.0
+LASTING = 3.0
 
 
 class Status(NamedTuple):
@@ -62,7 +63,8 @@ def valid_reply(run: World) -> None:
     record: _Observed = run.memo.get("record") or run.memo.setdefault("record", _Observed())
     record.changed.clear()
     for name in [run.steps[-1].member] if run.steps and run.steps[-1].member else NODES:
-        member, before = run.members[name], record.status.pop(name, None)
+        member = run.members[name]
+        before = record.status.pop(name, None)
         if member.instance is not None and member.instance.server.status == "running":
             record.status[name] = status_of(run, name)
             before = before if record.starts.get(name) == member.starts else None
@@ -70,7 +72,8 @@ def valid_reply(run: World) -> None:
             if record.status[name] != before:
                 record.changed[name] = before
     if (message := run.received) is not None:
-        heard, term = record.heard[message.target], record.terms.get(message.id, inf)
+        heard = record.heard[message.target]
+        term = record.terms.get(message.id, inf)
         heard[message.source] = max(heard.get(message.source, -inf), term)
     for message in run.sent:
         if (status := record.status.get(message.source)) is None:
@@ -121,7 +124,8 @@ def term_never_decreases(run: World) -> None:
     """Require that terms never decrease, and that a restart keeps the highest one in which a message was sent."""
     record: _Observed = run.memo["record"]
     for name, before in record.changed.items():
-        term, (sent_in, step) = record.status[name].term, record.sent_in.get(name, (-inf, 0))
+        term = record.status[name].term
+        (sent_in, step) = record.sent_in.get(name, (-inf, 0))
         assert before is None or term >= before.term, (
             f"{name} went back from term {before and before.term} to {term}."
         )

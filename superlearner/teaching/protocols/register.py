@@ -33,7 +33,8 @@ def never_raises(run: World) -> None:
 
 def heard_from_a_majority(run: World) -> None:
     """Require that a client does not finish without a majority."""
-    step, heard = run.steps[-1] if run.steps else None, run.memo.setdefault("heard", {})
+    step = run.steps[-1] if run.steps else None
+    heard = run.memo.setdefault("heard", {})
     if step is not None and step.kind == "request":
         heard[step.member] = set()
     if (message := run.received) is not None and message.target in heard and message.source in NODES:
@@ -47,7 +48,8 @@ def heard_from_a_majority(run: World) -> None:
 def operations_return(run: World) -> None:
     """Require that every operation returns soon after a majority has become reachable."""
     for client, index in run.pending.items():
-        seconds, call = run.network.deadline, run.history[index].call
+        seconds = run.network.deadline
+        call = run.history[index].call
         raise AssertionError(
             f"A majority has been reachable for {seconds:g} s, but {client}'s {call} has not returned."
         )

@@ -163,7 +163,8 @@ def _rerun(suite: Suite, trial: Trial, failed: Observation) -> None:
     if not failed.answers.get("traces"):
         _check(suite, trial)
         return
-    before, new = failed.answers["traces"][0].run, _network(suite, trial)
+    before = failed.answers["traces"][0].run
+    new = _network(suite, trial)
     trial.answers["options"] = failed.answers["options"]
     run = before.retry(replace(new, **failed.answers["options"]))
     _keep(suite, trial, failed.answers["title"], run)
@@ -172,7 +173,9 @@ def _rerun(suite: Suite, trial: Trial, failed: Observation) -> None:
 
 def _keep(suite: Suite, trial: Trial, title: str, run: NetworkRun) -> None:
     """Record the run that the verdict shows."""
-    answers, violation, trial.output = trial.answers, run.violation, printed_by_members(run)
+    answers = trial.answers
+    violation = run.violation
+    trial.output = printed_by_members(run)
     heading = (
         f"Shrunk from a simulated run in which {title}"
         if title
@@ -193,7 +196,8 @@ def _keep(suite: Suite, trial: Trial, title: str, run: NetworkRun) -> None:
 def _mismatches(mistakes: tuple[Mistake, ...], seen: Observation) -> Iterator[Mismatch]:
     """Yield the violation. The requirement is the docstring of its property, if that begins with "Require that"."""
     if "failed" in seen.answers:
-        run, name = seen.answers["traces"][0].run, seen.answers["failed"][0]
+        run = seen.answers["traces"][0].run
+        name = seen.answers["failed"][0]
         rules = (one for one in (*run.network.always, *run.network.eventually) if name_of(one) == name)
         text = next((inspect.getdoc(getattr(one, "func", one)) for one in rules), None) or ""
         _, stated, rule = " ".join(text.partition("\n\n")[0].split()).partition("Require that ")
@@ -206,7 +210,8 @@ def _mismatches(mistakes: tuple[Mistake, ...], seen: Observation) -> Iterator[Mi
 
 def _faults_in(trace: ProtocolTrace) -> Iterator[str]:
     """Name the kinds of step in a run, and repetitions of them."""
-    delivered, restarted = set(), set()
+    delivered = set()
+    restarted = set()
     for frame in trace.frames:
         yield frame.kind
         yield from (effect.kind for effect in frame.effects if effect.kind == "power_failure")

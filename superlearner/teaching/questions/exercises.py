@@ -56,9 +56,11 @@ def rerun(context: LessonContext, about: str | None, given: Any) -> Shown:
     about = context.question(about).id if about else next(reversed(memory.failures), "")
     if about not in memory.failures:
         return show_note("Rerun", "There is no failed case to repeat. Run q.check first.")
-    exercise, (failed, before) = context.question(about), memory.failures[about]
+    exercise = context.question(about)
+    (failed, before) = memory.failures[about]
     assert isinstance(exercise, Exercise)
-    given, memory.last = _newest(before, exercise) if given is None else given, about
+    given = _newest(before, exercise) if given is None else given
+    memory.last = about
     if _is_borrowed(context, exercise, given):
         return check(context, exercise, given, None, None, Observation())
     with interruptible():
@@ -81,7 +83,8 @@ def _present(
     saved: str,
     show: Callable[..., Shown],
 ) -> Shown:
-    failed, failures = verdict.outcome in ("wrong", "crashed"), context.memory.failures
+    failed = verdict.outcome in ("wrong", "crashed")
+    failures = context.memory.failures
     repeatable = failed and bool(seen.began or seen.found_by)  # otherwise nothing has run
     if repeatable or verdict.outcome == "passed":
         failures.pop(exercise.id, None)
@@ -129,13 +132,15 @@ def _costs(
     """Repeat the run that passed with the worked solution, and return the costs of both."""
     if exercise.costs is None:
         return ()
-    worked, id = _worked(context, exercise), _sandbox_id(context, exercise)
+    worked = _worked(context, exercise)
+    id = _sandbox_id(context, exercise)
     if exercise.schedules:
         again = play(exercise, seen.steps, worked, None, id)
     else:
         measured = replace(exercise, script=exercise.benchmark or exercise.script, explore=())
         again = run_solution(measured, worked, cluster or context.cluster, id)
-    yours, theirs = read(exercise.costs, seen) or {}, read(exercise.costs, again) or {}
+    yours = read(exercise.costs, seen) or {}
+    theirs = read(exercise.costs, again) or {}
     return tuple((label, value, theirs[label]) for label, value in yours.items() if label in theirs)
 
 

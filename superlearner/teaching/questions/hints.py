@@ -18,13 +18,15 @@ def hint(context: LessonContext, about: str | None = None) -> Shown:
     verdict = context.memory.verdicts.get(about)
     read = context.memory.hints_read.setdefault(about, [])
     if verdict is not None and verdict.hint and verdict.hint not in read:
-        title, text = "A hint for what the check found", verdict.hint
+        title = "A hint for what the check found"
+        text = verdict.hint
     elif question.hints:
         # The last hint is the strongest, so it is repeated once all have been read.
         number = next(
             (n for n, hint in enumerate(question.hints, 1) if hint not in read), len(question.hints)
         )
-        title, text = f"Hint {number} of {len(question.hints)}", question.hints[number - 1]
+        title = f"Hint {number} of {len(question.hints)}"
+        text = question.hints[number - 1]
     else:
         return show_note("Hint", "This one has no hints: run the cells above it and read what they show.")
     earlier = so_far(context, about, but=text)

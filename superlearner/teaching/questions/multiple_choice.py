@@ -53,7 +53,8 @@ def ask(context: LessonContext, about: str, choice: Any = ...) -> Shown:
 def _show(
     context: LessonContext, verb: str, question: Recall | ChartQuestion, choice: Any, prompt: str
 ) -> Shown:
-    refused, answer = invalid_choice(choice), partial(_answer, context, question)
+    refused = invalid_choice(choice)
+    answer = partial(_answer, context, question)
     buttons = choice_buttons(
         question.question, arranged(question.question, question.choices), None, answer, said=refused
     )

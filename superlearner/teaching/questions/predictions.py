@@ -27,7 +27,9 @@ def restore(context: LessonContext) -> None:
     """Restore the predictions that this notebook made in an earlier kernel."""
     with suppress(OSError):  # a check reports the error
         for about, saved in context.progress.predictions(context.lesson.name, own_name()).items():
-            question, key, at = context.questions.get(about), str(saved.get("key")), saved.get("at")
+            question = context.questions.get(about)
+            key = str(saved.get("key"))
+            at = saved.get("at")
             if not isinstance(question, Prediction):
                 continue
             if key in question.choices and isinstance(at, float):
@@ -139,7 +141,8 @@ def _compare(
     context: LessonContext, prediction: Prediction, seen: Observation, *, timed: bool = True
 ) -> Verdict:
     """Return and remember the verdict on the learner's choice; if `timed`, one made after the result does not count."""
-    chosen, usual = context.memory.predicted.get(prediction.id), context.lesson.usual_choice(prediction.id)
+    chosen = context.memory.predicted.get(prediction.id)
+    usual = context.lesson.usual_choice(prediction.id)
     choice, at = (chosen.key, chosen.at if timed else None) if chosen else (None, None)
     verdict = compare(prediction, choice, seen, at, usual=usual, real=context.real)
     context.memory.verdicts[prediction.id] = verdict = replace(verdict, output=seen.output, began=seen.began)

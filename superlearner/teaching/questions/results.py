@@ -57,7 +57,8 @@ def show(
         name: partial(act, context, question.id) for note, (name, act) in typed.items() if note in remarks
     }
     others = [note for note in remarks if note not in typed]
-    image, stage = "", None
+    image = ""
+    stage = None
     if isinstance(question, Exercise) and verdict.outcome != "passed" and _REPLAY in remarks:
         del actions["Replay"]
         image, stage = context.memory.replays[question.id].drawn()

@@ -76,7 +76,8 @@ def story(context: LessonContext) -> str:
     """See `Questions.story`."""
     cluster = context.connect()
     events = {one.seq: one for id in _own(context, cluster) for one in _since_created(cluster.story(id))}
-    main, oldest_first = context.sandbox, sorted(events.values(), key=lambda one: one.at)
+    main = context.sandbox
+    oldest_first = sorted(events.values(), key=lambda one: one.at)
     text = story_text(oldest_first, title="this notebook", real=context.real)
     return text.replace(f"{main}-", "").replace(f"{main}/", "").replace(main, MAIN)
 

@@ -88,7 +88,8 @@ def build_site(
         unpack_runtime(place, runtime, PYODIDE_VERSION)
         kernel = (extensions[0] / "static" / "pypi").glob("*.whl")
         names = add_packages(place, kernel, [lesson.folder for lesson in lessons])
-        paths, modules = {*notebooks, *needed}, installed_modules(place)
+        paths = {*notebooks, *needed}
+        modules = installed_modules(place)
         warnings = [warning for lesson in lessons for warning in broken_references(lesson, paths, modules)]
         _write_contents(lite, notebooks, needed)
         try:

@@ -28,7 +28,8 @@ INDEX = "pyodide-lock.json"
 #: Python's own modules, which Pyodide imports from this archive.
 STANDARD_LIBRARY = "python_stdlib.zip"
 #: Pyodide's entry module, and the name it is moved to when `python.mjs` replaces it.
-_MODULE, _RUNTIME = "pyodide.mjs", "runtime.mjs"
+_MODULE = "pyodide.mjs"
+_RUNTIME = "runtime.mjs"
 #: A module that imports what a first cell needs, written by `bytecode.py`; the fallback imports only the kernel.
 FIRST_IMPORTS = "first_imports.py"
 _KERNEL_IMPORTS = b"import piplite.piplite, pyodide_kernel\n"

@@ -29,7 +29,8 @@ from superlearner.teaching.submissions.starter import exercises
 from superlearner.teaching.ui.feedback import Shown, show_verdict
 
 #: MiB of memory that each process may use, and of output that an exercise may print.
-MEMORY_LIMIT, OUTPUT_LIMIT = 1024, 8
+MEMORY_LIMIT = 1024
+OUTPUT_LIMIT = 8
 
 
 @dataclass(frozen=True)
@@ -63,7 +64,9 @@ def grade(lesson: Lesson, file: Path, *, seed: int, timeout: float) -> Iterator[
     for exercise in exercises(lesson).values():
         with tempfile.TemporaryDirectory(prefix="grade-", ignore_cleanup_errors=True) as name:
             scratch = Path(name)
-            work, output, result = scratch / "work", scratch / "output", scratch / "result"
+            work = scratch / "work"
+            output = scratch / "output"
+            result = scratch / "result"
             job = [lesson.folder.absolute(), exercise.id, file.absolute(), result, seed, timeout, *failed]
             # A cluster that is killed leaves its temporary files.
             environment = prepare_scratch(lesson, work, real=real) | {"TMPDIR": name, "PYTHONUNBUFFERED": "1"}
@@ -92,13 +95,15 @@ def grade(lesson: Lesson, file: Path, *, seed: int, timeout: float) -> Iterator[
 def _with_output(one: Grade, printed: str) -> Grade:
     if not printed:
         return one
-    text, html = f"\n  Other output:\n{indent(printed, '    ')}", f"Other output:<pre>{escape(printed)}</pre>"
+    text = f"\n  Other output:\n{indent(printed, '    ')}"
+    html = f"Other output:<pre>{escape(printed)}</pre>"
     return replace(one, feedback=one.feedback + text, html=one.html + html)
 
 
 def _supervise(child: psutil.Popen, output: Path, timeout: float) -> str:
     """Wait until `child` exits or exceeds a limit, and return which. Kill all processes that it has started."""
-    deadline, started = time.monotonic() + timeout, {psutil.Process(child.pid)}
+    deadline = time.monotonic() + timeout
+    started = {psutil.Process(child.pid)}
     try:
         while True:
             with suppress(psutil.TimeoutExpired):

@@ -113,7 +113,8 @@ def check(lesson: Lesson, exercise: Exercise, file: Path, timeout: float, failed
         return unchecked("not tried", str(error))
     context = LessonContext(lesson, Progress(), None)
     main = sys.modules["__main__"] = ModuleType("__main__")
-    namespace, needed = vars(main), needed_by([exercise.defines], program)
+    namespace = vars(main)
+    needed = needed_by([exercise.defines], program)
     namespace.update(__file__=str(file), display=print)
     sys.path.append(str(file.parent))
     for id, earlier in exercises(lesson).items():

@@ -108,7 +108,8 @@ def _salvage(text: str, flags: int) -> Iterator[Statement]:
 
 
 def _compile(text: str, cell: int, line: int, flags: int) -> list[Statement]:
-    padded, filename = "\n" * (line - 1) + text, f"<submission {cell}:{line}>"
+    padded = "\n" * (line - 1) + text
+    filename = f"<submission {cell}:{line}>"
     lines = [f"{one}\n" for one in padded.split("\n")]
     linecache.cache[filename] = (len(padded), None, lines, filename)
     found = []

@@ -26,7 +26,8 @@ def exercises(lesson: Lesson) -> dict[str, Exercise]:
 
 def starter_file(lesson: Lesson) -> str:
     """Return each exercise's task and starter code, after the lesson's imports and the definitions they use."""
-    wanted, cells = exercises(lesson), lesson.cells()
+    wanted = exercises(lesson)
+    cells = lesson.cells()
     last = max((number for number, cell in enumerate(cells) if cell.exercise in wanted), default=0)
     code = {number: cell for number, cell in enumerate(cells[: last + 1], 1) if cell.kind == "code"}
     solved = statements({number: lesson.cut(cell, solution=True) for number, cell in code.items()})

@@ -109,13 +109,15 @@ def paged(questions: list[Any | None]) -> Any | None:
         return None
     import ipywidgets as widgets
 
-    stack, position = widgets.Stack(pages, selected_index=0), widgets.HTML()
+    stack = widgets.Stack(pages, selected_index=0)
+    position = widgets.HTML()
     back, forward = (widgets.Button(description=f"{which} question") for which in ("Previous", "Next"))
 
     def turn(by: int) -> None:
         # A second click may arrive before the button is disabled.
         index = stack.selected_index = max(0, min(stack.selected_index + by, len(pages) - 1))
-        back.disabled, forward.disabled = index == 0, index == len(pages) - 1
+        back.disabled = index == 0
+        forward.disabled = index == len(pages) - 1
         position.value = status_html(f"Question {index + 1} of {len(pages)}")
 
     back.on_click(lambda _button: turn(-1))

@@ -46,7 +46,8 @@ class CourseMap:
 
     def rows(self) -> Iterator[Row]:
         """Yield a row for each question of the lessons, and for everything else in the progress file."""
-        learner, now = "", timestamp()
+        learner = ""
+        now = timestamp()
         with suppress(OSError):  # a read-only progress file can still be exported
             learner = self._progress.learner_id()
         for row in to_rows(self._course, self._progress.recorded()):

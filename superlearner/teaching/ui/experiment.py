@@ -31,8 +31,10 @@ class Experiment(Observer):
     def __init__(
         self, prediction: Prediction, cluster: Any, sandbox: str, compare: Callable[[Observation], Shown]
     ) -> None:
-        self._prediction, self._compare = prediction, compare
-        self._cluster, self._record = cluster, ClusterRecorder(cluster, sandbox)
+        self._prediction = prediction
+        self._compare = compare
+        self._cluster = cluster
+        self._record = ClusterRecorder(cluster, sandbox)
         self._started = 0
         self._other_nodes: str | None = None
         self._runs: list[Any] = []

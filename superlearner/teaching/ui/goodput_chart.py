@@ -16,7 +16,8 @@ _COLOURS = {"attempts": 1, "throughput": 7, "goodput": 2}
 
 def watch(sandbox: Any) -> None:
     """Start the scenario of a sandbox that runs `shop`, and chart it until it is over."""
-    scenario, real = sandbox.call("shop", "start"), sandbox.cluster.real
+    scenario = sandbox.call("shop", "start")
+    real = sandbox.cluster.real
     chart = Chart([_plot(scenario, {}, real=real)], height=280)
     if get_ipython() is not None:
         display(chart)

@@ -32,7 +32,8 @@ def progress_buttons(
 ) -> Any:
     """Return the HTML `table` with the two buttons below it; an import refreshes the table."""
     # Unlike an HTML widget, an Output lets JupyterLab resolve the links to the lessons.
-    shown, status = ipywidgets.Output(), ipywidgets.Label()
+    shown = ipywidgets.Output()
+    status = ipywidgets.Label()
     upload = ipywidgets.FileUpload(
         description="Import progress", accept=".csv,.json", layout={"width": "auto"}
     )

@@ -33,9 +33,12 @@ class PuzzleControls(RunControls):
     """Offers only the puzzle's faults, gives hints, and records each solution."""
 
     def __init__(self, puzzle: Puzzle, context: LessonContext) -> None:
-        self._puzzle, self._context, self._network = puzzle, context, network_of(puzzle)
+        self._puzzle = puzzle
+        self._context = context
+        self._network = network_of(puzzle)
         super().__init__(self._network.run())
-        self._hints, self._best = 0, context.entries().get(puzzle.id, Entry()).best_steps
+        self._hints = 0
+        self._best = context.entries().get(puzzle.id, Entry()).best_steps
         #: The code and, once the puzzle is solved, the fix. An HTML widget would not highlight them.
         self.text = ipywidgets.Output()
         self._write_text()
@@ -58,7 +61,8 @@ class PuzzleControls(RunControls):
 
     def act(self, action: str, arguments: list[Any], step: int) -> str:
         """Apply a button; return a remark for the reader."""
-        puzzle, progress = self._puzzle, self._context.progress
+        puzzle = self._puzzle
+        progress = self._context.progress
         offers = self.offers()
         if action not in ("undo", *offers["steps"], *offers["tools"]):
             raise InvalidSpec(f"This puzzle does not allow {action!r}; nothing was done.")
@@ -81,7 +85,8 @@ class PuzzleControls(RunControls):
 
     def _banner(self) -> list[tuple[str, str]]:
         """Return the goal or the result, and the latest hint, each with its CSS class."""
-        puzzle, steps = self._puzzle, len(self.run.steps)
+        puzzle = self._puzzle
+        steps = len(self.run.steps)
         if self.run.network is not self._network:
             return [("goal", "The fixed protocol has survived the same steps. Play on, or start again.")]
         if self.run.violation:
@@ -94,7 +99,8 @@ class PuzzleControls(RunControls):
         return [goal, ("hint", hints[self._hints - 1])] if self._hints else [goal]
 
     def _write_text(self) -> None:
-        puzzle, code = self._puzzle, self._puzzle.source()
+        puzzle = self._puzzle
+        code = self._puzzle.source()
         text = f"<details><summary>The code</summary>\n\n```python\n{code}```\n\n</details>"
         if self._best:
             lines = difflib.unified_diff(code.splitlines(), puzzle.source(fixed=True).splitlines(), n=1)

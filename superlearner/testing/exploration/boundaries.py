@@ -67,7 +67,9 @@ class BoundaryWatcher:
     def __init__(
         self, world: World, injector: Injector, plan: Plan, selected: Callable[[PlannedFault], bool] | None
     ) -> None:
-        self._time, self._injector, self._selected = world.time, injector, selected
+        self._time = world.time
+        self._injector = injector
+        self._selected = selected
         self._pending = list(plan)
         self._faultless = not plan
         self._counts: Counter[str] = Counter()
@@ -102,8 +104,10 @@ class BoundaryWatcher:
 
     def finish_step(self) -> None:
         """Inject the faults that are due, or list the boundaries of the step."""
-        step, self._step = self._step, {}
-        replies, self._replies = self._replies, {}
+        step = self._step
+        self._step = {}
+        replies = self._replies
+        self._replies = {}
         if not self._pending and self._selected is not None and step:
             shared = self._injector.applicable()  # the same for all boundaries of a step, so listed once
             for moment, (_, own) in step.items():
@@ -123,7 +127,8 @@ class BoundaryWatcher:
         """Mark the requests, replies and replicas that enter the network."""
         if comm.exempt or comm.op not in (CHANNEL_OP, PEER_OP, NODE_OP):
             return
-        here, there = comm.end.process.name, comm.end.other.process.name
+        here = comm.end.process.name
+        there = comm.end.other.process.name
         for one in message:
             if comm.op == NODE_OP:
                 self._command(comm, one[0], here, there)

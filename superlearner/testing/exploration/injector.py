@@ -26,7 +26,8 @@ _LEASES = 2
 #: Seconds by which slow replication delays each replica.
 _REPLICA_DELAY = 0.5
 #: Seconds between two checks for recovery, and the longest wait for it.
-_POLL, _RECOVERY_LIMIT = 0.1, 30.0
+_POLL = 0.1
+_RECOVERY_LIMIT = 30.0
 _NODE_FAULTS = ("kill_node", "pause_node", "partition")
 _RECOVERING = frozenset({"starting", "migrating", "restarting", "lost"})
 
@@ -37,7 +38,8 @@ class _DirectSession:
     asynchronous = True
 
     def __init__(self, requests: Any) -> None:
-        self.transport, self._requests = self, requests
+        self.transport = self
+        self._requests = requests
 
     def run(self, work: Any) -> Any:
         return work
@@ -56,7 +58,9 @@ class Injector:
     """
 
     def __init__(self, simulation: Simulation, nodes: list[str]) -> None:
-        self._world, self._plane, self._scheduler = simulation.world, simulation.plane, simulation.scheduler
+        self._world = simulation.world
+        self._plane = simulation.plane
+        self._scheduler = simulation.scheduler
         direct: Any = _DirectSession(self._plane.requests)
         self._runner = ScheduleRunner(direct, 0, Chaos(direct), direct, loop=self._scheduler)
         self._nodes = nodes
@@ -150,7 +154,8 @@ class Injector:
             self._node_impaired = False
 
     async def _heal(self, in_flight: float) -> None:
-        tasks, self._tasks = self._tasks, []
+        tasks = self._tasks
+        self._tasks = []
         self._runner.healing.set()
         await asyncio.gather(*tasks, asyncio.sleep(in_flight))
         self._runner.healing.clear()

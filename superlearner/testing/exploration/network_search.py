@@ -42,10 +42,15 @@ class NetworkCounterexample(Counterexample):
     def __init__(self, failed: World) -> None:
         assert failed.violation is not None
         assert failed.failure is not None
-        self._network, self._seed, self._script = failed.network, failed.seed, failed.script
-        self._violation, self._steps = failed.violation, len(failed.steps)
-        self.error, self.summary = failed.failure.error, failed.violation.message
-        self.token, self.faults = to_token(failed.seed, failed.script), ()
+        self._network = failed.network
+        self._seed = failed.seed
+        self._script = failed.script
+        self._violation = failed.violation
+        self._steps = len(failed.steps)
+        self.error = failed.failure.error
+        self.summary = failed.violation.message
+        self.token = to_token(failed.seed, failed.script)
+        self.faults = ()
 
     @cached_property
     def run(self) -> NetworkRun:
@@ -85,8 +90,11 @@ class NetworkSearch:
         check_determinism: bool = True,
     ) -> None:
         self._check_determinism = check_determinism
-        self._network, self._seed, self._progress = network, seed, progress
-        self._most_seconds, self._most_runs = seconds, runs
+        self._network = network
+        self._seed = seed
+        self._progress = progress
+        self._most_seconds = seconds
+        self._most_runs = runs
         self._globals = ProcessGlobals(network)
         self._began = wall_clock()
         self._runs = self._steps = self._messages = self._spent = 0
@@ -139,9 +147,11 @@ class NetworkSearch:
         """Return the report so far."""
         counterexample = None
         if outcome is None and (failed := self._failed) is not None:
-            outcome, counterexample = "failed", NetworkCounterexample(failed)
+            outcome = "failed"
+            counterexample = NetworkCounterexample(failed)
         coverage = Coverage(messages=self._messages, reached=dict(self._reached))
-        seconds, note = wall_clock() - self._began, " ".join([note, *self._warnings]).strip()
+        seconds = wall_clock() - self._began
+        note = " ".join([note, *self._warnings]).strip()
         return Exploration(
             outcome or "passed", self._runs, seconds, coverage, counterexample, note, self._steps, skipped
         )
@@ -190,7 +200,8 @@ class NetworkSearch:
 
     def _shrink(self, found: World) -> Exploration:
         """Remove steps for as long as the same property fails in the same way."""
-        self._failed, self._spent = found, 0
+        self._failed = found
+        self._spent = 0
         assert found.violation is not None
         if found.violation.property == "endless_loop" or (
             found.violation.property == "flood" and len(found.steps) > _LONGEST_CHOSEN
@@ -248,7 +259,8 @@ class NetworkSearch:
         while self._spent <= _SHRINK_STEPS:
             before = end = len(self._script)
             while end > 0:
-                script, start = self._script, max(0, end - size)
+                script = self._script
+                start = max(0, end - size)
                 kept = [step for step in script[start:end] if step.kind == "stabilize" and step is script[-1]]
                 if len(kept) < end - start:
                     self._try([*script[:start], *kept, *script[end:]])

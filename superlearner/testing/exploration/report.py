@@ -30,7 +30,9 @@ class Counterexample:
 
     def __init__(self, scenario: Scenario, run: Run) -> None:
         assert run.failure is not None
-        self._scenario, self._run, self._failure = scenario, run, run.failure
+        self._scenario = scenario
+        self._run = run
+        self._failure = run.failure
         #: The faults in order, each with its ``kind``, ``target`` and ``boundary``.
         self.faults: tuple[Injected, ...] = tuple(run.injected)
         #: The exception that ended the scenario.

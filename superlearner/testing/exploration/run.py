@@ -92,7 +92,8 @@ def play(
 def _play(
     scenario: Scenario, plan: Plan, selected: Callable[[PlannedFault], bool] | None, recorder: Recorder | None
 ) -> Run:
-    run, output = Run(plan), io.StringIO()
+    run = Run(plan)
+    output = io.StringIO()
     with ExitStack() as stack:
         let_interrupt_through = stack.enter_context(between_steps())
         stack.enter_context(observed_by(None))
@@ -129,8 +130,11 @@ def _play(
         if run.failure is not None and "No global client found" in run.failure.summary:  # Dask's get_client()
             raise CannotSimulate("The simulation cannot run Dask tasks. Test this on a real Cluster.")
         world.watcher = None
-        run.output, run.duration, run.entered = output.getvalue(), world.time.now - _START, block.entered
-        run.injected, run.boundaries = list(watcher.injected), list(watcher.boundaries)
+        run.output = output.getvalue()
+        run.duration = world.time.now - _START
+        run.entered = block.entered
+        run.injected = list(watcher.injected)
+        run.boundaries = list(watcher.boundaries)
         run.observations = watcher.observations
         if recorder is not None:
             simulation.flush()
@@ -157,11 +161,13 @@ class _BoundedSimulation(Simulation):
 
     def __init__(self, scenario: Scenario, let_interrupt_through: Callable[[], None]) -> None:
         super().__init__(dict(scenario.nodes), World(scenario.seed, repeatable=True))
-        self._timeout, self._let_interrupt_through = scenario.timeout, let_interrupt_through
+        self._timeout = scenario.timeout
+        self._let_interrupt_through = let_interrupt_through
         #: What has ended the run. It is raised again if the scenario catches it.
         self._end: BaseException | None = None
         #: How often the clock was read without waiting, and when last.
-        self._readings, self._read_at = 0, 0.0
+        self._readings = 0
+        self._read_at = 0.0
         #: The loop that runs this interpreter, as in a notebook.
         self._outer = _get_running_loop()
 
@@ -176,9 +182,14 @@ class _BoundedSimulation(Simulation):
             raise
 
     def _play_until(self, until: float, done: Callable[[], bool]) -> bool:
-        time, deadline = self.world.time, _START + self._timeout
-        step, let_interrupt_through, stopped = time.step, self._let_interrupt_through, handlers.stopped
-        until, instant, steps = min(until, deadline), time.now, 0
+        time = self.world.time
+        deadline = _START + self._timeout
+        step = time.step
+        let_interrupt_through = self._let_interrupt_through
+        stopped = handlers.stopped
+        until = min(until, deadline)
+        instant = time.now
+        steps = 0
         while not done():
             if not step(until):
                 if until < deadline:
@@ -194,7 +205,8 @@ class _BoundedSimulation(Simulation):
             if self.world.unsupported is not None:
                 raise CannotSimulate
             if time.now != instant:
-                instant, steps = time.now, 0
+                instant = time.now
+                steps = 0
             elif (steps := steps + 1) > _MOST_STEPS_AT_ONCE:
                 raise NeverFinishes(
                     "The scenario is in a livelock: code keeps running, but no virtual time passes."
@@ -229,7 +241,9 @@ class _ExploredBlock:
     """``cluster.chaos.explored()``: faults strike only inside, and the cluster has recovered when it is left."""
 
     def __init__(self, simulation: _BoundedSimulation, watcher: BoundaryWatcher, injector: Injector) -> None:
-        self._simulation, self._watcher, self._injector = simulation, watcher, injector
+        self._simulation = simulation
+        self._watcher = watcher
+        self._injector = injector
         self._depth = self._healed = 0
         self.entered = False
 
@@ -242,7 +256,8 @@ class _ExploredBlock:
 
     def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
         self._depth -= 1
-        simulation, watcher = self._simulation, self._watcher
+        simulation = self._simulation
+        watcher = self._watcher
         if self._depth or simulation.world.ended:
             return
         simulation.world.watcher = None

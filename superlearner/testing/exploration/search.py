@@ -29,7 +29,8 @@ from superlearner.testing.virtual.runaway_handlers import NeverEnds
 
 _DEFAULT_SECONDS = 10.0
 #: The most runs that shrinking may take; fewer if each lasts until the timeout.
-_SHRINK_RUNS, _SHRINK_RUNS_IF_STUCK = 40, 4
+_SHRINK_RUNS = 40
+_SHRINK_RUNS_IF_STUCK = 4
 _MAKE_DETERMINISTIC = (
     "Each run must start from the same state: keep nothing in globals or files between runs, and use time, random "
     "and uuid4, which are simulated, instead of datetime.now(), secrets or os.urandom."
@@ -173,8 +174,10 @@ class _Search:
         check_determinism: bool,
     ) -> None:
         self._check_determinism = check_determinism
-        self._scenario, self._progress = scenario, progress
-        self._most_seconds, self._most_runs = seconds, runs
+        self._scenario = scenario
+        self._progress = progress
+        self._most_seconds = seconds
+        self._most_runs = runs
         self._began = wall_clock()
         self._runs = self._pairs = 0
         self._boundaries: list[Boundary] = []

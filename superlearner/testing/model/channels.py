@@ -40,7 +40,8 @@ class Channel:
             promise.finish(value, error)
 
     def _on_close(self) -> None:
-        pending, self._pending = self._pending, {}
+        pending = self._pending
+        self._pending = {}
         for promise in pending.values():
             promise.fail(ConnectionError("the connection broke"))
 
@@ -54,7 +55,9 @@ class ChannelPool:
     """Channels of one kind, one per address."""
 
     def __init__(self, network: Connections, process: SimulatedProcess, kind: str) -> None:
-        self._network, self._process, self._kind = network, process, kind
+        self._network = network
+        self._process = process
+        self._kind = kind
         self._opening: dict[str, Promise] = {}
         self._open: dict[str, Channel] = {}
 

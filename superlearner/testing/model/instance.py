@@ -46,7 +46,9 @@ class SimulatedInstance:
     """One instance of a sandbox on a node."""
 
     def __init__(self, node: SimulatedNode, order: StartInstance) -> None:
-        self.node, self.spec, self.epoch = node, order.spec, order.epoch
+        self.node = node
+        self.spec = order.spec
+        self.epoch = order.epoch
         self.incarnation = node.incarnation
         self.state = InstanceState(order)
         self.host: SimulatedHost | None = None
@@ -134,7 +136,8 @@ class SimulatedInstance:
 
     async def _execute(self, decision: Decision) -> Any:
         """Execute an asynchronous decision."""
-        node, host = self.node, self.host
+        node = self.node
+        host = self.host
         match decision:
             case decisions.RunExclusively(name, steps):
                 async with self._turns[name]:
@@ -173,7 +176,8 @@ class SimulatedInstance:
 
     def _execute_now(self, decision: Decision) -> Any:
         """Execute a synchronous decision."""
-        node, host = self.node, self.host
+        node = self.node
+        host = self.host
         match decision:
             case decisions.HoldRequests():
                 self._requests = "hold"
@@ -319,14 +323,16 @@ class SimulatedInstance:
             self._idle.resolve()
 
     def _release(self, error: Exception | None) -> None:
-        waiting, self._waiting = self._waiting, []
+        waiting = self._waiting
+        self._waiting = []
         for promise in waiting:
             promise.finish(None, error)
 
     def _fail(self, error: Exception) -> None:
         self._gate.clear()
         self._joined.clear()
-        in_flight, self._in_flight = self._in_flight, {}
+        in_flight = self._in_flight
+        self._in_flight = {}
         for promise in in_flight:
             promise.fail(error)
         self._idle.resolve()

@@ -45,7 +45,8 @@ class Violation(Exception):
 
     def __init__(self, invariant: str, what: str) -> None:
         super().__init__(f"{invariant}: {what}")
-        self.invariant, self.what = invariant, what
+        self.invariant = invariant
+        self.what = what
 
 
 class Checks:

@@ -14,7 +14,8 @@ from superlearner.testing.model.instance import WriteResult
 from superlearner.testing.model.schedule import CLIENTS, NODES, Schedule
 
 #: The name of the process in every simulated sandbox, and its only request.
-PROCESS, REQUEST = "counter", "increment"
+PROCESS = "counter"
+REQUEST = "increment"
 #: Timeout of requests to the control plane, in virtual seconds.
 PATIENCE = 60.0
 #: Virtual seconds until a killed node is restarted.

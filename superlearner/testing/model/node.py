@@ -34,7 +34,9 @@ class SimulatedNode:
     """One worker process of a node; its address consists of `machine` and `life`, the number of the process."""
 
     def __init__(self, cluster: SimulatedCluster, machine: str, life: int, clock: Clock) -> None:
-        self.cluster, self.machine, self.clock = cluster, machine, clock
+        self.cluster = cluster
+        self.machine = machine
+        self.clock = clock
         self.name = cluster.names[machine]
         self.address = f"{machine}:{life}"
         self.process = SimulatedProcess(cluster.virtual_time, machine, clock)

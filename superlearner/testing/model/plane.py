@@ -171,7 +171,8 @@ class SimulatedPlane:
     async def _lookup(self, sandbox: str, stale: tuple[str, int] | None, patience: float) -> tuple[str, int]:
         began = self.process.time()
         while True:
-            record, waited = self.state.sandboxes.get(sandbox), self.process.time() - began
+            record = self.state.sandboxes.get(sandbox)
+            waited = self.process.time() - began
             if record is None:
                 raise NoSandbox(sandbox)
             if record.status in ("failed", "stopped"):
@@ -204,7 +205,8 @@ class SimulatedPlane:
         before: list[Task] = []
         for instruction in out:
             self._execute(instruction, before)
-        changed, self._changed = self._changed, Promise()
+        changed = self._changed
+        self._changed = Promise()
         changed.resolve()
 
     def check_registry(self) -> None:

@@ -17,14 +17,17 @@ class SimulatedRenewer:
     """The renewer of `node`, as in `superlearner.cluster.node.renewer_main`; it connects when it is first needed."""
 
     def __init__(self, node: SimulatedNode) -> None:
-        self._node, self._length = node, node.cluster.schedule.lease
+        self._node = node
+        self._length = node.cluster.schedule.lease
         self._process = SimulatedProcess(node.cluster.virtual_time, node.machine, node.clock)
         self._end: ConnectionEnd | None = None
         node.process.on_death.append(self._process.die)
         self._process.spawn(self._run())
 
     async def _run(self) -> None:
-        node, process, asked = self._node, self._process, -math.inf
+        node = self._node
+        process = self._process
+        asked = -math.inf
         while True:
             if (wait := renewer_due(node.shared.until, asked, self._length) - process.time()) > 0:
                 await process.sleep(wait)

@@ -49,7 +49,8 @@ class Schedule:
         names = _names(NODES, rng.choice((3, 3, 4, 5)) if nodes is None else nodes)
         spaces = _names(SANDBOXES, rng.choice((1, 2, 3)) if sandboxes is None else sandboxes)
         steps = list(_draw(rng, names, spaces))
-        watched, durable = rng.random() < 0.4, rng.random() < 0.8
+        watched = rng.random() < 0.4
+        durable = rng.random() < 0.8
         if len(names) <= _NODES_TO_A_CLUSTER and rng.random() < 0.4:
             steps += _threaten_state(rng, names, spaces, until=max(step.at for step in steps))
         elastic = rng.random() < 0.3
@@ -116,7 +117,8 @@ def _draw(rng: random.Random, nodes: tuple[str, ...], sandboxes: tuple[str, ...]
         yield Step(round(at, 3), verb, _arguments(rng, verb, nodes, sandboxes))
     for n in range(times * rng.randint(10, 25)):
         when = round(rng.uniform(1.0, at + 4.0), 3)
-        durable, has_id = rng.random() < 0.6, rng.random() < 0.5
+        durable = rng.random() < 0.6
+        has_id = rng.random() < 0.5
         yield Step(when, "call", (rng.choice(CLIENTS), rng.choice(sandboxes), n, durable, has_id))
 
 
@@ -124,9 +126,12 @@ def _threaten_state(
     rng: random.Random, nodes: tuple[str, ...], sandboxes: tuple[str, ...], until: float
 ) -> Iterator[Step]:
     """Yield a fault that endangers the state of a sandbox, a step that needs that state, and later a reset."""
-    client, sandbox, at = rng.choice(CLIENTS), rng.choice(sandboxes), rng.uniform(1.5, until)
+    client = rng.choice(CLIENTS)
+    sandbox = rng.choice(sandboxes)
+    at = rng.uniform(1.5, until)
     faults = {"poison": (sandbox, 3.0), "raise_": (sandbox,), "crash_all": (rng.choice((0.2, 1.0, 4.0)),)}
-    fault, then = rng.choice(list(faults)), rng.choice(("move", "move", "kill", "restart", "crash"))
+    fault = rng.choice(list(faults))
+    then = rng.choice(("move", "move", "kill", "restart", "crash"))
     yield Step(round(at, 3), fault, faults[fault])
     yield Step(round(at + rng.uniform(0.0, 2.0), 3), then, _arguments(rng, then, nodes, (sandbox,)))
     yield Step(round(at + rng.uniform(2.0, 6.0), 3), "reset", (client, sandbox))
@@ -136,14 +141,17 @@ def _keep_busy(rng: random.Random, nodes: tuple[str, ...], until: float, *, elas
     """Yield blocked workers, a blocked scheduler and, in an elastic cluster, replaced machines."""
     for _ in range(rng.randint(1, 4)):
         verb = rng.choice(("block", "block", "hold_up", *("replace",) * 3 * elastic))
-        at, seconds = round(rng.uniform(1.0, until), 3), round(rng.uniform(0.5, 8.0), 3)
+        at = round(rng.uniform(1.0, until), 3)
+        seconds = round(rng.uniform(0.5, 8.0), 3)
         yield Step(at, verb, (seconds,) if verb == "hold_up" else (rng.choice(nodes), seconds))
 
 
 def _arguments(
     rng: random.Random, verb: str, nodes: tuple[str, ...], sandboxes: tuple[str, ...]
 ) -> tuple[Any, ...]:
-    node, client, sandbox = rng.choice(nodes), rng.choice(CLIENTS), rng.choice(sandboxes)
+    node = rng.choice(nodes)
+    client = rng.choice(CLIENTS)
+    sandbox = rng.choice(sandboxes)
     seconds = round(rng.choice((0.2, 1.0, 3.2, 7.0)) * rng.uniform(0.7, 1.3), 3)
     match verb:
         case "crash" | "pause" | "isolate":

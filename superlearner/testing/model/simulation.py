@@ -74,11 +74,13 @@ def simulate(seed: int | Schedule, parts: Parts | None = None, *, trace: bool = 
         cluster.checks.handled(event, out)
 
     cluster.plane.watch = watch
-    broken, what = None, ""
+    broken = None
+    what = ""
     try:
         cluster.run()
     except Violation as violation:
-        broken, what = violation.invariant, violation.what
+        broken = violation.invariant
+        what = violation.what
     outcomes: Counter[str] = Counter()
     for client in cluster.clients.values():
         outcomes.update(client.outcomes)

@@ -109,8 +109,14 @@ class Faults:
 
     # -- Their verbs in a `Schedule`, and combinations --
 
-    crash, crash_all, kill, raise_ = kill_node, kill_all_nodes, kill_sandbox, crash_process
-    pause, block, hold_up, poison = pause_node, block_node, block_scheduler, poison_checkpoints
+    crash = kill_node
+    crash_all = kill_all_nodes
+    kill = kill_sandbox
+    raise_ = crash_process
+    pause = pause_node
+    block = block_node
+    hold_up = block_scheduler
+    poison = poison_checkpoints
 
     def replace(self, node: str, seconds: float) -> None:
         """Kill a node's worker process; after `seconds`, a worker with a new name takes its place."""

@@ -122,7 +122,8 @@ def _draw(
 def _arguments(
     rng: random.Random, fault: str, nodes: tuple[str, ...], durations: tuple[float, ...]
 ) -> tuple[Any, ...]:
-    node, sandbox = rng.choice(nodes), rng.choice(SUBJECTS)
+    node = rng.choice(nodes)
+    sandbox = rng.choice(SUBJECTS)
     lasts = round(rng.choice(durations) * rng.uniform(0.7, 1.3), 3)
     one, other = rng.sample((*nodes, "scheduler", "client"), 2)
     # Each fault draws only its own further arguments.

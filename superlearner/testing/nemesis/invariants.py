@@ -46,7 +46,9 @@ def starts_succeed(events: Iterable[Event]) -> Verdict:
     #: By sandbox that is starting: its node, the holders of its checkpoint, and what faults have affected since.
     starts: dict[Any, tuple[Any, list[Any], set[Any]]] = {}
     for event in events:
-        id, node, detail = event.sandbox, event.node, event.detail
+        id = event.sandbox
+        node = event.node
+        detail = event.detail
         match event.kind:
             case "fault_injected" | "node_lost":
                 links = {tuple(link) for link in detail.get("links", ())}

@@ -20,7 +20,8 @@ from superlearner.testing.nemesis.workload import PATIENCE, RESTARTS, Workload, 
 LEDGER = "ledger"
 WHOLE_CALLS = "concurrent calls are saved whole, and their large messages arrive intact"
 #: Transfers per burst, and the seconds between bursts, in which a checkpoint can be taken.
-BURST, PAUSE = 3, 0.1
+BURST = 3
+PAUSE = 0.1
 #: Seconds between the two halves of a transfer.
 TRANSFER_TIME = 0.1
 
@@ -55,7 +56,8 @@ class Ledger:
 class LedgerClient(Workload):
     """Sends bursts of transfers to a `Ledger`, and audits it."""
 
-    sandbox, interval = LEDGER, PAUSE
+    sandbox = LEDGER
+    interval = PAUSE
 
     def __init__(self, cluster: Any) -> None:
         super().__init__(cluster)

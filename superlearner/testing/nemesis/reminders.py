@@ -16,7 +16,8 @@ from superlearner.testing.nemesis.workload import PATIENCE, RESTARTS, Workload
 
 TIMERS = "each timer takes effect exactly once, and no read shows an effect that is lost"
 #: The delays that the timers cycle through, and the grace period for the last ones, in seconds.
-_DELAYS, _GRACE = (0.0, 0.1, 1.0), 10.0
+_DELAYS = (0.0, 0.1, 1.0)
+_GRACE = 10.0
 
 
 class Reminders:
@@ -42,7 +43,8 @@ class Reminders:
 class RemindersClient(Workload):
     """Sets timers, and remembers every effect that it has read."""
 
-    sandbox, interval = "reminders", 0.03
+    sandbox = "reminders"
+    interval = 0.03
 
     def __init__(self, cluster: Any) -> None:
         super().__init__(cluster)

@@ -62,7 +62,8 @@ FINISHES = "the run finishes without an unexpected error"
 LEASE = 1.0
 CLIENTS = ("ann", "bob", "cleo", "dan")
 #: Maximum seconds until everything must run again after the faults have ended, and seconds between two checks.
-SETTLE, _POLL = 60.0, 0.1
+SETTLE = 60.0
+_POLL = 0.1
 #: Additional workloads of each run with the durable actor. They also get the `SHARED_FAULTS` aimed at it.
 WORKLOADS: tuple[Callable[[Any], Workload], ...] = (LedgerClient, RemindersClient, TableClient)
 SHARED_FAULTS = frozenset({"kill_sandbox", "pause_sandbox", "migrate_sandbox", "restart_sandbox"})
@@ -88,7 +89,8 @@ async def run_nemesis(
         async with Cluster(schedule.nodes, asynchronous=True) as cluster:
             large = LargeState(cluster, state) if state else None
             run = Run(schedule, cluster, large, disk, clock, subjects=SUBJECTS)
-            trial, connection = await run.play(), run.connection
+            trial = await run.play()
+            connection = run.connection
             assert connection is not None
             were = leftovers.processes(connection)
     if left := leftovers.after_the_end(connection, were):
@@ -150,8 +152,12 @@ class Run:
         *,
         subjects: tuple[str, ...] = (REGISTER, COUNTER),
     ) -> None:
-        self._schedule, self.cluster, self._subjects = schedule, cluster, subjects
-        self._disk, self._clock, self._state_faults = disk, clock, StateFaults(cluster, schedule.nodes)
+        self._schedule = schedule
+        self.cluster = cluster
+        self._subjects = subjects
+        self._disk = disk
+        self._clock = clock
+        self._state_faults = StateFaults(cluster, schedule.nodes)
         self._shared = [make(cluster) for make in WORKLOADS if ACTOR in subjects]
         self._extras = self._shared if large is None else [large, *self._shared]
         self._session = cluster._session  # noqa: SLF001 - for other connections, and requests without a method
@@ -175,7 +181,8 @@ class Run:
                 await workload.create(self.cluster, name)
             for extra in self._extras:
                 await extra.create()
-            seed, stop = self._schedule.seed, asyncio.Event()
+            seed = self._schedule.seed
+            stop = asyncio.Event()
             clients = [
                 Client(name, await self._connect(stack), seed, self._numbers.__next__, self._ended)
                 for name in CLIENTS
@@ -264,7 +271,8 @@ class Run:
 
     async def _missing(self) -> str:
         """Describe what is not running; empty if everything is."""
-        status, nodes = await self.cluster.status(), await self.cluster.nodes()
+        status = await self.cluster.status()
+        nodes = await self.cluster.nodes()
         boxes = await self.cluster.sandboxes()
         down = [f"node {node.name} is {node.status}" for node in nodes if node.status != "up"]
         down += [f"node {name} is missing" for name in set(self._schedule.nodes) - set(status.nodes)]

@@ -47,7 +47,8 @@ class Archive(GenServer):
 class LargeState(Workload):
     """The workload of an archive of `size` bytes, which changes constantly."""
 
-    sandbox, interval = ARCHIVE, 0.25
+    sandbox = ARCHIVE
+    interval = 0.25
 
     def __init__(self, cluster: Any, size: int) -> None:
         super().__init__(cluster)
@@ -81,7 +82,8 @@ class SmallDisk:
     @contextmanager
     def in_use(self) -> Iterator[None]:
         """Put the files of a cluster that starts in this block on this disk."""
-        usual, tempfile.tempdir = tempfile.tempdir, str(self._folder)
+        usual = tempfile.tempdir
+        tempfile.tempdir = str(self._folder)
         try:
             with variables_set({"TMPDIR": str(self._folder)}):
                 yield

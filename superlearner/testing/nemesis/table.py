@@ -18,20 +18,24 @@ from superlearner.testing.nemesis.workload import PATIENCE, RESTARTS, Workload
 
 SAME_AS_DICT = "a DurableDict equals a plain dict after every restore"
 #: The number of keys, and the size of a value in bytes.
-KEYS, VALUE = 80, 6000
+KEYS = 80
+VALUE = 6000
 
 
 class Table:
     """Applies numbered changes to `rows`; each number determines its change."""
 
     def __init__(self, rows: MutableMapping[int, Any]) -> None:
-        self.rows, self.changes, self.current = rows, 0, list[int]()
+        self.rows = rows
+        self.changes = 0
+        self.current = list[int]()
         rows.update((key, [[], random.Random(key).randbytes(VALUE)]) for key in range(KEYS))
 
     def change(self) -> None:
         """Replace a value, and then change one in place, delete it, or share a part of it."""
         self.changes += 1
-        chance, rows = random.Random(-self.changes), self.rows
+        chance = random.Random(-self.changes)
+        rows = self.rows
         rows[chance.randrange(KEYS)] = [[], chance.randbytes(VALUE)]
         self.current.append(self.changes)
         key, other = chance.sample(list(rows), 2)
@@ -56,7 +60,8 @@ class DurableTable(Table):
 
     def __init__(self) -> None:
         super().__init__(rows := DurableDict[int, Any]())
-        self.durable, self.restored = rows, False
+        self.durable = rows
+        self.restored = False
 
     def __getstate__(self) -> dict[str, Any]:
         return vars(self) | {"restored": True}
@@ -64,14 +69,16 @@ class DurableTable(Table):
     async def step(self) -> tuple[int, int | None, bool]:
         """Make a change; return its number, the digest if just restored, and whether a base is still unfinished."""
         self.change()
-        digest, self.restored = self.digest() if self.restored else None, False
+        digest = self.digest() if self.restored else None
+        self.restored = False
         return self.changes, digest, self.durable._log.pieces_left > 1  # noqa: SLF001 - for the report
 
 
 class TableClient(Workload):
     """Calls a `DurableTable`, and compares it with a `Table` on a plain dict."""
 
-    sandbox, interval = "table", 0.02
+    sandbox = "table"
+    interval = 0.02
 
     def __init__(self, cluster: Any) -> None:
         super().__init__(cluster)

@@ -33,9 +33,11 @@ KINDS = {
 #: The requests that change a state.
 CHANGES = ("write", "cas", "increment")
 #: Timeout of a request, and pause after it, in seconds.
-PATIENCE, PAUSE = 2.0, 0.01
+PATIENCE = 2.0
+PAUSE = 0.01
 #: Size of a large message in bytes; one in this many calls of the durable actor carries one.
-LARGE, LARGE_EVERY = 2**21, 20
+LARGE = 2**21
+LARGE_EVERY = 20
 #: How much longer the pauses are in a simulation, whose cost is the number of calls and not their duration.
 SIMULATED_PACE = 25
 #: The options with which a sandbox never exceeds its restart intensity.
@@ -151,7 +153,8 @@ def application(name: str) -> Any:
 
 
 #: Passed to the cluster by their import paths.
-register, counter = application(REGISTER), application(COUNTER)
+register = application(REGISTER)
+counter = application(COUNTER)
 
 
 async def create(cluster: Any, name: str) -> None:
@@ -172,7 +175,8 @@ async def ask(
     Calls to the counter and the actor have request ids, so they are retried until there is a reply. That may be the
     recorded reply of an earlier instance.
     """
-    request, sandbox = (kind, number, argument), cluster.sandbox(subject)
+    request = (kind, number, argument)
+    sandbox = cluster.sandbox(subject)
     if subject == REGISTER:
         value, who = await sandbox.call(REGISTER, request, timeout=patience)
         return value, who
@@ -204,7 +208,10 @@ class Client:
         numbers: Callable[[], int],
         note: Callable[[Operation], None],
     ) -> None:
-        self.name, self._cluster, self._numbers, self._note = name, cluster, numbers, note
+        self.name = name
+        self._cluster = cluster
+        self._numbers = numbers
+        self._note = note
         self._chance = random.Random(f"{seed} {name}")
 
     async def work(self, stop: asyncio.Event, subjects: Sequence[str]) -> None:
@@ -217,7 +224,8 @@ class Client:
 
     async def once(self, subject: str, kind: str, argument: Any = None) -> None:
         """Send one request, and record it."""
-        number, invoked = self._numbers(), time.monotonic()
+        number = self._numbers()
+        invoked = time.monotonic()
         asked = Operation(self.name, kind, argument, invoked=invoked, subject=subject, number=number)
         try:
             async with asyncio.timeout(2 * PATIENCE):

@@ -75,11 +75,13 @@ class FileDisk:
     """Holds one value across restarts. A write is atomic: if the power fails, the previous value remains."""
 
     def __init__(self, path: Path, *, sync: bool) -> None:
-        self._path, self._sync = path, sync
+        self._path = path
+        self._sync = sync
 
     def save(self, value: Any) -> None:
         """Replace the stored value."""
-        data, member = dumps(value, "the value for the disk"), _running_member()
+        data = dumps(value, "the value for the disk")
+        member = _running_member()
         if member is not None and member.status != "running":
             return
         temporary = self._path.with_suffix(".new")
@@ -157,7 +159,9 @@ class DeployedMember:
     """
 
     def __init__(self, name: str, arguments: tuple[Any, ...], folder: str, is_client: bool) -> None:
-        self._name, self._arguments, self._is_client = name, arguments, is_client
+        self._name = name
+        self._arguments = arguments
+        self._is_client = is_client
         self._real = not Path(folder).is_absolute()
         self.folder = (state_dir() if self._real else Path()) / folder / name
         self.status: Literal["idle", "running", "ended"] = "idle"
@@ -219,7 +223,8 @@ class DeployedMember:
         server.context.run(server._init)  # noqa: SLF001
         await self._settle()
         failed = find_error(server.reason) if server.dead else None
-        early, self._early = self._early, None
+        early = self._early
+        self._early = None
         for envelope in early or ():
             await self.receive(envelope)
         return failed and StartFailed(one_line(failed), self._name)
@@ -227,7 +232,8 @@ class DeployedMember:
     def stop(self) -> None:
         """End the member without running any of the user's code that could have an effect."""
         self._end_step()
-        running, self.status = self.status == "running", "ended"
+        running = self.status == "running"
+        self.status = "ended"
         for process in list(self._kernel.processes.values()) if running else ():
             process.die("noconnection")
 
@@ -409,7 +415,8 @@ class DeployedMember:
     def _observe(self) -> None:
         """Log the member's timers, failed tasks and output. The loop and the streams belong to this sandbox alone."""
         loop: Any = self._loop
-        call_at, create_task = loop.call_at, loop.create_task
+        call_at = loop.call_at
+        create_task = loop.create_task
 
         def set_timer(when: float, callback: Any, *args: Any, context: Context | None = None) -> Any:
             if _running_member(context) is self:
@@ -427,7 +434,8 @@ class DeployedMember:
                 self._print(text)
             return original(text)
 
-        loop.call_at, loop.create_task = set_timer, start_task
+        loop.call_at = set_timer
+        loop.create_task = start_task
         for stream in (sys.stdout, sys.stderr):
             stream.write = partial(write, stream.write)  # type: ignore[method-assign]
             if not self._real:  # both streams are the same

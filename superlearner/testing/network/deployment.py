@@ -45,7 +45,9 @@ if TYPE_CHECKING:
 logger = logging.getLogger(__name__)
 
 #: Seconds between two readings of a member's log, for one reading, and for a member to start.
-_POLL_INTERVAL, _POLL_TIMEOUT, _START_TIMEOUT = 0.2, 1.0, 30.0
+_POLL_INTERVAL = 0.2
+_POLL_TIMEOUT = 1.0
+_START_TIMEOUT = 30.0
 #: Nothing is checkpointed, and a sandbox is restarted however often it is killed; it then waits for a command.
 _OPTIONS = {
     "checkpoint": Checkpoint(every=None, copies=0),
@@ -85,14 +87,17 @@ class Deployment:
             )
         #: The clients' operations, in the order in which they began.
         self.history: list[Operation] = []
-        self._network, self._cluster, self._awaited = network, cluster, cluster.awaited()
+        self._network = network
+        self._cluster = cluster
+        self._awaited = cluster.awaited()
         self._members: dict[str, _Member] = {}
         self._tasks: list[asyncio.Task[None]] = []
         self._closed = False
         #: The links that each active fault cuts, and a frame for each change of the groups that these leave.
         self._cuts: dict[str, tuple[Link, ...]] = {}
         self._partitions: list[Frame] = []
-        names, nodes = [*network.classes, *network.clients], cluster.nodes()
+        names = [*network.classes, *network.clients]
+        nodes = cluster.nodes()
         ids = {name: validate_id(f"{prefix}{name}", "sandbox id") for name in names}
         if create is None:
             _refuse_clashes(ids.values(), cluster)
@@ -139,10 +144,13 @@ class Deployment:
 
         Leaving the block waits for the operations in flight, up to the network's deadline.
         """
-        draw, clients = self._network.workload, [self._member(name) for name in self._network.clients]
+        draw = self._network.workload
+        clients = [self._member(name) for name in self._network.clients]
         if draw is None or not clients:
             raise InvalidSpec("This Network needs clients= and workload= for that; nothing was sent.")
-        chance, numbers, serving = random.Random(0), count(1), True
+        chance = random.Random(0)
+        numbers = count(1)
+        serving = True
         tasks: list[asyncio.Task[None]] = []
 
         async def keep_asking(client: _Member) -> None:
@@ -256,7 +264,8 @@ class Deployment:
         try:
             value, error = await self._handle(client).call(client.name, request, timeout)
         except SuperlearnerError as failure:
-            value, error = None, failure
+            value = None
+            error = failure
         if error is not None:
             self.history[number] = replace(begun, reason=one_line(error))
             raise error
@@ -301,7 +310,8 @@ class Deployment:
 
     async def _poll(self, member: _Member, owners: Iterable[_Member]) -> tuple[str, str]:
         positions = {owner.name: owner.log.position for owner in owners}
-        starts, asked_at = member.starts, self.time
+        starts = member.starts
+        asked_at = self.time
         status, token, logs = await self._command(member, "poll", asked_at, positions)
         for name, pieces in logs.items():
             log = self._members[name].log
@@ -337,7 +347,8 @@ class Deployment:
         self._note_killed(member)
 
     async def _restart(self, member: _Member) -> None:
-        member.wanted, deadline = False, self.time + _START_TIMEOUT
+        member.wanted = False
+        deadline = self.time + _START_TIMEOUT
         if member.starts and member.starts - 1 not in member.log.killed:
             await self._kill(member)
         while True:
@@ -404,7 +415,8 @@ class Deployment:
         return self._trace()
 
     def _trace(self) -> ProtocolTrace:
-        network, logs = self._network, {name: member.log for name, member in self._members.items()}
+        network = self._network
+        logs = {name: member.log for name, member in self._members.items()}
         trace = ProtocolTrace(tuple(network.classes), tuple(network.clients), real=self._cluster.real)
         trace.note = (
             "Properties are not checked, because a deployment has no global state. Of the network's faults, only "
@@ -435,7 +447,8 @@ def _placement(names: list[str], nodes: list[str]) -> dict[str, str]:
     """
     if not nodes:
         raise InvalidSpec("The cluster has no running node; nothing was started. Add one, and deploy again.")
-    load, places = Counter(name for name in names if name in nodes), {}
+    load = Counter(name for name in names if name in nodes)
+    places = {}
     for name in names:
         places[name] = name if name in nodes else min(nodes, key=load.__getitem__)
         load[places[name]] += name not in nodes

@@ -19,7 +19,8 @@ from superlearner.testing.network.world import World
 #: The faults without which episodes are impossible.
 NEEDED = frozenset({"delay_message", "clock_jump"})
 #: How many old messages arrive together, and how often one member's timer fires in a row.
-_ECHOES, _REPEATS = 6, 5
+_ECHOES = 6
+_REPEATS = 5
 #: Weights of the sizes of an audience: nobody, a minority, a bare majority, and everybody.
 _Sizes = tuple[float, float, float, float]
 QUORUM: _Sizes = (0.3, 0.7, 8, 1)
@@ -30,7 +31,8 @@ class Episodes(Scheduler):
 
     def __init__(self, world: World, rates: ChangeRates, faults: frozenset[str]) -> None:
         super().__init__(world, rates, faults)
-        rng, has_load = self.rng, self.network.workload is not None
+        rng = self.rng
+        has_load = self.network.workload is not None
         #: The probabilities that a broadcast gets a new audience, that a message arrives twice, that a challenger has
         #: seen the previous challenger's message, and that two challengers race.
         self.churn = rng.choice((0.4, 0.8))
@@ -79,7 +81,8 @@ class Episodes(Scheduler):
         if self._queue:  # from `init`
             self.gather(self._sizes, self._queue[0].source)
             self.deliver()
-        is_new, self._hub_is_new = self._hub_is_new, False
+        is_new = self._hub_is_new
+        self._hub_is_new = False
         # Deliver replies from its last time in charge.
         if is_new and self._hub in self._tenures and rng.random() < 0.7:
             old = self._addressed[self._hub][slice(*self._tenures[self._hub])]
@@ -138,10 +141,12 @@ class Episodes(Scheduler):
 
     def _race(self, rivals: list[str]) -> None:
         """Let two members time out together, and their broadcasts reach two majorities in turn."""
-        world, rng = self.world, self.rng
+        world = self.world
+        rng = self.rng
         first, second = rivals
         # A protocol may poll its members before the round that counts.
-        self.holding, held = rng.random() < 0.3, []
+        self.holding = rng.random() < 0.3
+        held = []
         for name in rivals:
             self._inform(name)
         for name in rivals:
@@ -150,7 +155,9 @@ class Episodes(Scheduler):
                 self.gather(QUORUM, name)
             self.time_out(name, challenges=True)
             held.append(self.take_backlog(name))
-        self.holding, began, usual = False, len(world.steps), world.power_fails
+        self.holding = False
+        began = len(world.steps)
+        usual = world.power_fails
         if "restart" in self.faults and rng.random() < 0.3:
             world.power_fails = lambda: world.steps[-1].member != first and rng.random() < 0.7
         self.gather(QUORUM, first, without=second)
@@ -174,9 +181,11 @@ class Episodes(Scheduler):
         """Deliver old messages, which may have arrived before: some to one member, or all that one step has sent."""
         rng = self.rng
         name = self._hub if self._hub and rng.random() < 0.7 else rng.choice(list(self._addressed))
-        old, self.audience = self._addressed[name], {name}
+        old = self._addressed[name]
+        self.audience = {name}
         if old and name != self._hub and rng.random() < 0.5:
-            step, self.audience = rng.choice(old).id[0], set(self.members)
+            step = rng.choice(old).id[0]
+            self.audience = set(self.members)
             self.deliver([one for sent in self._addressed.values() for one in sent if one.id[0] == step])
         else:
             self.deliver(rng.sample(old, min(len(old), _ECHOES)))
@@ -194,7 +203,8 @@ class Episodes(Scheduler):
 
     def time_out(self, name: str, *, challenges: bool = False) -> None:
         """Fire a member's timers until it sends something."""
-        world, gap = self.world, self.rng.choice((0, 30)) * self.network.latency
+        world = self.world
+        gap = self.rng.choice((0, 30)) * self.network.latency
         if not self.done and world.choose("timer", name, "message", world.time + gap):
             if challenges:
                 self._challenges |= {message.target: message for message in world.sent}
@@ -210,7 +220,8 @@ class Episodes(Scheduler):
 
     def gather(self, sizes: _Sizes, *present: str, neglected: bool = False, without: str = "") -> None:
         """Draw an audience; if `neglected`, of those that have gone longest without a message."""
-        rng, count = self.rng, len(self.members)
+        rng = self.rng
+        count = len(self.members)
         others = [name for name in self.members if name not in present]
         size = rng.choices((0, self.minority, self.majority, count), sizes)[0]
         rng.shuffle(others)
@@ -219,9 +230,12 @@ class Episodes(Scheduler):
 
     def deliver(self, messages: list[Message] | None = None) -> None:
         """Deliver the queue breadth first, as a real network would, or depth first, or in any order."""
-        world, rng, queue = self.world, self.rng, self._queue
+        world = self.world
+        rng = self.rng
+        queue = self._queue
         queue += messages or ()
-        order, hears_replies = rng.choice((0, -1, None)), rng.random() < 0.93
+        order = rng.choice((0, -1, None))
+        hears_replies = rng.random() < 0.93
         while queue and not self.done:
             message = queue.pop(rng.randrange(len(queue)) if order is None else order)
             name = message.target
@@ -242,7 +256,9 @@ class Episodes(Scheduler):
             if self._tenure is not None and (last := self._tenure[0]) != name:
                 self._tenures[last] = self._tenure[1], len(self._addressed[last])
             self._tenure = name, len(self._addressed[name])
-            self._hub, self._hub_is_new, self._failed = name, True, set()
+            self._hub = name
+            self._hub_is_new = True
+            self._failed = set()
         if self.holding:
             self.audience = {name}
         elif self.rng.random() < self.churn:
@@ -250,7 +266,8 @@ class Episodes(Scheduler):
 
     def after_step(self, name: str) -> bool:
         """Queue what a member has sent, and perhaps crash it; return whether the step had an effect."""
-        world, step = self.world, self.world.steps[-1]
+        world = self.world
+        step = self.world.steps[-1]
         had_effect = world.had_effect
         self.sent(self.new_messages())
         if step.kind == "request" and not had_effect and not self.has_changed(name):

@@ -79,7 +79,8 @@ class _Variable:
     """A global, or an attribute of a class, function or closure cell."""
 
     def __init__(self, holder: Any, name: str) -> None:
-        self._holder, self._name = holder, name
+        self._holder = holder
+        self._name = name
 
     def get(self) -> Any:
         holder = vars(self._holder) if isinstance(self._holder, type) else self._holder
@@ -91,7 +92,8 @@ class _Variable:
 
     def swap(self, value: Any) -> Any:
         """Set the value, and return the previous one."""
-        before, holder = self.get(), self._holder
+        before = self.get()
+        holder = self._holder
         if before is value:
             return before
         if isinstance(holder, dict):

@@ -48,7 +48,8 @@ _BEGAN = 1_700_000_000.0
 #: Seconds by which timers are late; as in reality, they are never early.
 _TIMER_DELAY = 1e-6
 #: A step that runs more callbacks than this is an endless loop, and so are this many immediate timers in a row.
-_MAX_CALLBACKS, _MAX_SPINS = 100_000, 200
+_MAX_CALLBACKS = 100_000
+_MAX_SPINS = 200
 _IMMEDIATE = 1e-4
 
 
@@ -65,7 +66,8 @@ class Disk(Shared):
 
     def save(self, value: Any) -> None:
         """Replace the stored value."""
-        stored, instance = Frozen(value, "the value for the disk"), self._member.instance
+        stored = Frozen(value, "the value for the disk")
+        instance = self._member.instance
         if instance is not None and current.environment is instance.environment:
             changes = stored.data != self._stored.data
             if self._member.world.power_fails_during_write(self._member, value, changes=changes):
@@ -87,7 +89,8 @@ class Member:
     """What outlives the restarts of a member or client."""
 
     def __init__(self, world: World, name: str, offset: float) -> None:
-        self.world, self.name = world, name
+        self.world = world
+        self.name = name
         #: Seconds by which its clocks are ahead of the run's time.
         self.offset = offset
         self.disk = Disk(self)
@@ -138,7 +141,8 @@ class _Loop(VirtualLoop):
         """Ignore what the garbage collector reports, which would not be deterministic."""
 
     def create_kernel(self, gateway: Any = None) -> Kernel:
-        name, serial = self.member.name, self.member.next_serial
+        name = self.member.name
+        serial = self.member.next_serial
         return Kernel(
             self, node=name, sandbox=name, epoch=1, first_serial=serial, log=EventLog(), gateway=gateway
         )
@@ -153,7 +157,8 @@ class Instance(_Loop):
     def __init__(self, member: Member) -> None:
         super().__init__(member)
         self.world = world = member.world
-        member.starts, member.finished = member.starts + 1, False
+        member.starts = member.starts + 1
+        member.finished = False
         output: Any = ForwardingStream(partial(world.printed, member.name))
         self.environment = SimulatedEnvironment(
             output, member, _BEGAN, f"{world.seed} {member.name} {member.starts}"
@@ -165,7 +170,8 @@ class Instance(_Loop):
         spec = ChildSpec(id=member.name, start=behaviour, args=tuple(arguments))
         self.server = add_server(self.kernel, member.name, spec, partial(world.note, member.name, "error"))
         #: How many timers in a row have set an immediate one, and whether the one that is firing has.
-        self._spins, self._spun = 0, False
+        self._spins = 0
+        self._spun = False
         self._observer: tuple[_Loop, Process, Sender] | None = None
         #: The monitors that other members hold on processes here.
         self._watchers: dict[OnDown, None] = {}
@@ -179,7 +185,10 @@ class Instance(_Loop):
 
     def run(self, action: Callable[..., object], *args: Any) -> None:
         """Call a function as this member, and then all callbacks that become ready."""
-        calls, process, own, count = self._calls, self.process, self.world.globals, 0
+        calls = self._calls
+        process = self.process
+        own = self.world.globals
+        count = 0
         self.member.readings = 0
         current.environment = self.environment
         _set_running_loop(self)
@@ -219,7 +228,8 @@ class Instance(_Loop):
 
     def halt(self, name: str, what: str) -> NoReturn:
         """Fail the run at the line of the user's code that is running."""
-        stack, frame = None, inspect.currentframe()
+        stack = None
+        frame = inspect.currentframe()
         while frame is not None and frame.f_code is not Instance.run.__code__:
             stack = TracebackType(stack, frame, frame.f_lasti, frame.f_lineno)
             frame = frame.f_back
@@ -228,7 +238,8 @@ class Instance(_Loop):
 
     def power_off(self) -> NoReturn:
         """Leave the user's code; nothing that it does while it unwinds has an effect."""
-        self.process.alive, self.server.dead = False, True
+        self.process.alive = False
+        self.server.dead = True
         current.environment = self.silent
         raise Halt
 
@@ -301,7 +312,8 @@ class Instance(_Loop):
         finally:
             self.world.globals.leave(self.globals)
             _set_running_loop(None)
-            current.environment, self.member.offset = None, offset
+            current.environment = None
+            self.member.offset = offset
             if loop._calls or loop._timers or sender.answered:  # noqa: SLF001
                 self._observer = None
                 loop.process.die()
@@ -384,7 +396,8 @@ class Instance(_Loop):
 
     def whereis(self, to: SandboxAddress) -> asyncio.Future[Pid | None]:
         """See `Gateway`."""
-        other, future = self.world.instance_of(to.sandbox), self.create_future()
+        other = self.world.instance_of(to.sandbox)
+        future = self.create_future()
         process = other and other.kernel.addresses.get(to.target)
         future.set_result(process.pid if process else None)
         return future

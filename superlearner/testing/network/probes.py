@@ -57,10 +57,12 @@ class Probes(Episodes):
 
     def _stall_and_probe(self) -> None:
         """Let the last round of one or two operations reach only some members. Then ask those, and the others."""
-        rng, churn = self.rng, self.churn
+        rng = self.rng
+        churn = self.churn
         for name in list(self.world.pending):
             self._finish(name)
-        idle, method = self._idle(), self._method()
+        idle = self._idle()
+        method = self._method()
         probe = self._method(unlike=method if rng.random() < 0.85 else None)
         stalled = rng.sample(idle, max(0, min(len(idle) - 1, rng.choice((1, 2)))))
         # The first probe may begin before them.
@@ -69,7 +71,8 @@ class Probes(Episodes):
         for name in [*early, *stalled]:
             self._choose_audience(name, self.majority)
             self._begin(name, probe if name in early else method)
-        self.holding, self.churn = False, 0.0
+        self.holding = False
+        self.churn = 0.0
         reached: set[str] = set()
         completes = rng.random() < 0.35 * (len(stalled) - 1)
         for name in stalled:

@@ -23,7 +23,8 @@ if TYPE_CHECKING:
     from superlearner.testing.network.world import World
 
 #: The most effects of one step, and the most characters of one.
-MAX_EFFECTS, MAX_TEXT = 200, 2000
+MAX_EFFECTS = 200
+MAX_TEXT = 2000
 CUT = "(further output of this step is cut)"
 
 
@@ -38,7 +39,8 @@ class _Memo(dict[Any, Any]):
 
     def __init__(self, recorder: TraceRecorder, world: World) -> None:
         super().__init__()
-        self._recorder, self._steps = recorder, world.steps
+        self._recorder = recorder
+        self._steps = world.steps
         self._written: dict[Any, int] = {}
 
     def __setitem__(self, key: Any, value: Any) -> None:
@@ -91,7 +93,8 @@ class TraceRecorder:
 
     def end_step(self, world: World) -> None:
         """Complete a step's frame."""
-        frame, self._frame = self._frame, None
+        frame = self._frame
+        self._frame = None
         if frame is None:
             return
         for name, member in world.members.items():
@@ -131,7 +134,8 @@ class TraceRecorder:
     def sent(self, message: Message, *, by_member: bool) -> None:
         """Record a new message in flight."""
         if self._frame is not None:
-            key, related = message_key(message.id), message_key(message.related.id) if message.related else ""
+            key = message_key(message.id)
+            related = message_key(message.related.id) if message.related else ""
             text = text_of(message.value)
             self._frame.sent.append(
                 TracedMessage(key, message.source, message.target, message.kind, text, related)

@@ -32,7 +32,8 @@ class NetworkRun:
     def __init__(self, network: Network, seed: int = 0, script: Iterable[NetworkStep] = ()) -> None:
         if type(seed) is not int:
             raise InvalidSpec(f"seed={seed!r} must be an integer; nothing was run.")
-        self.network, self.seed = network, seed
+        self.network = network
+        self.seed = seed
         self._note = ""
         self._close: Any = int
         self._restart((), None)
@@ -51,7 +52,8 @@ class NetworkRun:
             for step in steps:
                 world.execute(step)
         self._close()
-        self._world, self._close = world, close
+        self._world = world
+        self._close = close
 
     # -- Inspection
 
@@ -226,8 +228,10 @@ class NetworkRun:
 
     def restore(self, other: NetworkRun) -> None:
         """Make this run a copy of another, such as of an earlier `branch`."""
-        self.network, self.seed = other.network, other.seed
-        self.skipped, self._note = other.skipped, other._note
+        self.network = other.network
+        self.seed = other.seed
+        self.skipped = other.skipped
+        self._note = other._note
         self._adopt(other, other.steps)
 
     def _adopt(self, other: NetworkRun, steps: Sequence[NetworkStep]) -> None:
@@ -244,7 +248,8 @@ class NetworkRun:
         return other
 
     def _act(self, kind: StepKind, member: str = "", detail: Any = None, at: float = 0.0) -> None:
-        world, before = self._world, len(self._world.steps)
+        world = self._world
+        before = len(self._world.steps)
         if world.violation is not None:
             raise InvalidSpec(
                 f"The run has failed ({world.violation.message}); nothing was done. Go back first."

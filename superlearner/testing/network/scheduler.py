@@ -42,7 +42,8 @@ class ChangeRates:
         self._steps += 1
         if before == after:
             return False
-        changes, rarest = self._changes, inf
+        changes = self._changes
+        rarest = inf
         for name, value in after.items():
             if before.get(name) != value and (name in changes or len(changes) < _MAX_VARIABLES):
                 changes[name] += 1
@@ -65,7 +66,9 @@ class Scheduler(ABC):
     """Plays the network in one run, with some of its faults."""
 
     def __init__(self, world: World, rates: ChangeRates, faults: frozenset[str]) -> None:
-        self.world, self.network, self.faults = world, world.network, faults
+        self.world = world
+        self.network = world.network
+        self.faults = faults
         self.rng = random.Random(f"{world.seed} schedule")
         self.members, self.clients = list(self.network.classes), list(self.network.clients)
         #: The most members that may be down or cut off while a majority is not.
@@ -133,7 +136,8 @@ class Scheduler(ABC):
         instance = self.world.instance_of(name)
         if instance is None or name in self.network.clients:
             return False
-        before, self._states[name] = self._states.get(name, {}), _fingerprint(instance.server.state)
+        before = self._states.get(name, {})
+        self._states[name] = _fingerprint(instance.server.state)
         return self._rates.is_unusual(before, self._states[name])
 
     def crashes(self, name: str) -> bool:

@@ -38,14 +38,17 @@ class LogWriter:
     """Appends lines to the log in a member's folder."""
 
     def __init__(self, folder: Path) -> None:
-        self._folder, self._number, self._size = folder, max(_files(folder), default=0), _FILE_SIZE
+        self._folder = folder
+        self._number = max(_files(folder), default=0)
+        self._size = _FILE_SIZE
 
     def write(self, *fields: Any) -> None:
         """Append a line. A failure is ignored, since it must not affect the member."""
         line = f"{json.dumps(fields)}\n".encode()
         with suppress(OSError):
             if self._size >= _FILE_SIZE and fields[0] == "step":
-                self._number, self._size = self._number + 1, 0
+                self._number = self._number + 1
+                self._size = 0
                 (self._folder / f"{self._number - 2}.log").unlink(missing_ok=True)
             with (self._folder / f"{self._number}.log").open("ab") as file:
                 self._size += file.write(line)
@@ -68,7 +71,8 @@ class MemberLog:
     """The client's copy of the latest steps of one member."""
 
     def __init__(self, name: str, cls: type) -> None:
-        self.name, self._cls = name, cls
+        self.name = name
+        self._cls = cls
         self.position: Position = (0, 0)
         #: Each frame, with the message that it delivers and the time at which that was sent.
         self.frames: deque[tuple[Frame, TracedMessage | None, float]] = deque(maxlen=MAX_STEPS)

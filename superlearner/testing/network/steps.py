@@ -111,7 +111,8 @@ def _stop(world: World, instance: Instance) -> None:
 
 
 def _request(world: World, step: NetworkStep) -> None:
-    instance, request = world.instance_of(step.member), step.detail
+    instance = world.instance_of(step.member)
+    request = step.detail
     assert instance is not None
     request = Frozen(world.drawn(request) if isinstance(request, int) else request, "the request").thaw()
     if step.member in world.network.clients:
@@ -164,7 +165,8 @@ def _deliver(world: World, step: NetworkStep) -> None:
 
 
 def _duplicate(world: World, step: NetworkStep) -> None:
-    original, due = world.messages[step.detail], world.time + world.network.latency
+    original = world.messages[step.detail]
+    due = world.time + world.network.latency
     world.launch(replace(original, id=(step.id, original.target, 0), due=due, related=original, deliveries=0))
 
 
@@ -186,7 +188,8 @@ def _stabilize(world: World, _step: NetworkStep) -> None:
     down = [member for member in members if member.instance is None and not member.finished]
     for member in down[(len(network.classes) - 1) // 2 * ("kill" in network.allowed) :]:
         _boot(world, member)
-    world.stable_since, world.live = world.time, False
+    world.stable_since = world.time
+    world.live = False
 
 
 ACTIONS: dict[StepKind, Callable[[World, NetworkStep], None]] = {

@@ -36,7 +36,8 @@ class Timeline(Scheduler):
 
     def sent(self, messages: list[Message]) -> None:
         """Lose, duplicate or delay each message. Where none can be delayed, they arrive automatically."""
-        rng, delays = self.rng, "delay_message" in self.network.allowed
+        rng = self.rng
+        delays = "delay_message" in self.network.allowed
         for message in messages:
             if rng.random() < self._loss:
                 if not delays:
@@ -51,8 +52,10 @@ class Timeline(Scheduler):
 
     def proceed(self) -> bool:
         """Take the step that is due first."""
-        world, allowed = self.world, self.network.allowed
-        timers, messages = "clock_jump" not in allowed, "delay_message" not in allowed
+        world = self.world
+        allowed = self.network.allowed
+        timers = "clock_jump" not in allowed
+        messages = "delay_message" not in allowed
         planned = self._agenda[0][0] if self._agenda else inf
         due, owner = (inf, "") if timers else world.next_timer()
         if (timers or messages) and world.advance(min(planned, due), timers=timers, messages=messages):
@@ -82,7 +85,8 @@ class Timeline(Scheduler):
         heappush(self._agenda, (self.world.time + delay, next(self._order), kind, name, detail))
 
     def _observe(self) -> None:
-        rng, step = self.rng, self.world.steps[-1]
+        rng = self.rng
+        step = self.world.steps[-1]
         self.sent(self.new_messages())
         ran = step.kind in ("deliver", "timer", "request")
         if step.failing_write:

@@ -11,7 +11,8 @@ from itertools import islice
 from typing import Any
 
 #: The most variables of one member, and the most characters of one value.
-_MAX_VARIABLES, _MAX_TEXT = 40, 400
+_MAX_VARIABLES = 40
+_MAX_TEXT = 400
 
 
 class _Text(reprlib.Repr):
@@ -19,7 +20,9 @@ class _Text(reprlib.Repr):
 
     def __init__(self) -> None:
         super().__init__()
-        self.maxlevel, self.maxstring, self.maxother = 5, 80, 120
+        self.maxlevel = 5
+        self.maxstring = 80
+        self.maxother = 120
         self.maxdict = self.maxlist = self.maxtuple = self.maxset = self.maxfrozenset = self.maxdeque = 30
 
     def repr_float(self, x: float, _level: int) -> str:

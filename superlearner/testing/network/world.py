@@ -57,7 +57,9 @@ class World:
         globals: ProcessGlobals | None = None,
         recorder: TraceRecorder | None = None,
     ) -> None:
-        self.network, self.seed, self.recorder = network, seed, recorder
+        self.network = network
+        self.seed = seed
+        self.recorder = recorder
         self.globals = globals or ProcessGlobals(network)
         #: Simulated seconds since the start. Each member's own clock differs from this.
         self.time = 0.0
@@ -182,11 +184,13 @@ class World:
         outer = current.environment
         self.globals.refresh()
         with installed(), outside_loops(), time_limit(), between_steps() as self._let_through:
-            self._turns, current.environment = handlers.began, None
+            self._turns = handlers.began
+            current.environment = None
             try:
                 yield
             finally:
-                self._turns, current.environment = None, outer
+                self._turns = None
+                current.environment = outer
 
     def begin(self) -> None:
         """Start all members."""
@@ -231,7 +235,8 @@ class World:
             return False
         allowed = self.network.allowed
         self._sleeping = waits = step.kind == "wait" and step.detail is None
-        timers, messages = waits or "clock_jump" not in allowed, waits or "delay_message" not in allowed
+        timers = waits or "clock_jump" not in allowed
+        messages = waits or "delay_message" not in allowed
         while (timers or messages) and self.advance(step.at, timers=timers, messages=messages):
             pass
         if not self.execute(step):
@@ -247,10 +252,12 @@ class World:
 
     def next_timer(self) -> tuple[float, str]:
         """Return when the next timer is due, and whose it is."""
-        first, owner = inf, ""
+        first = inf
+        owner = ""
         for name, member in self.members.items():
             if member.instance is not None and (due := member.instance.due()) < first:
-                first, owner = due, name
+                first = due
+                owner = name
         return first, owner
 
     def advance(self, until: float, *, timers: bool = True, messages: bool = True) -> bool:
@@ -282,10 +289,13 @@ class World:
         assert self._turns is not None
         self._id, self._failing_write, self._writes_before = step.id, step.failing_write, self.writes
         self.time = max(self.time, step.at)
-        self.received, self.sent, self.returned = None, [], None
+        self.received = None
+        self.sent = []
+        self.returned = None
         self._positions.clear()
         if step.kind in _DISTURBING:
-            self.stable_since, self.live = None, False
+            self.stable_since = None
+            self.live = False
         if self.recorder is not None:
             self.recorder.begin_step(self, step)
         self._turns.append(wall_clock())
@@ -312,7 +322,9 @@ class World:
         """Send a member's message."""
         if not instance.process.alive:
             return
-        member, target, payload = instance.member, to.sandbox, Frozen(value)
+        member = instance.member
+        target = to.sandbox
+        payload = Frozen(value)
         recent = member.recent
         recent.append(self.time + member.offset)
         if len(recent) == recent.maxlen and recent[-1] - recent[0] < 1:
@@ -322,7 +334,8 @@ class World:
             return
         position = self._positions[target] = self._positions.get(target, -1) + 1
         self.messages_sent += 1
-        key, due = (self._id, target, position), self.time + self.network.latency
+        key = (self._id, target, position)
+        due = self.time + self.network.latency
         if (link := self.network.link) is not None:
             due += link(member.name, target, random.Random(f"{self.seed} {key}"), self.time)
         message = Message(key, member.name, target, kind, payload, due, to.target, caller, call)

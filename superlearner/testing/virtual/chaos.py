@@ -62,14 +62,17 @@ class VirtualFaults(FaultControl):
 
     def __init__(self, plane: Any, nodes: Any, world: World) -> None:
         super().__init__(plane, nodes)
-        self._world, self._launcher = world, plane.launcher
+        self._world = world
+        self._launcher = plane.launcher
 
     async def _start(self, kind: str, detail: dict[str, Any]) -> ActiveFault:
         if kind in ("block_node", "block_scheduler"):
             return self._block(kind, detail)
         if kind not in COPIES:
             return await super()._start(kind, detail)
-        source, target, rules = detail["source"], detail["target"], self._world.message_rules
+        source = detail["source"]
+        target = detail["target"]
+        rules = self._world.message_rules
         chance = random.Random(f"{self._world.seed} {detail['seed']} {kind} {source} {target}")
         rule = MessageRule(source, target, COPIES[kind], detail["probability"], chance)
 
@@ -82,7 +85,9 @@ class VirtualFaults(FaultControl):
         return active
 
     def _block(self, kind: str, detail: dict[str, Any]) -> ActiveFault:
-        seconds, node, time = detail["seconds"], detail.get("node"), self._world.time
+        seconds = detail["seconds"]
+        node = detail.get("node")
+        time = self._world.time
         if kind == "block_node" and node not in self._plane.state.nodes:
             raise self._plane.not_up(str(node))
         active = self._begin(kind, detail)

@@ -33,7 +33,8 @@ _LONGEST = 3600.0
 #: Virtual seconds between yields to the other tasks of an asynchronous program.
 _SLICE = 0.01
 #: Seconds between wall clock checks, and the maximum lag of virtual time.
-_TICK, _LONGEST_IDLE = 0.25, 60.0
+_TICK = 0.25
+_LONGEST_IDLE = 60.0
 
 
 def labelled(nodes: NodesWanted) -> dict[str, dict[str, str]]:
@@ -100,7 +101,8 @@ class Simulation:
     def play(self, seconds: float, done: Callable[[], bool]) -> bool:
         """Advance time by up to `seconds`, until `done` returns True; return whether it did. Requires a `turn`."""
         until = self.world.time.now + seconds
-        observer, stopped = current_observer.get(), handlers.stopped
+        observer = current_observer.get()
+        stopped = handlers.stopped
         with between_steps() as let_interrupt_through, installed():
             while not done() and self.world.time.step(until):
                 let_interrupt_through()

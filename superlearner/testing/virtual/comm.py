@@ -28,7 +28,9 @@ class VirtualComm:
     allow_offload = False
 
     def __init__(self, end: ConnectionEnd, world: World, *, exempt: bool, opener: bool) -> None:
-        self.end, self.exempt, self.opener = end, exempt, opener
+        self.end = end
+        self.exempt = exempt
+        self.opener = opener
         #: The handler that serves the connection, as named by its first message.
         self.op = ""
         self._world = world
@@ -106,7 +108,9 @@ class VirtualNetwork:
     """Opens and accepts comms for one simulated process; see `superlearner.cluster.wire.channel.Connector`."""
 
     def __init__(self, world: World, loop: VirtualLoop) -> None:
-        self._world, self._network, self._loop = world, world.network, loop
+        self._world = world
+        self._network = world.network
+        self._loop = loop
         self._tasks: set[asyncio.Task[None]] = set()
 
     async def open(self, address: str, timeout: float, *, exempt: bool = False, **_: Any) -> VirtualComm:

@@ -60,7 +60,9 @@ class SimulatedEnvironment(Environment):
         self, output: TextIO, clock: VirtualClock, began: float, seed: str, pid: int | None = None
     ) -> None:
         super().__init__(output)
-        self.clock, self.began, self.pid = clock, began, pid
+        self.clock = clock
+        self.began = began
+        self.pid = pid
         self._seed = seed
         #: The threads of a host; None for other processes.
         self.threads: SimulatedThreads | None = None
@@ -107,7 +109,8 @@ class _Function:
     def __init__(self, module: Any, name: str, simulate: Callable[..., Any]) -> None:
         self._simulate = simulate
         self.__name__ = self.__qualname__ = name
-        self.module, self.original = module, getattr(module, name)
+        self.module = module
+        self.original = getattr(module, name)
 
     def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
         environment = current.environment
@@ -289,7 +292,8 @@ def entered(environment: Environment) -> Iterator[None]:
 def redirected(output: TextIO) -> Iterator[None]:
     """Send what this thread prints in the block to `output`; simulated code keeps its clock."""
     environment = current.environment or Environment(output)
-    before, environment.output = environment.output, output
+    before = environment.output
+    environment.output = output
     try:
         with entered(environment):
             yield

@@ -34,10 +34,14 @@ class _Call:
     __slots__ = ("__weakref__", "args", "callback", "context", "due")
 
     def __init__(self, callback: Any, args: tuple[Any, ...], context: Context, due: float = 0.0) -> None:
-        self.callback, self.args, self.context, self.due = callback, args, context, due
+        self.callback = callback
+        self.args = args
+        self.context = context
+        self.due = due
 
     def cancel(self) -> None:
-        self.callback, self.args = None, ()
+        self.callback = None
+        self.args = ()
 
     def cancelled(self) -> bool:
         return self.callback is None
@@ -208,7 +212,9 @@ class VirtualLoop(asyncio.BaseEventLoop):
 
     def _run_calls(self) -> None:
         """Run one iteration as the running loop, possibly nested in the interpreter's real loop."""
-        calls, timers, now = self._calls, self._timers, self._time.now
+        calls = self._calls
+        timers = self._timers
+        now = self._time.now
         while timers and timers[0][0] <= now:
             calls.append(heappop(timers)[2])
         outer = _get_running_loop()

@@ -25,7 +25,8 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 Ts = TypeVarTuple("Ts")
 #: Code that reads the clock this often without waiting is polling it: each further reading takes `POLL_TIME` seconds.
-FREE_READINGS, POLL_TIME = 1000, 0.0001
+FREE_READINGS = 1000
+POLL_TIME = 0.0001
 
 
 class HostLoop(VirtualLoop):
@@ -39,7 +40,8 @@ class HostLoop(VirtualLoop):
 
     def __init__(self, world: World, process: SimulatedProcess, node: str, output: TextIO, pid: int) -> None:
         super().__init__(process, world.began)
-        self.node, self.pid = node, pid
+        self.node = node
+        self.pid = pid
         self._world = world
         self._environment = SimulatedEnvironment(output, self, world.began, f"{world.seed} {pid}", pid)
         self._blocked_until = 0.0
@@ -99,13 +101,15 @@ class HostLoop(VirtualLoop):
 
     def run_in_executor(self, executor: Any, func: Callable[[*Ts], T], *args: *Ts) -> asyncio.Future[T]:
         """Call a function synchronously. If it sleeps, only its result is delayed, as with a real thread."""
-        began, self.executor = self.time(), executor
+        began = self.time()
+        self.executor = executor
         try:
             with as_worker_thread():
                 outcome = super().run_in_executor(executor, func, *args)
         finally:
             self.executor = None
-        ended, self._blocked_until = self.time(), began
+        ended = self.time()
+        self._blocked_until = began
         if ended == began:
             return outcome
 
@@ -123,7 +127,8 @@ class HostLoop(VirtualLoop):
             VirtualLoop._take_turn(self, when)  # noqa: SLF001
 
     def _run_calls(self) -> None:
-        before, current.environment = current.environment, self._environment
+        before = current.environment
+        current.environment = self._environment
         turns = handlers.began
         turns.append(wall_clock())
         self._readings = 0

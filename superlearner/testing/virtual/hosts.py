@@ -89,7 +89,8 @@ class VirtualForkServer(ForkServer):
 
     def __init__(self, world: World, loop: VirtualLoop) -> None:
         super().__init__()
-        self._world, self._node = world, loop
+        self._world = world
+        self._node = loop
         self._running: dict[int, VirtualProcess] = {}
         self._suspension: SimulatedSuspension | None = None
 
@@ -127,8 +128,11 @@ class VirtualForkServer(ForkServer):
         exited: asyncio.Future[ExitStatus] = self._node.create_future()
         captured = CapturedOutput()
         loop = self._world.start_host(self._node.process.name, captured.text)
-        process, pid, frames = loop.process, loop.pid, FrameFilter(self._world, loop)
-        ours.filter, theirs.filter = frames.to_host, frames.from_host
+        process = loop.process
+        pid = loop.pid
+        frames = FrameFilter(self._world, loop)
+        ours.filter = frames.to_host
+        theirs.filter = frames.from_host
 
         def end(code: int) -> None:
             if not process.alive:

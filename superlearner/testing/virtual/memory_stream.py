@@ -29,13 +29,15 @@ class StreamEnd(asyncio.Transport):
     @classmethod
     def pair(cls) -> tuple[StreamEnd, StreamEnd]:
         """Return two connected ends."""
-        one, other = cls(), cls()
+        one = cls()
+        other = cls()
         one._peer, other._peer = other, one
         return one, other
 
     def attach(self, loop: VirtualLoop, protocol: Any) -> None:
         """Deliver incoming data to a protocol on this loop."""
-        self._loop, self._protocol = loop, protocol
+        self._loop = loop
+        self._protocol = protocol
         loop.process.on_death.append(self._on_death)
         protocol.connection_made(self)
         self._wake()

@@ -45,9 +45,11 @@ class FrameFilter:
     """Passes the frames of one host to the world's watcher, and applies its message rules."""
 
     def __init__(self, world: World, host: HostLoop) -> None:
-        self._world, self._host = world, host
+        self._world = world
+        self._host = host
         #: The incomplete frame in each direction.
-        self._from_host, self._to_host = bytearray(), bytearray()
+        self._from_host = bytearray()
+        self._to_host = bytearray()
         #: The target sandbox of each pending call.
         self._callees: dict[int, str] = {}
         self._duplicates = itertools.count(_FIRST_DUPLICATE)

@@ -22,7 +22,8 @@ from superlearner.testing.virtual.hosts import HOST_MEMORY, VirtualForkServer
 from superlearner.testing.virtual.world import World
 
 #: The nominal memory in bytes and CPU count of a simulated node.
-NODE_MEMORY, NODE_CPUS = 2**30, 1
+NODE_MEMORY = 2**30
+NODE_CPUS = 1
 #: Where the scheduler listens.
 SCHEDULER_PLACE = "scheduler:1"
 #: The handler of a node's stream of reports to the scheduler; the next message is the node's address.
@@ -41,7 +42,9 @@ class VirtualAgent(NodeAgent):
         super().__init__(setting.get("telemetry.interval"), setting.get("lease"), fenced=fenced)
         self.pid = next(world.pids)
         self.endpoint = Endpoint(loop.process.name)
-        self._world, self._virtual_loop, self._given_labels = world, loop, labels
+        self._world = world
+        self._virtual_loop = loop
+        self._given_labels = labels
 
     def make_fork_server(self, directory: str) -> ForkServer:
         """Return the simulated fork server."""
@@ -113,7 +116,10 @@ async def run_node(agent: VirtualAgent, network: VirtualNetwork, place: str) -> 
 
 async def run_renewer(agent: VirtualAgent, network: VirtualNetwork) -> None:
     """Renew the lease of a blocked node, as `superlearner.cluster.node.renewer_main` does."""
-    loop, lease, length, asked = asyncio.get_running_loop(), agent.shared_lease, agent.lease_length, -math.inf
+    loop = asyncio.get_running_loop()
+    lease = agent.shared_lease
+    length = agent.lease_length
+    asked = -math.inf
     if length is None:
         return
     comm = await network.open(f"{SCHEME}://{SCHEDULER_PLACE}", 5.0)

@@ -37,7 +37,8 @@ from superlearner.testing.virtual_time import SimulatedProcess
 
 #: Seconds until a process's exit is reported, and until a killed node restarts. As on a single machine, its connections
 #: are seen to close before the exit is reported.
-_EXIT_SEEN, _RESTART = 0.02, 0.8
+_EXIT_SEEN = 0.02
+_RESTART = 0.8
 
 
 class VirtualPlane(ControlDriver):
@@ -49,7 +50,9 @@ class VirtualPlane(ControlDriver):
 
     def __init__(self, nodes: Nodes, world: World, loop: VirtualLoop) -> None:
         super().__init__()
-        self.launcher, self.endpoint, self._network = nodes, world.cable, VirtualNetwork(world, loop)
+        self.launcher = nodes
+        self.endpoint = world.cable
+        self._network = VirtualNetwork(world, loop)
         self._world = world
         self._streams: dict[str, VirtualComm] = {}
 
@@ -93,7 +96,8 @@ class VirtualPlane(ControlDriver):
 
     def watch(self, facts: dict[str, Any]) -> bool:
         """Subscribe to the exit of a node's process, which a real kernel would report."""
-        node, address = facts["node"], facts["address"]
+        node = facts["node"]
+        address = facts["address"]
         ended = partial(self._node_ended, node, address, "its process has ended")
         notify = partial(self.faults.ended, node, address, ended)
         self.launcher.when_ended(node, lambda: self._loop.call_later(_EXIT_SEEN, notify))
@@ -136,7 +140,8 @@ class Nodes:
         loop = self._world.start_process(name)
         process = self._processes[name] = loop.process
         process.on_death.append(partial(self._restart_later, name, process))
-        place, labels = f"{name}:{self._lives}", self._labels[name]
+        place = f"{name}:{self._lives}"
+        labels = self._labels[name]
 
         async def live() -> None:
             agent = self.agents[name] = VirtualAgent(self._world, loop, labels)
@@ -173,7 +178,8 @@ class Nodes:
 
     def block(self, name: str) -> Callable[[], None]:
         """Block a node's worker, and run its renewer meanwhile; return a function that unblocks it."""
-        worker, loop = self._processes[name], self._world.start_process(name)
+        worker = self._processes[name]
+        loop = self._world.start_process(name)
 
         async def renew() -> None:
             with suppress(OSError):  # a fault has broken its connection

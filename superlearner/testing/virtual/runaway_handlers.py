@@ -62,7 +62,8 @@ def time_limit(seconds: float = 5.0, error: Exception | None = None) -> Iterator
 
     With an `error`, the limit is for the whole block, including its waits; only the main thread can enforce that.
     """
-    began, stopped = [wall_clock()] if error else handlers.began, handlers.stopped
+    began = [wall_clock()] if error else handlers.began
+    stopped = handlers.stopped
 
     def check(frame: FrameType | None) -> None:
         if any(wall_clock() - start > seconds for start in began[-1:]):
@@ -91,7 +92,8 @@ def _check_on_signals(
 ) -> None:
     number = signal.SIGALRM if real_time else signal.SIGVTALRM
     timer = signal.ITIMER_REAL if real_time else signal.ITIMER_VIRTUAL
-    outer, (delay, interval) = signal.getsignal(number), signal.getitimer(timer)
+    outer = signal.getsignal(number)
+    (delay, interval) = signal.getitimer(timer)
 
     def on_signal(_number: int, frame: FrameType | None) -> None:
         check(frame)
@@ -113,7 +115,8 @@ def _check_on_signals(
 def _check_in_watchdog(check: Callable[[FrameType | None], None], stack: ExitStack) -> None:
     import ctypes
 
-    thread, ended = threading.get_ident(), threading.Event()
+    thread = threading.get_ident()
+    ended = threading.Event()
 
     def watch() -> None:
         while not ended.wait(_INTERVAL):

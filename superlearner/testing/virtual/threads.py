@@ -28,7 +28,8 @@ class SimulatedThreads:
     """The threads of one host. Those that it starts are real, so they must finish within the turn that starts them."""
 
     def __init__(self, world: World, loop: HostLoop) -> None:
-        self._world, self._loop = world, loop
+        self._world = world
+        self._loop = loop
         self._has_started_any = False
         #: For each thread or pool job of this turn, a function that returns whether it still runs.
         self._running: list[Callable[[], bool]] = []
@@ -60,7 +61,8 @@ class SimulatedThreads:
 
     def end_turn(self) -> None:
         """Report the threads that still run."""
-        running, self._running = self._running, []
+        running = self._running
+        self._running = []
         if any(is_running() for is_running in running):
             self._loop.unsupported(_OUTLIVES, _USE_TASKS)
 

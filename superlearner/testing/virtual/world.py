@@ -93,7 +93,8 @@ class World:
 
     def end(self) -> None:
         """Kill all processes; idempotent."""
-        self.ended, self.watcher = True, None
+        self.ended = True
+        self.watcher = None
         _worlds.pop(self, None)
         with installed():
             while self._loops:

@@ -102,7 +102,8 @@ def actions(
     A cluster that has `ended` offers only Reconnect.
     """
     if ended:
-        doing, title = "Connecting", "Connect to the cluster running on this machine, or start one"
+        doing = "Connecting"
+        title = "Connect to the cluster running on this machine, or start one"
         return (Action("connect", "Cluster", "Reconnect", "", doing, title),)
     up = sorted((node for node in nodes if node.status == "up"), key=lambda node: node.name)
     toolbar = (
@@ -135,7 +136,8 @@ def actions(
 
 
 def _process_actions(chosen: Selection) -> tuple[Action, ...]:
-    process, sandbox = chosen.process, chosen.sandbox
+    process = chosen.process
+    sandbox = chosen.sandbox
     name = "" if process is None else process.name or process.id
     if sandbox is None:
         why = "Select a sandbox first."

@@ -35,8 +35,11 @@ class ButtonController:
         only: str | None = None,
         forbids: Callable[[act.Action], str] = lambda _: "",
     ) -> None:
-        self._do, self._start, self._changed = do, start, changed
-        self._only, self._forbids = only, forbids
+        self._do = do
+        self._start = start
+        self._changed = changed
+        self._only = only
+        self._forbids = forbids
         self._lock = threading.Lock()
         self._state = button_state.ButtonState()
         #: ``@node``, a sandbox's id, or ``sandbox/path/of/a/process``; empty for nothing.
@@ -60,14 +63,16 @@ class ButtonController:
             self._start(partial(self._execute, sandbox, action, press.choice), action.urgent)
 
     def _execute(self, sandbox: str, action: act.Action, choice: str) -> None:
-        began, then = time.perf_counter(), None
+        began = time.perf_counter()
+        then = None
         try:
             more = self._do(sandbox, action, choice)
         except Exception as error:
             status = button_state.StatusLine(f"{action.doing} failed: {explain(error)}", "bad")
         else:
             if isinstance(more, act.Confirmation):
-                status, then = button_state.StatusLine(more.text, "warn"), more.then
+                status = button_state.StatusLine(more.text, "warn")
+                then = more.then
             else:
                 took = seconds(time.perf_counter() - began)
                 status = button_state.StatusLine(f"{action.doing} … done in {took}. {more}".rstrip(), "good")
@@ -78,14 +83,17 @@ class ButtonController:
     def as_dict(self, snapshot: ClusterSnapshot, note: str, *, real: bool) -> dict[str, Any]:
         """Return the buttons as plain data; `note` says why `snapshot` may be stale."""
         with self._lock:
-            state, selected, offered = self._state, self.selected, self._offered(snapshot, note)
+            state = self._state
+            selected = self.selected
+            offered = self._offered(snapshot, note)
         progress = "".join(
             act.progress(action, snapshot.nodes(), snapshot.sandboxes()) for action in state.running[:1]
         )
         return button_state.as_dict(state, offered, real=real, note=progress) | {"for": selected}
 
     def _offered(self, snapshot: ClusterSnapshot, note: str) -> tuple[act.Action, ...]:
-        infos, (id, _, path) = snapshot.nodes(), self.selected.partition("/")
+        infos = snapshot.nodes()
+        (id, _, path) = self.selected.partition("/")
         sandbox = (
             snapshot.with_measurements(snapshot.sandbox_rows[id]) if id in snapshot.sandbox_rows else None
         )

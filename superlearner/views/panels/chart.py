@@ -133,7 +133,8 @@ class Chart(WatchedWidget):
     ) -> None:
         #: What is shown.
         self.plots: tuple[Plot, ...] = ()
-        self._height, self._on_tap = height, on_tap
+        self._height = height
+        self._on_tap = on_tap
         self._lock = threading.RLock()
         #: By position and axes. Python figures are built on first access, and kept up to date from then on.
         self._exposed: dict[str, _Exposed] = {}
@@ -156,7 +157,8 @@ class Chart(WatchedWidget):
             self._publish({})
 
     def _publish(self, known: dict[str, Any]) -> None:
-        templates, content = {}, []
+        templates = {}
+        content = []
         for index, plot in enumerate(self.plots):
             name = " ".join(plot.axes)
             # The plotting area has the fixed height, so a legend that grows does not squeeze it.
@@ -173,7 +175,8 @@ class Chart(WatchedWidget):
         if self._grid is not None:
             _bokeh().grid([self._exposed[name].figure for name in templates], self._grid)
         with self.hold_sync():
-            self.templates, self.content = templates, content
+            self.templates = templates
+            self.content = content
 
     def _repeats_bands(self, index: int) -> bool:
         """Return whether an earlier plot's legend already explains these bands."""
@@ -224,7 +227,8 @@ class Chart(WatchedWidget):
 
     def close(self) -> None:
         """Remove the chart and close its comms; `figure` stays usable. Safe to call twice."""
-        was_open, self._open = self._open, False
+        was_open = self._open
+        self._open = False
         super().close()
         if was_open:
             self.layout.close()

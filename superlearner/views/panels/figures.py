@@ -94,7 +94,8 @@ def _add_glyphs(fig: Any, x_axis: str) -> None:
     fig.scatter("x", "y", alpha=0, source=source["extent"])
 
     # The series are not known yet, so the legend has a data source of its own, whose glyphs have no position.
-    nowhere, legend_rows = [value(math.nan)] * 2, source["entries"]
+    nowhere = [value(math.nan)] * 2
+    legend_rows = source["entries"]
     entries = [
         fig.segment(*nowhere, *nowhere, **line, line_width=2, line_alpha="line", source=legend_rows),
         fig.scatter(*nowhere, **marker, line_alpha="outline", source=legend_rows),

@@ -55,8 +55,11 @@ class LoadGenerator:
     def __init__(
         self, cluster: Any, sandbox: str, process: str, request: Any, changed: Callable[[], None]
     ) -> None:
-        self._cluster, self._sandbox = cluster, cluster.sandbox(sandbox)
-        self._process, self._request, self._changed = process, request, changed
+        self._cluster = cluster
+        self._sandbox = cluster.sandbox(sandbox)
+        self._process = process
+        self._request = request
+        self._changed = changed
         #: Calls per second.
         self.rate = 0.0
         #: The strength of each fault, by its method of ``cluster.chaos``: seconds, and a probability.
@@ -92,7 +95,8 @@ class LoadGenerator:
         last = self._cluster.time()
         async with asyncio.TaskGroup() as calls:
             while True:
-                rate, now = self.rate, self._cluster.time()
+                rate = self.rate
+                now = self._cluster.time()
                 due = last + 1 / rate if rate else math.inf
                 if due <= now:
                     calls.create_task(self._call())
@@ -122,12 +126,14 @@ class LoadGenerator:
 
     async def _steer(self) -> None:
         """Apply each change, and check once a second for a failover or a heal."""
-        applied, due = dict(self.wanted), 0.0
+        applied = dict(self.wanted)
+        due = 0.0
         while True:
             await asyncio.sleep(_TICK)
             in_use = self.rate or self._active or any(applied.values())
             if self.wanted != applied or (in_use and self._cluster.time() >= due):
-                applied, due = dict(self.wanted), self._cluster.time() + 1
+                applied = dict(self.wanted)
+                due = self._cluster.time() + 1
                 try:
                     await self._apply()
                     if self.rate or self._active:

@@ -34,7 +34,8 @@ class MetricHistory:
     """
 
     def __init__(self, sandboxes: Collection[str] | None = None, limit: int = 400) -> None:
-        self._sandboxes, self._limit = sandboxes, limit
+        self._sandboxes = sandboxes
+        self._limit = limit
         #: By quantity, then by node or sandbox.
         self.lines: defaultdict[str, dict[str, list[Point]]] = defaultdict(dict)
         #: The latest placement of each sandbox, newest last.
@@ -81,7 +82,8 @@ class MetricHistory:
             self.placements[event.sandbox] = found
             if len(self.placements) > self._limit:
                 del self.placements[next(iter(self.placements))]
-        id, at = event.detail.get("id"), event.at
+        id = event.detail.get("id")
+        at = event.at
         if event.kind == "sandbox_destroyed" and event.sandbox:
             self._end_restarts(event.sandbox, at)
         match event.kind:

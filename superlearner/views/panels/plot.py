@@ -47,7 +47,8 @@ _MARKERS = {
     "diamonds": ("diamond", 17, 1.0),
 }
 #: The pixels added to a marker's size and to a line's width, by the number of later series that cover it.
-_LARGER, _WIDER = (0, 6, 10), (0, 3, 6)
+_LARGER = (0, 6, 10)
+_WIDER = (0, 3, 6)
 #: The text version lists a series up to this length, and summarises a longer one.
 _LISTED = 24
 
@@ -145,7 +146,8 @@ class Plot:
         all_x: list[Any] = []
         all_y: list[Any] = []
         for index, series in enumerate(self.series):
-            xs, ys = _coordinates(series.x, x_axis), _coordinates(series.y, y_axis)
+            xs = _coordinates(series.x, x_axis)
+            ys = _coordinates(series.y, y_axis)
             all_x += [x for x in xs if x is not None]
             all_y += [y for y in ys if y is not None]
             for source, row in self._rows(index, xs, ys):
@@ -184,7 +186,8 @@ class Plot:
     def _rows(self, index: int, xs: list[Any], ys: list[Any]) -> Iterator[tuple[str, tuple[Any, ...]]]:
         """Yield the rows that draw one series, each with the name of its data source."""
         series = self.series[index]
-        label, style = series.label, series.style
+        label = series.label
+        style = series.style
         color = PALETTE[(index if series.color is None else series.color) % len(PALETTE)]
         dash = "dashed" if style == "dashed" else "solid"
         marker, size, fill = _MARKERS.get(style, _DOT)
@@ -194,7 +197,8 @@ class Plot:
             return
         # Series that coincide are nested, so that each stays visible. On a time axis only totals are, because
         # idle metrics would all nest at zero.
-        above, timed = self.series[index + 1 :], self.x_scale == "time"
+        above = self.series[index + 1 :]
+        timed = self.x_scale == "time"
         markers_above = [set(_points(other)) for other in above if other.style in _MARKERS and not timed]
         covers = _same_total if timed else _covers
         thickness = 2 + _extra(_WIDER, sum(covers(other, series) for other in above))

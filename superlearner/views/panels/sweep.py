@@ -77,7 +77,8 @@ class Sweep(Panel):
             )
         if real and callable(run):
             _require_cluster_parameter(run)
-        self._run, self._real = run, real and not simulated_mode()
+        self._run = run
+        self._real = real and not simulated_mode()
         self._controls = SweepControls(run, controls, labels)
         self._time_label = labels.get("time", "time (s)")
         #: The widget of each parameter; setting its ``value`` measures a point.
@@ -113,7 +114,9 @@ class Sweep(Panel):
         if real or simulated_mode() or not takes_cluster(run):
             self._repeat.layout.display = "none"
         self._progress = ipywidgets.FloatProgress(max=1)
-        self._status, self._output, self._below = ipywidgets.HTML(), ipywidgets.HTML(), ipywidgets.VBox()
+        self._status = ipywidgets.HTML()
+        self._output = ipywidgets.HTML()
+        self._below = ipywidgets.VBox()
         actions = row(*self.buttons.values(), self._progress, self._status)
         title = (inspect.getdoc(run.func if isinstance(run, partial) else run) or "Sweep").splitlines()[0]
         if real and simulated_mode():
@@ -380,7 +383,8 @@ class Sweep(Panel):
 
     def _show_replay(self, wanted: bool) -> None:
         with self._lock:
-            point, older = self._points.get(self._chosen or ""), self.replay
+            point = self._points.get(self._chosen or "")
+            older = self.replay
             self.replay = None
             if wanted and point is not None and point.recording is not None and not self.closed:
                 self.replay = point.recording.replay(title=heading(point, self._controls))

@@ -16,7 +16,8 @@ from superlearner.views.panels.sweep_point import CLUSTER_PARAMETERS, DURATIONS,
 from superlearner.views.widgets.base import close_widget
 
 #: "Run all" measures every position of a slider that has at most this many; otherwise `_SAMPLES` of them.
-_MAX_POSITIONS, _SAMPLES = 12, 8
+_MAX_POSITIONS = 12
+_SAMPLES = 8
 _EMPTY = inspect.Parameter.empty
 
 

@@ -115,7 +115,8 @@ def plots(
         series = list(lines)
         for line in lines:  # each ends in a marker to click on
             if known := [mark for mark in map(_Datum, line.x, line.y, line.keys) if mark.y is not None]:
-                end, point = known[-1], points[known[-1].key]
+                end = known[-1]
+                point = points[known[-1].key]
                 marker = series_of("", [end], "diamonds" if point.real else "points", line.color)
                 series.append(replace(marker, notes=[heading(point, controls)]))
                 if end.key == chosen:

@@ -32,11 +32,13 @@ _SETTINGS = (*DURATIONS, "partition", "message_limit", "spares")
 CLUSTER_PARAMETERS = ("nodes", "seed", *_SETTINGS)
 #: A point's cluster shares no port, state or alert receiver with the user's own.
 _PRIVATE = {"dashboard": False, "state-dir": None, "alerts.webhook": None}
-MAX_METRICS, MAX_SERIES_LENGTH = 12, 10_000
+MAX_METRICS = 12
+MAX_SERIES_LENGTH = 10_000
 #: Seconds between two progress reports.
 _PROGRESS_INTERVAL = 0.25
 #: How often a cancelled function is interrupted, and the seconds it has to react each time.
-_INTERRUPTS, _GRACE = 10, 0.5
+_INTERRUPTS = 10
+_GRACE = 0.5
 
 Value = float | str | dict[Any, float | None] | None
 
@@ -90,8 +92,10 @@ class Measurement(Observer):
         real: bool,
         on_progress: Callable[[], None],
     ) -> None:
-        self._run, self._on_progress = run, on_progress
-        self.parameters, self.real = parameters, real
+        self._run = run
+        self._on_progress = on_progress
+        self.parameters = parameters
+        self.real = real
         #: What the function has printed.
         self.output = io.StringIO()
         self.cancelled = False
@@ -150,7 +154,8 @@ class Measurement(Observer):
     def opened(self, cluster: Manager) -> None:
         """Record the first cluster that is opened."""
         if self._cluster is None:
-            self._began, self._cluster = cluster.time(), cluster
+            self._began = cluster.time()
+            self._cluster = cluster
             self._recording = self._cleanup.enter_context(Recording(cluster))
 
     def simulating(self, run: Any) -> None:

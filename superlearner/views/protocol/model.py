@@ -12,7 +12,8 @@ from superlearner.views.protocol.steps import MAX_LANES, DebuggerStep, Steps, lo
 from superlearner.views.text.numbers import shorten
 
 #: The most characters of a message's label in the diagram, and of a value in a note beside a step.
-LABEL, NOTE = 14, 16
+LABEL = 14
+NOTE = 16
 #: If more variables than this change, the busiest one, such as a timer's counter, gets no notes.
 FEW = 4
 _FAILURES = {"power_failure": "power fails", "error": "raises", "kill": "killed", "restart": "restarts"}
@@ -26,7 +27,9 @@ _WORD = re.compile(r"""^(\w+)\(|'([^']*)'(:?)|"([^"]*)"(:?)""")
 
 def view(run: Steps, since: int = 0) -> dict[str, Any]:
     """Return what the debugger needs to step through a run without a kernel, omitting the steps before `since`."""
-    trace, violation, frequency = run.trace, run.trace.violation, run.frequency.copy()
+    trace = run.trace
+    violation = run.trace.violation
+    frequency = run.frequency.copy()
     if len(frequency) > FEW:
         del frequency[frequency.most_common(1)[0][0]]
     start = run.steps[0].changes if run.steps else {}

@@ -155,7 +155,8 @@ class Steps:
             self.down.add(name)
             return None
         self.down.discard(name)
-        before, self.variables[name] = self.variables.get(name, {}), values
+        before = self.variables.get(name, {})
+        self.variables[name] = values
         removed = {key: "" for key in before if key not in values}
         return removed | {key: self.plain(text) for key, text in values.items() if before.get(key) != text}
 

@@ -73,7 +73,8 @@ def join(reports: Sequence[MessageReport], names: Mapping[str, str]) -> list[Cal
         order, report = one
         # A callee only knows the sender of a call, not of other messages from outside.
         route = (report.verb, report.source if report.verb == "call" else "", sandbox_of(report.target))
-        source, ending = report.source_name or lane(report.source), endings.get(report.id)
+        source = report.source_name or lane(report.source)
+        ending = endings.get(report.id)
         if report.phase == "sent":
             calls[report.id] = Call(report, source or CLIENT, lane(report.target), [Attempt(order)], ending)
             recent[route].append(calls[report.id])
@@ -86,7 +87,8 @@ def join(reports: Sequence[MessageReport], names: Mapping[str, str]) -> list[Cal
                 call = calls[report.id] = Call(report, source or OUTSIDE, lane(report.target))
             if not call.attempts or call.attempts[-1].delivery is not None:
                 call.attempts.append(Attempt(order))
-            call.attempts[-1].delivery, call.attempts[-1].reply = one, ending
+            call.attempts[-1].delivery = one
+            call.attempts[-1].reply = ending
             if report.phase == "delivered":
                 call.target = report.target
     return list(calls.values())
@@ -129,7 +131,8 @@ def call_steps(
     earlier: dict[tuple[object, ...], Call] = {}
     for call in calls:
         key = (call.source, call.target, call.request.text, call.request.request_id)
-        before, earlier[key] = earlier.get(key), call
+        before = earlier.get(key)
+        earlier[key] = call
         again = before is not None and (call.request.request_id is not None or _failed(before))
         for attempt in call.attempts:
             retried = attempt is not call.attempts[-1]
@@ -157,20 +160,23 @@ def _is_duplicate(attempt: Attempt) -> bool:
 def _request(
     call: Call, attempt: Attempt, name: Callable[[str], str], *, again: bool, lost: bool
 ) -> ReplayStep:
-    request, source, target = call.request, name(call.source), name(call.target)
-    label, resent = fmt.shorten(request.text, 60), attempt is not call.attempts[0]
+    request = call.request
+    source = name(call.source)
+    target = name(call.target)
+    label = fmt.shorten(request.text, 60)
+    resent = attempt is not call.attempts[0]
     id = f" (request id {request.request_id!r})" if request.request_id else ""
     if request.target.endswith(">"):
         target = f"{target} by pid"
     if request.verb == "signal":
-        summary, text = f"{target} is notified", f"{target} receives {label} about {source}"
+        summary = f"{target} is notified"
+        text = f"{target} receives {label} about {source}"
     elif request.verb != "call":
-        summary, text = f"{source} sends to {target}", f"{source} {request.verb}s {label} to {target}"
+        summary = f"{source} sends to {target}"
+        text = f"{source} {request.verb}s {label} to {target}"
     elif resent:
-        summary, text = (
-            f"a call to {target} is retried",
-            f"The call {label} to {target} is retried automatically{id}",
-        )
+        summary = f"a call to {target} is retried"
+        text = f"The call {label} to {target} is retried automatically{id}"
     else:
         summary = f"{source} calls {target} with {label}"
         text = f"{source} calls {target} {'again ' if again else ''}with {label}{id}"
@@ -189,7 +195,8 @@ def _request(
 
 
 def _lost_reply(call: Call, reply: Observation, name: Callable[[str], str]) -> ReplayStep:
-    source, target = name(call.source), name(call.target)
+    source = name(call.source)
+    target = name(call.target)
     stored = reply.report.phase == "duplicate"
     label = "stored reply" if stored else fmt.shorten(reply.report.text, 60)
     late = call.outcome is not None and call.outcome.order < reply.order
@@ -201,14 +208,17 @@ def _lost_reply(call: Call, reply: Observation, name: Callable[[str], str]) -> R
 
 
 def _outcome(call: Call, outcome: Observation, name: Callable[[str], str]) -> ReplayStep:
-    source, target, label = name(call.source), name(call.target), fmt.shorten(outcome.report.text, 60)
+    source = name(call.source)
+    target = name(call.target)
+    label = fmt.shorten(outcome.report.text, 60)
     waited = outcome.order.at - call.attempts[0].sent.at
     after = f" after {fmt.seconds(waited)}" if waited >= LONG_WAIT else ""
     if _failed(call):
         summary = f"{source} gets {label}"
         text = f"{summary}{after} instead of a reply from {target}."
         if label == "CancelledError":
-            label, summary = "stops waiting", f"{source} stops waiting for {target}"
+            label = "stops waiting"
+            summary = f"{source} stops waiting for {target}"
             text = f"{summary}{after}."
         mark = DiagramMark(
             "event", call.source, label, symbol="!", bad=True, call=call.request.id, summary=summary
@@ -226,7 +236,8 @@ def join_round_trips(steps: Iterable[ReplayStep]) -> list[ReplayStep]:
     """Merge each request with its reply, if that is prompt and nothing happens between them."""
     joined: list[ReplayStep] = []
     for step in steps:
-        reply, before = step.marks[0], joined[-1] if joined else None
+        reply = step.marks[0]
+        before = joined[-1] if joined else None
         if (
             before is not None
             and reply.kind == "reply"

@@ -38,7 +38,9 @@ class States:
     """Folds the events of a recording as they arrive; `wanted` selects sandboxes by id."""
 
     def __init__(self, first: ClusterSnapshot, wanted: Callable[[str], bool]) -> None:
-        self._snapshot, self._wanted, self._recent = first, wanted, RecentEvents()
+        self._snapshot = first
+        self._wanted = wanted
+        self._recent = RecentEvents()
         self._row_cache: RowCache = {}
         self._updates: list[_Update] = []
         self._count = 0
@@ -80,7 +82,8 @@ class States:
         self._update(Position(at, number), trailing=event.kind == MEASURED)
 
     def _update(self, order: Position, *, trailing: bool = False) -> None:
-        before, self._state = self._state, self._stage()
+        before = self._state
+        self._state = self._stage()
         if rows := difference(before, self._state):
             self._updates.append(_Update(order, rows, trailing))
 
@@ -101,7 +104,8 @@ class States:
 
     def _process(self, key: str, row: dict[str, Any]) -> dict[str, Any]:
         """Drop a value that may be stale: a predecessor's, or the periodic sample of an untraced sandbox."""
-        sandbox, pid = key.partition("/")[0], row.get("pid")
+        sandbox = key.partition("/")[0]
+        pid = row.get("pid")
         if pid:
             self.names.setdefault(pid, f"{sandbox}/{row['name']}")
         current = sandbox in self._traced and self._pids.get(key, pid) == pid
@@ -141,7 +145,9 @@ def _apply(update: _Update, state: State, versions: dict[tuple[str, str], int]) 
 
 
 def _show_stop(event: Event, state: State) -> None:
-    nodes, sandboxes, processes = state["nodes"], state["sandboxes"], state["processes"]
+    nodes = state["nodes"]
+    sandboxes = state["sandboxes"]
+    processes = state["processes"]
     if event.kind == "node_fenced" and event.node in nodes:
         nodes[event.node] = {key: value for key, value in nodes[event.node].items() if key != "lease"} | {
             "status": "fenced"

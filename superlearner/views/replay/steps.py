@@ -11,7 +11,9 @@ from typing import Literal, NamedTuple
 from superlearner.views.text import numbers as fmt
 
 #: The lanes that are not a process: this client, other callers, and what happens to nodes and links.
-CLIENT, OUTSIDE, CLUSTER = "@client", "@outside", "@cluster"
+CLIENT = "@client"
+OUTSIDE = "@outside"
+CLUSTER = "@cluster"
 #: Steps that bring nothing new are folded if one of them occurs this often.
 MIN_FOLDED = 3
 #: A folded step draws and names at most this many kinds of marks.

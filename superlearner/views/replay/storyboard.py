@@ -35,7 +35,8 @@ from superlearner.views.text.status_marks import origin
 #: The process of an actor, whose name is that of its sandbox.
 _ACTOR = "actor"
 #: Maximum steps of a replay, and maximum lanes for processes.
-MAX_STEPS, MAX_LANES = 200, 4
+MAX_STEPS = 200
+MAX_LANES = 4
 #: The display name of the sandbox whose id is the prefix itself.
 MAIN = "sandbox"
 
@@ -57,7 +58,10 @@ class Storyboard:
         caller: str = "the client",
         until: float = inf,
     ) -> None:
-        self._recording, self._title, self._prefix, self._until = recording, title, prefix, until
+        self._recording = recording
+        self._title = title
+        self._prefix = prefix
+        self._until = until
         self._special = {CLIENT: caller, OUTSIDE: "another client", CLUSTER: "cluster"}
         self._states = States(recording.first, self._wanted)
         #: When each idle sandbox from before the recording is replaced.
@@ -76,7 +80,8 @@ class Storyboard:
             skipped = max(0, opened + 1 - MAX_STEPS)
             notes.append(f"Only steps {skipped + 1} to {skipped + MAX_STEPS} of {len(steps)} are shown.")
             until = steps[skipped + MAX_STEPS - 1].end.at
-            steps, opened = steps[skipped : skipped + MAX_STEPS], opened - skipped
+            steps = steps[skipped : skipped + MAX_STEPS]
+            opened = opened - skipped
         else:
             until = self._until
         states = [self._visible(self._states.first, -inf)]

@@ -36,7 +36,8 @@ RowCache = dict[str, tuple[tuple[object, ...], dict[str, Any]]]
 #: Seconds for which the headline mentions past failures and lost state.
 RECENT_SECONDS = 600.0
 #: A process that fails this many times within this many seconds is in a crash loop.
-CRASH_LOOP, CRASH_WINDOW = 3, 60.0
+CRASH_LOOP = 3
+CRASH_WINDOW = 60.0
 #: This many deaths within `CRASH_WINDOW` seconds are a storm.
 STORM = 10
 #: The maximum number of exited processes remembered for a sandbox.
@@ -123,7 +124,9 @@ class RecentEvents:
         return replace(later, trouble={**known, event.sandbox or "": event.at}, deaths=deaths)
 
     def _after(self, event: Event, before: ClusterSnapshot) -> RecentEvents:
-        id, node, kind = event.sandbox or "", event.node or "", event.kind
+        id = event.sandbox or ""
+        node = event.node or ""
+        kind = event.kind
         if kind == "run_ended":
             return RecentEvents(fresh=self.fresh, gave_up=self.gave_up, again=event.at)
         if kind == "supervisor_gave_up":
@@ -144,7 +147,8 @@ class RecentEvents:
         if kind in {"host_exited", "sandbox_exited"}:
             return replace(self, hosts=self.hosts | {id}, stuck=self.stuck - {id})
         if kind in {"sandbox_started", "sandbox_restarted", "sandbox_restarting", "sandbox_destroyed"}:
-            exits, fresh = _without(self.exits, id), {id: event.at} if lost_its_state(event) else {}
+            exits = _without(self.exits, id)
+            fresh = {id: event.at} if lost_its_state(event) else {}
             later = replace(self, hosts=self.hosts - {id}, stuck=self.stuck - {id}, exits=exits)
             if kind == "sandbox_destroyed":
                 return replace(later, left=_without(self.left, id), failures=_without(self.failures, id))
@@ -255,7 +259,8 @@ def stage(
 
 def _alert(group: Sequence[Alert]) -> dict[str, Any]:
     """Return the row of alerts with one cause."""
-    first, others = group[0], [alert.about for alert in group[1:]]
+    first = group[0]
+    others = [alert.about for alert in group[1:]]
     more = f" and {len(others) - MAX_NAMED} more" if len(others) > MAX_NAMED else ""
     also = f" Also: {', '.join(others[:MAX_NAMED])}{more}." if others else ""
     known = first.acknowledged and first.acknowledged.by
@@ -264,7 +269,8 @@ def _alert(group: Sequence[Alert]) -> dict[str, Any]:
 
 
 def _node(row: NodeInfo, snapshot: ClusterSnapshot, recent: RecentEvents) -> dict[str, Any]:
-    is_frozen, apart = frozen(row.name, snapshot.faults), cut_off(row.name, snapshot.faults)
+    is_frozen = frozen(row.name, snapshot.faults)
+    apart = cut_off(row.name, snapshot.faults)
     status = "fenced" if recent.gone.get(row.name) == "fenced" else row.status
     if row.name in recent.gone and status != "fenced":
         status = "down"
@@ -319,7 +325,8 @@ def _processes(
 ) -> dict[str, Any]:
     rows: dict[str, Any] = {}
     for id, sandbox in sandboxes.items():
-        whole, exits = _INHERITED_STATUS.get(sandbox["status"]), recent.exits.get(id) or {}
+        whole = _INHERITED_STATUS.get(sandbox["status"])
+        exits = recent.exits.get(id) or {}
         tree = snapshot.tree_rows.get(id, {})
         of = (tree, whole, exits)
         before, cached = known.get(id, ((None, None, None), {}))
@@ -343,7 +350,8 @@ def _tree(
     rows: dict[str, Any] = {}
     for path, process in tree.items():
         place = place_of(path)
-        key, how = f"{id}/{place}", whole or exits.get(place)
+        key = f"{id}/{place}"
+        how = whole or exits.get(place)
         old = same.get(path) is process and (before[2] or {}).get(place) == exits.get(place)
         rows[key] = cached[key] if old else _process(process, how)
     return rows
@@ -385,7 +393,8 @@ def trees(state: Mapping[str, Any]) -> dict[str, list[tuple[int, dict[str, Any]]
 
 def text(state: State, now: float | None = None) -> str:
     """Return the stage as text."""
-    headline, lines = state["glance"], []
+    headline = state["glance"]
+    lines = []
     now = state["at"] if now is None else now
     left = max(0, round((headline.get("until") or now) - now))
     lines.append(headline["text"].replace("{left}", f"{left} s"))

@@ -61,7 +61,9 @@ class Playback:
     """Collects a cluster's changes from `snapshot` on; `only` restricts them to one sandbox."""
 
     def __init__(self, snapshot: ClusterSnapshot, *, only: str | None = None) -> None:
-        self._snapshot, self._only, self._recent = snapshot, only, RecentEvents()
+        self._snapshot = snapshot
+        self._only = only
+        self._recent = RecentEvents()
         self._row_cache: RowCache = {}
         self.state = self.start = self._stage(snapshot)
         #: The changes that lead from `start` to `state`, oldest first.
@@ -80,7 +82,8 @@ class Playback:
         """Store the new samples of ``cluster.metrics()``, and return them in compact form."""
         fresh = []
         for node, kept in sorted(samples.items()):
-            known, found = self._measured.get(node, 0.0), list(kept)
+            known = self._measured.get(node, 0.0)
+            found = list(kept)
             if not found or found[-1]["at"] <= known:
                 continue
             self._measured[node] = found[-1]["at"]
@@ -119,7 +122,8 @@ class Playback:
             except MissedEvents:
                 after = self._snapshot  # its effect arrives with the final snapshot
             if place < len(pairs) - BURST and event.kind != "run_ended":
-                self._recent, self._snapshot = self._recent.after(event, self._snapshot), after
+                self._recent = self._recent.after(event, self._snapshot)
+                self._snapshot = after
             else:
                 self.add(event, after, companion)
         if snapshot is not self._snapshot:
@@ -148,7 +152,8 @@ class Playback:
         """Record the change that an event made; None means that only metrics have changed."""
         if event is not None:
             self._recent = self._recent.after(event, self._snapshot)
-        new_run, self._snapshot = snapshot.run != self._snapshot.run, snapshot
+        new_run = snapshot.run != self._snapshot.run
+        self._snapshot = snapshot
         state = self._stage(snapshot)
         rows = difference(self.state, state, whole=new_run)
         listed = event is not None and self._is_listed(event)
@@ -315,7 +320,8 @@ def merged(state: State, change: Mapping[str, Any]) -> State:
 
 def _mark(event: Event, snapshot: ClusterSnapshot) -> dict[str, Any] | None:
     """Return an event's marker on the time axis: a label and the nodes that it concerns."""
-    detail, what = event.detail, event.name or event.sandbox or event.node
+    detail = event.detail
+    what = event.name or event.sandbox or event.node
     match event.kind:
         case "fault_injected":
             kind = str(detail.get("fault", ""))

@@ -18,10 +18,17 @@ from superlearner.views.text.numbers import ending, shorten
 from superlearner.views.text.status_marks import origin
 
 _INK, _SOFT, _LINE, _BODY, _END = "#212121", "#666", "#bbb", "#f4f4f4", "#d32f2f"
-_WIDTH, _GAP, _COLUMNS = 290, 24, 3
-_MARGIN, _HEADER, _ROW, _INDENT, _LINE_HEIGHT = 12, 28, 26, 20, 20
+_WIDTH = 290
+_GAP = 24
+_COLUMNS = 3
+_MARGIN = 12
+_HEADER = 28
+_ROW = 26
+_INDENT = 20
+_LINE_HEIGHT = 20
 #: Pixel widths of a headline character, and of the label "real" or "simulated".
-_LETTER, _ORIGIN = 9, 90
+_LETTER = 9
+_ORIGIN = 90
 #: The maximum number of processes drawn for a sandbox.
 _MAX_PROCESSES = 14
 
@@ -32,14 +39,16 @@ Processes = Sequence[tuple[int, Mapping[str, Any]]]
 def still(state: State, *, real: bool) -> str:
     """Return the stage as a complete SVG document."""
     columns = max(1, min(_COLUMNS, len(state["nodes"])))
-    width, parts = columns * (_WIDTH + _GAP) - _GAP + 2 * _MARGIN, []
+    width = columns * (_WIDTH + _GAP) - _GAP + 2 * _MARGIN
+    parts = []
     headline = wrap(state["glance"]["text"].replace(" in {left}", " soon"), (width - _ORIGIN) // _LETTER)
     top = next_top = 28 + _LINE_HEIGHT * max(1, len(headline))
     processes = trees(state)
     for place, (name, node) in enumerate(state["nodes"].items()):
         column = place % columns
         top = top if column else next_top
-        x, y = _MARGIN + column * (_WIDTH + _GAP), top
+        x = _MARGIN + column * (_WIDTH + _GAP)
+        y = top
         colour = _END if node["status"] == "down" else _INK
         parts.append(f'<path d="M{x} {y}h{_WIDTH}" stroke="{colour}" stroke-width="2"/>')
         parts.append(
@@ -111,7 +120,8 @@ def _sandbox(
 
 
 def _process(process: Mapping[str, Any], x: int, y: int, room: int) -> str:
-    up, supervisor = process["status"] == "up", process.get("type") == "supervisor"
+    up = process["status"] == "up"
+    supervisor = process.get("type") == "supervisor"
     value = str(process.get("value", process.get("strategy", ""))) if up else process["status"]
     restarts = f"↻ {process['restarts']}" if process.get("restarts") else ""
     label = " · ".join(filter(None, (str(process["name"]), value, restarts)))

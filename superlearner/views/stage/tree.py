@@ -136,7 +136,8 @@ def _walk(
 
 
 def _node(info: ProcessInfo, key: str, parent: str | None, depth: int, row: int) -> TreeNode:
-    status, (x, y) = mark(info.status), position(depth, row)
+    status = mark(info.status)
+    (x, y) = position(depth, row)
     return TreeNode(
         key=key,
         parent=parent,

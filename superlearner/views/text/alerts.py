@@ -122,7 +122,8 @@ def active(known: Iterable[Alert]) -> list[Alert]:
 def _row(alert: Alert, tz: tzinfo | None) -> AlertRow:
     symbol, word, tone = mark(alert.severity)
     if alert.state == "pending":
-        word, tone = f"{word}, pending", "quiet"
+        word = f"{word}, pending"
+        tone = "quiet"
     who = alert.acknowledged
     known = "" if who is None else f"acknowledged by {who.by} at {fmt.clock(who.at, tz)}"
     if who is not None and who.note:

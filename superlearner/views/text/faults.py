@@ -76,7 +76,8 @@ def faults(
 
 def describe_fault(fault: FaultRecord) -> str:
     """Describe an active fault."""
-    sandbox, node = fault.detail.get("sandbox"), fault.detail.get("node")
+    sandbox = fault.detail.get("sandbox")
+    node = fault.detail.get("node")
     return describe_injection(
         {"fault": fault.kind, **fault.detail}, str(sandbox) if sandbox else f"node {node}"
     )
@@ -102,7 +103,8 @@ def describe_injection(detail: Mapping[str, Any], target: str = "") -> str:
     >>> describe_injection({"fault": "cut", "a": "alpha", "b": "beta", "one_way": True})
     'the link from alpha to beta is cut'
     """
-    kind, seconds = str(detail.get("fault")), detail.get("seconds")
+    kind = str(detail.get("fault"))
+    seconds = detail.get("seconds")
     if "signal" in detail:
         return f"{detail['signal']} to {target}"
     if kind not in FAULTS:

@@ -169,7 +169,8 @@ def _trouble(info: NodeInfo, cut: Sequence[str], tz: tzinfo | None) -> str:
     """Describe a node's problems; return an empty string if it has none."""
     problems = []
     if info.lease is not None and info.lease.suspected:
-        since, over = fmt.clock(info.lease.heard_at, tz), fmt.clock(info.lease.ends_at, tz)
+        since = fmt.clock(info.lease.heard_at, tz)
+        over = fmt.clock(info.lease.ends_at, tz)
         problems.append(f"No heartbeat since {since}; its lease expires by {over}.")
     if info.reason is not None:
         problems.append(f"Lost: {info.reason}.")
@@ -179,7 +180,8 @@ def _trouble(info: NodeInfo, cut: Sequence[str], tz: tzinfo | None) -> str:
 
 
 def _card(info: NodeInfo, now: float, faults: Sequence[FaultRecord], tz: tzinfo | None = None) -> NodeCard:
-    status, health = mark(info.status), mark(info.health)
+    status = mark(info.status)
+    health = mark(info.health)
     gone = info.status == "down"
     memory_load = info.memory / info.memory_limit if info.memory is not None and info.memory_limit else None
     # A dead node's last metrics are stale.

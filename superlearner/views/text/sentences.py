@@ -394,7 +394,8 @@ def crash_details(event: Event) -> list[str]:
     >>> crash_details(Event("process_exited", detail=detail))
     ["It was handling call 'milk'; its state was {'tea': 2}.", 'shop.py, line 7, in handle_call: return state[what]']
     """
-    detail, lines = event.detail, []
+    detail = event.detail
+    lines = []
     if message := detail.get("message"):
         state = detail.get("state")
         lines = [f"It was handling {message}{f'; its state was {state}' if state else ''}."]
@@ -471,21 +472,25 @@ def _delay(event: Event) -> str:
 
 def _spent(detail: Mapping[str, Any]) -> str:
     """Say how much of the budget is spent; the budget is the supervisor's, for all its children together."""
-    restart, left, budget = detail.get("restart"), detail.get("budget_left"), _budget(detail)
+    restart = detail.get("restart")
+    left = detail.get("budget_left")
+    budget = _budget(detail)
     if budget and isinstance(left, int):
         return f" ({detail['max_restarts'] - left} of {budget})"
     return f" (restart {restart})" if isinstance(restart, int) else ""
 
 
 def _budget(detail: Mapping[str, Any]) -> str:
-    most, window = detail.get("max_restarts"), detail.get("max_seconds")
+    most = detail.get("max_restarts")
+    window = detail.get("max_seconds")
     if not isinstance(most, int) or not isinstance(window, int | float):
         return ""
     return f"{fmt.count(most, 'restart')} in {window:g} s"
 
 
 def _options(detail: Mapping[str, Any]) -> str:
-    before, after = detail.get("before", {}), detail.get("after", {})
+    before = detail.get("before", {})
+    after = detail.get("after", {})
     return ", ".join(
         f"{name} {before.get(name)} → {after[name]}" for name in after if after[name] != before.get(name)
     )

@@ -20,7 +20,10 @@ from superlearner.views.text.numbers import after, shorten
 if TYPE_CHECKING:
     from superlearner.otp.tracing import TraceEvent
 
-_COLUMN, _STEP, _TOP, _LEFT = 150, 13, 34, 90
+_COLUMN = 150
+_STEP = 13
+_TOP = 34
+_LEFT = 90
 #: The maximum number of messages drawn.
 MAX_MESSAGES = 150
 _EXIT = re.compile(r"ExitSignal\(pid=(<[^>]*>)")
@@ -83,7 +86,8 @@ def diagram(events: Sequence[TraceEvent], names: Mapping[str, str]) -> str:
     rows = {(event.kind, event.id): _TOP + 20 + row * _STEP for row, event in enumerate(order)}
     pids = list(dict.fromkeys(pid for message in found for pid in message.ends))
     places = {pid: _LEFT + column * _COLUMN for column, pid in enumerate(pids)}
-    width, height = _LEFT + max(1, len(pids)) * _COLUMN, _TOP + 40 + len(order) * _STEP
+    width = _LEFT + max(1, len(pids)) * _COLUMN
+    height = _TOP + 40 + len(order) * _STEP
     start = min((event.at for event in events), default=0.0)
     died = {
         signal[1]: rows[event.kind, event.id] for event in order if (signal := _EXIT.match(event.message))
@@ -118,8 +122,10 @@ def _cross(x: int, y: int) -> str:
 def _arrow(
     message: Delivery, places: Mapping[str, int], rows: Mapping[tuple[Any, int], int], start: float
 ) -> Iterator[str]:
-    event, (sender, receiver) = message.first, message.ends
-    x1, x2 = places[sender], places[receiver]
+    event = message.first
+    (sender, receiver) = message.ends
+    x1 = places[sender]
+    x2 = places[receiver]
     top = rows.get(("send", event.id), rows.get(("receive", event.id), 0))
     bottom = rows.get(("receive", event.id), top)
     side = 1 if x2 >= x1 else -1

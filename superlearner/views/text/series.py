@@ -115,6 +115,7 @@ def bars(values: Sequence[float | None]) -> str:
     """
     shown = values[-_WIDTH:]
     known = [value for value in shown if value is not None]
-    least, span = min(known, default=0.0), max(known, default=0.0) - min(known, default=0.0)
+    least = min(known, default=0.0)
+    span = max(known, default=0.0) - min(known, default=0.0)
     steps = (" " if v is None else _BLOCKS[round(7 * (v - least) / span)] if span else "▁" for v in shown)
     return "".join(steps)

@@ -61,7 +61,8 @@ def _silent_nodes(state: State) -> Iterator[Headline]:
             text = f"{name} is fenced: its lease expired, so it must rejoin before it can serve calls."
             yield {"tone": "busy", "text": text}
         elif node["status"] != "down" and "lease" in node:
-            hosted, word = _on(state, name), "frozen" if node.get("frozen") else "silent"
+            hosted = _on(state, name)
+            word = "frozen" if node.get("frozen") else "silent"
             then = f"{names(hosted)} will fail over" if hosted else "it will be declared lost"
             yield {
                 "tone": "busy",
@@ -201,7 +202,8 @@ def _recoveries(state: State) -> Iterator[Headline]:
     """Report what was lost, once everything is running again."""
     if not (recent := state.get("recent")):
         return
-    fresh, lost = recent["fresh"], "State that was not checkpointed is lost."
+    fresh = recent["fresh"]
+    lost = "State that was not checkpointed is lost."
     for id, name in recent["gave_up"].items():
         how = " from scratch" if id in fresh else ""
         advice = f"The event log shows why the children of {name} exited."

@@ -111,7 +111,8 @@ class Broadcast:
         except Exception:
             logger.exception("superlearner: the dashboard stopped updating its pages")
             self._end()
-        self._following, self.update = None, ""
+        self._following = None
+        self.update = ""
 
     def _end(self) -> None:
         self.ended = True
@@ -128,7 +129,8 @@ class Broadcast:
         past = "" if live.snapshot.cluster.control_plane == "running" else note
         with self._recording:
             view = self._playback.update(live, real=self.cluster.real, note=note)
-        before, self._traits = self._traits, {"view": view, "past": past}
+        before = self._traits
+        self._traits = {"view": view, "past": past}
         same = self.update and past == before["past"] and not has_changed(view, before["view"])
         return self.update if same else _json(self._traits)
 
@@ -157,10 +159,12 @@ class Page:
     """One browser's connection; `caller` determines the buttons' access, and `selected` is as in `ButtonController`."""
 
     def __init__(self, broadcast: Broadcast, caller: Caller, selected: str) -> None:
-        self._broadcast, self.caller = broadcast, caller
+        self._broadcast = broadcast
+        self.caller = caller
         #: Set when there may be something new to send.
         self.changed = asyncio.Event()
-        self._wants_record, self._wants_page = True, False
+        self._wants_record = True
+        self._wants_page = False
         self._loop = asyncio.get_running_loop()
         self._controls = ButtonController(
             self._do,
@@ -174,7 +178,8 @@ class Page:
     async def messages(self) -> AsyncIterator[str]:
         """Yield JSON objects with traits or with the record, until the cluster stops."""
         self._broadcast.join(self)
-        update, buttons = "", ""
+        update = ""
+        buttons = ""
         try:
             while not self._broadcast.ended:
                 if self._broadcast.update != update:
@@ -230,7 +235,8 @@ class Page:
 
     def _do(self, sandbox: str, action: Action, choice: str) -> str | Confirmation:
         """Execute an action, and log it as a call of its operation."""
-        began, outcome = time.perf_counter(), "ok"
+        began = time.perf_counter()
+        outcome = "ok"
         operation = shared().get(OPERATIONS[action.name])
         try:
             self._check(action)
@@ -239,7 +245,8 @@ class Page:
             outcome = known_error(error, operation.name, operation.errors).code
             raise
         finally:
-            took, given = time.perf_counter() - began, {"target": action.target, "choice": choice}
+            took = time.perf_counter() - began
+            given = {"target": action.target, "choice": choice}
             note = note_call(operation, self._broadcast.awaited, self.caller, took, outcome, given)
             asyncio.run_coroutine_threadsafe(note, self._loop)
 

@@ -73,7 +73,8 @@ class Audience:
             widget.wants_heartbeat = False
 
     def _release(self) -> bool:
-        held, self._held = self._held, None
+        held = self._held
+        self._held = None
         if held is not None:
             held.close()
         return held is not None

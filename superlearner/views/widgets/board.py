@@ -63,7 +63,8 @@ class Board:
     def begin(self) -> None:
         """Replace any older view of the same subject, draw once, then keep updating."""
         with _LIVE_LOCK:
-            older, _LIVE[self._subject] = _LIVE.get(self._subject), self
+            older = _LIVE.get(self._subject)
+            _LIVE[self._subject] = self
         if older is not None:
             older.retire("This view is no longer updating: it was opened again below.")
         self.watch(self._cluster)

@@ -66,7 +66,8 @@ class StageWidget(ViewWidget):
         on_ask: Callable[[], None] = lambda: None,
     ) -> None:
         super().__init__(**traits)
-        self._on_press, self._on_ask = on_press, on_ask
+        self._on_press = on_press
+        self._on_ask = on_ask
         if self.comm is not None:
             self.key = self.model_id
             # Otherwise ipykernel 7.4 queues the browser's messages behind the running cell.
@@ -132,7 +133,8 @@ class RecordedDashboard(StageWidget):
 
     def close(self) -> None:
         """Close the stage and the charts. Safe to call twice."""
-        box, self._box = self._box, None
+        box = self._box
+        self._box = None
         if box is not None:
             close_widget(box)
         super().close()
@@ -148,7 +150,8 @@ class StageBoard(Board):
     """A live stage. `only` is the id of the only sandbox to show; None shows the whole cluster."""
 
     def __init__(self, subject: tuple[str, str], cluster: Any, only: str | None) -> None:
-        self.real, self._only = is_real(cluster), only
+        self.real = is_real(cluster)
+        self._only = only
         self._playback = Playback(ClusterSnapshot(), only=only)
         self._asked = self._begun = False
         #: A record that includes the journal's history, once that has been loaded.
@@ -270,10 +273,13 @@ class StageBoard(Board):
     def draw(self, snapshot: ClusterSnapshot) -> None:
         """Send the changes to the browser."""
         if first := not self._begun:
-            self._playback, self._begun = Playback(snapshot, only=self._only), True
+            self._playback = Playback(snapshot, only=self._only)
+            self._begun = True
         with self._lock:
-            asked, self._asked = self._asked or self._with_history is not None, False
-            self._playback, self._with_history = self._with_history or self._playback, None
+            asked = self._asked or self._with_history is not None
+            self._asked = False
+            self._playback = self._with_history or self._playback
+            self._with_history = None
         view = self._playback.update(self._cluster.live_snapshot, real=self.real, note=self._note(snapshot))
         if asked:
             self.stage.send({"record": self._playback.as_dict()})
@@ -301,7 +307,8 @@ class StageBoard(Board):
         record = live_playback(self._cluster.live_snapshot.snapshot, only=self._only)
         earlier = [] if self.stage.part else record.as_dict()["samples"]
         with self._lock:
-            self._with_history, self._earlier = record, earlier
+            self._with_history = record
+            self._earlier = earlier
         self._backfill()
         self._live.draw()
 
@@ -309,7 +316,8 @@ class StageBoard(Board):
         """Let the charts reach as far back as the time axis."""
         if self._charts is not None:
             with self._lock:
-                earlier, self._earlier = self._earlier, []
+                earlier = self._earlier
+                self._earlier = []
             if earlier:
                 self._charts.backfill(earlier)
 
@@ -334,7 +342,8 @@ class StageBoard(Board):
         """Connect to the currently running cluster."""
         import superlearner
 
-        before, self._own = self._own, superlearner.connect()
+        before = self._own
+        self._own = superlearner.connect()
         self.watch(self._own)
         if before is not None:
             before.close()
@@ -361,7 +370,8 @@ class Dashboard(StageBoard):
         """The nodes, with their state and load."""
 
         def view(now: ClusterSnapshot) -> Any:
-            status, real = now.status(), self.real
+            status = now.status()
+            real = self.real
             return nodes(now.nodes(), real=real, now=now.at, status=status, faults=now.faults, note=self.note)
 
         return self._part("nodes", view, "@{}".format)
