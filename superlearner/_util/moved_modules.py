@@ -7,6 +7,7 @@ paths. Add a row whenever a module that defines a public or pickled name moves.
 from __future__ import annotations
 
 import sys
+from collections.abc import Callable
 from importlib import import_module
 from importlib.machinery import ModuleSpec
 from types import ModuleType
@@ -100,6 +101,16 @@ def pickled_as_released(definition: T) -> T:
     definition.__module__ = released
     sys.modules[released] = sys.modules[module]
     return definition
+
+
+def pickled_in(module: str) -> Callable[[T], T]:
+    """Keep the released path of a definition that was split off from `module`, which must still import it."""
+
+    def decorate(definition: T) -> T:
+        definition.__module__ = f"superlearner.{module}"
+        return definition
+
+    return decorate
 
 
 def alias_loaded(package: str) -> None:

@@ -1,35 +1,32 @@
 """The process of an actor: runs the methods of an ordinary class, by default one at a time; the object is its state.
 
 ``__init__``, ``__setstate__`` and plain methods share one thread, so they may block. Whatever a method raises is raised
-in the caller, and the actor continues. The proxy is in `superlearner.cluster.client.actor`.
+in the caller, and the actor continues. The proxy is in `superlearner.cluster.client.actor`, the requests that it sends
+are in `actor_messages`, and `method_calls` runs a single method.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextvars
-import dis
 import functools
 import inspect
 import os
-import sys
 import threading
-import types
 import uuid
-from collections.abc import Awaitable, Callable, Collection, Coroutine, Generator, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import field, replace
-from typing import Any, Literal, NamedTuple
+from dataclasses import replace
+from typing import Any, NamedTuple
 
 from superlearner._util.immutable import immutable
 from superlearner.core.childspec import ChildSpec, SupervisorSpec
-from superlearner.errors import NotSerializable, StartFailed
+from superlearner.errors import StartFailed
 from superlearner.otp import ExitSignal, NoReply, Reply, Stop, child, supervisor
 from superlearner.otp.lowlevel import (
     CALL,
     TRACED,
     ClassHost,
-    Conflict,
     Sender,
     ServerProcess,
     check_hooks,
@@ -42,18 +39,44 @@ from superlearner.otp.lowlevel import (
 )
 from superlearner.otp.messages import exit_reason, one_line
 from superlearner.sandbox.host import background_work, state_losses
+from superlearner.sandbox.host.actor_class import ActorClass, members_of
+from superlearner.sandbox.host.actor_messages import PROCESS, Describe, Invoke, MethodResult, Read
 from superlearner.sandbox.host.concurrent_calls import ConcurrentCalls
-from superlearner.sandbox.host.dask_client import PICKLED_FUTURE, dask_clients
+from superlearner.sandbox.host.dask_client import dask_clients
 from superlearner.sandbox.host.held_actors import held_actors
 from superlearner.sandbox.host.lifecycle_hooks import START_HOOK, STOP_HOOK, LifecycleHooks
+from superlearner.sandbox.host.method_calls import (
+    Raised,
+    failure,
+    for_caller,
+    guarded,
+    invoke,
+    is_async,
+    read,
+    stepped,
+)
 from superlearner.sandbox.host.quick_calls import NOT_RUN, QuickCalls
 from superlearner.sandbox.host.read_only_calls import ReadOnlyCalls
 from superlearner.sandbox.host.timers import TIMER_DUE, TimerCall, Timers
-from superlearner.sandbox.pickling.parcel import Payload
-from superlearner.sandbox.pickling.payload import dumps, dumps_error, dumps_large, loads_comparing
+from superlearner.sandbox.pickling.payload import dumps, dumps_error
 
-#: The registered name of every actor's process; the sandbox has the actor's name.
-PROCESS = "actor"
+# Pickles and earlier releases look for the description and the messages in this module.
+__all__ = [
+    "CHECKPOINT_AT_AWAIT",
+    "PROCESS",
+    "UNNAMED_ACTOR",
+    "ActorClass",
+    "ActorServer",
+    "Describe",
+    "Invoke",
+    "MethodResult",
+    "Read",
+    "actor_application",
+    "described_by",
+    "stepped",
+    "with_class",
+]
+
 #: The label of the sandboxes of actors that are destroyed with their proxy.
 UNNAMED_ACTOR = "superlearner-unnamed-actor"
 #: The class attribute that allows checkpoints within methods.
@@ -64,134 +87,6 @@ _TICKET_BITS = 40
 _HEAD_START = 0.1
 #: Seconds that a reload waits for concurrent calls.
 _DRAIN_TIMEOUT = 2.0
-_GENERATORS = (types.GeneratorType, types.AsyncGeneratorType)
-_PLAIN = (bool, bytes, float, int, str, type(None))
-
-
-@immutable
-class ActorClass:
-    """The description of an actor's class, for proxies that cannot import the class."""
-
-    name: str
-    doc: str | None = None
-    #: Public method -> its docstring and signature.
-    methods: Mapping[str, tuple[str | None, inspect.Signature | None]] = field(default_factory=dict)
-    #: Public attributes and properties of the class.
-    attributes: tuple[str, ...] = ()
-    #: Whether replies wait until their effect is stored, so that a call may be repeated.
-    durable: bool = False
-    #: Unique to each created actor, even under a reused name; empty for actors of earlier releases.
-    made: str = ""
-    #: Whether the object may have a ``key`` that is not in `attributes`; earlier releases did not check.
-    may_have_key: bool = True
-
-    @classmethod
-    def of(
-        cls, described: type, *, durable: bool = False, made: str = "", instance: Any = None
-    ) -> ActorClass:
-        """Describe a class; with an `instance`, also its attributes that the proxy's own names would hide.
-
-        >>> class Counter:
-        ...     n = 0
-        ...     def add(self, amount=1): ...
-        >>> found = ActorClass.of(Counter)
-        >>> found.attributes, str(found.methods["add"][1])
-        (('n',), '(amount=1)')
-        """
-        methods = {}
-        attributes = []
-        for name in dir(described):
-            if _is_private(name):
-                continue
-            member = getattr(described, name, None)
-            if callable(member):
-                bound = not inspect.isfunction(inspect.getattr_static(described, name))
-                methods[name] = (inspect.getdoc(member), _signature(member, bound=bound))
-            else:
-                attributes.append(name)
-        own = {*getattr(instance, "__dict__", ()), *(["key"] if _assigns(described, "key") else [])}
-        attributes += [name for name in ("key", "result") if name in own and name not in attributes]
-        doc = inspect.getdoc(described)
-        return cls(described.__name__, doc, methods, tuple(attributes), durable, made, _is_dynamic(described))
-
-
-def _is_private(name: str) -> bool:
-    return name.startswith("_") and name != "__call__"
-
-
-def _members_of(cls: type) -> list[Any]:
-    return [member for base in cls.__mro__ for member in vars(base).values()]
-
-
-def _code_of(cls: type) -> list[types.CodeType]:
-    functions = (inspect.unwrap(member) for member in _members_of(cls) if inspect.isfunction(member))
-    return [function.__code__ for function in functions if inspect.isfunction(function)]
-
-
-def _is_dynamic(cls: type) -> bool:
-    """Return whether objects of a class may have attributes that its code does not assign by name."""
-    return hasattr(cls, "__getattr__") or any(
-        not {"setattr", "__setattr__", "__dict__", "vars"}.isdisjoint(code.co_names) for code in _code_of(cls)
-    )
-
-
-def _assigns(cls: type, attribute: str) -> bool:
-    return any(
-        step.opname == "STORE_ATTR" and step.argval == attribute
-        for code in _code_of(cls)
-        if attribute in code.co_names
-        for step in dis.get_instructions(code)
-    )
-
-
-def _signature(member: Callable[..., Any], *, bound: bool) -> inspect.Signature | None:
-    """Return a method's signature without ``self``, and without objects that a client may not be able to import."""
-    try:
-        found = inspect.signature(member)
-    except (TypeError, ValueError):  # written in C, or a decorator hides it
-        return None
-    parameters = list(found.parameters.values())[0 if bound else 1 :]
-    return inspect.Signature([p.replace(default=_shown(p.default), annotation=p.empty) for p in parameters])
-
-
-def _shown(default: Any) -> Any:
-    return default if default is inspect.Parameter.empty or isinstance(default, _PLAIN) else ...
-
-
-@immutable
-class Invoke:
-    """Run a public method."""
-
-    method: str
-    #: ``(args, kwargs)``, serialised: large arguments must not block the sandbox's event loop.
-    arguments: Payload = field(repr=False)
-    #: Identifies the call, so that its caller can cancel it.
-    ticket: int = field(default=0, repr=False)
-    #: For a durable call: the caller no longer awaits any lower-numbered call.
-    acknowledged: int = field(default=0, repr=False)
-
-    def __reduce__(self) -> tuple[Any, ...]:
-        # Several times as fast as the default.
-        return Invoke, (self.method, self.arguments, self.ticket, self.acknowledged)
-
-
-@immutable
-class Read:
-    """Return a public attribute."""
-
-    attribute: str
-    ticket: int = field(default=0, repr=False)
-
-
-@immutable
-class Describe:
-    """Return the `ActorClass`."""
-
-
-#: The reply to a request: a serialised ``value`` or ``error``, ``method`` if the attribute is a method, or
-#: ``cancelled``. A third item lists the classes in the arguments that the actor has a different version of.
-_Kind = Literal["value", "error", "method", "cancelled"]
-MethodResult = tuple[_Kind, Payload] | tuple[_Kind, Payload, list[Conflict]]
 
 
 @immutable
@@ -240,7 +135,7 @@ class ActorServer(ClassHost):
         self._reads = ReadOnlyCalls(self._process)
         # Set by `explore`.
         checked = getattr(self._process.loop, "check_read_only", None) or (lambda run, _saved: run)
-        self._invoke, self._read = checked(_invoke, self.saved), checked(_read, self.saved)
+        self._invoke, self._read = checked(invoke, self.saved), checked(read, self.saved)
 
     @property
     def _setup(self) -> _Setup:
@@ -259,7 +154,7 @@ class ActorServer(ClassHost):
 
     def _adopt(self, cls: type) -> None:
         self._class_data.watch(cls)
-        self._reads.declared |= any(map(is_read_only, _members_of(cls)))
+        self._reads.declared |= any(map(is_read_only, members_of(cls)))
         if hasattr(cls, STOP_HOOK):
             self._process.trapping = True  # so that `terminate` runs on shutdown
 
@@ -297,7 +192,7 @@ class ActorServer(ClassHost):
             raise error from None
 
     def _fail_creation(self, raised: Exception) -> NoReply:
-        error = _for_caller(raised, self._setup.factory)
+        error = for_caller(raised, self._setup.factory)
         reason = raised.reason if isinstance(raised, StartFailed) else exit_reason(error)
         self._process.kernel.record("start_failed", this_process("__init__"), reason=reason)
         return NoReply(_Unmade(dumps_error(error)))
@@ -317,7 +212,7 @@ class ActorServer(ClassHost):
         except Exception as raised:
             if is_new:
                 return self._fail_creation(raised)
-            state_losses.report_failed_start(self._process.kernel, one_line(_for_caller(raised, type(state))))
+            state_losses.report_failed_start(self._process.kernel, one_line(for_caller(raised, type(state))))
         return NoReply(state)
 
     def format_status(self, state: Any) -> Any:
@@ -366,7 +261,7 @@ class ActorServer(ClassHost):
         """Run `work`, which calls ``__setstate__``, in the actor's thread."""
         try:
             return await self._run("__setstate__", work, *args)
-        except _Raised as raised:
+        except Raised as raised:
             raise raised.error from None
         finally:
             this_process("__setstate__").current = None
@@ -408,7 +303,7 @@ class ActorServer(ClassHost):
             return self._concurrent is None and task is not None and task is self._process.task
         simulated = getattr(self._process.loop, "executor", None) is self._thread
         in_thread = simulated or getattr(_actor_thread, "server", None) is self
-        return in_thread and (self._concurrent is None or not _is_async(self._process.state, method))
+        return in_thread and (self._concurrent is None or not is_async(self._process.state, method))
 
     def handle_info(self, message: Any, state: Any) -> Any:
         """Start a new object, or run a timer; exit on an exit signal, as an actor without a stop hook does."""
@@ -424,7 +319,7 @@ class ActorServer(ClassHost):
 
     async def _run_timer(self, call: TimerCall, state: Any) -> NoReply:
         self._reads.stored_after = self._process.handled
-        request = Invoke(call.method, call)  # type: ignore[arg-type] # see `_invoke`
+        request = Invoke(call.method, call)  # type: ignore[arg-type] # see `invoke`
         if isinstance(result := await self._handle_call(request, call, state, NOT_RUN), Reply):
             call.answer(result.value)
         return NoReply(state)
@@ -449,7 +344,7 @@ class ActorServer(ClassHost):
         try:
             if hasattr(type(state), STOP_HOOK):  # a reload may have removed it
                 await self._run(STOP_HOOK, getattr(state, STOP_HOOK))
-        except _Raised as raised:
+        except Raised as raised:
             raise raised.error from None
         on_stop_hook(False)
 
@@ -494,17 +389,17 @@ class ActorServer(ClassHost):
         try:
             return Reply(await self._answer(request, state, begun), state)
         except Exception as error:
-            return Reply(_failure(error, state), state)
+            return Reply(failure(error, state), state)
 
     def _start(self, calls: ConcurrentCalls, request: Invoke | Read, sender: Sender, state: Any) -> None:
         """Run a call concurrently."""
         name = request.method if isinstance(request, Invoke) else request.attribute
-        on_loop = isinstance(request, Invoke) and _is_async(state, name)
+        on_loop = isinstance(request, Invoke) and is_async(state, name)
 
         async def call(started: Callable[[], None]) -> MethodResult:
             if isinstance(request, Invoke) and on_loop:
                 started()  # the next call wakes when this one first waits
-                outcome = _guarded(self._invoke, state, name, request.arguments)
+                outcome = guarded(self._invoke, state, name, request.arguments)
             else:
                 loop = self._process.loop
                 begins = functools.partial(loop.call_soon_threadsafe, loop.call_later, _HEAD_START, started)
@@ -521,7 +416,7 @@ class ActorServer(ClassHost):
 
         def reply(task: asyncio.Task[MethodResult]) -> None:
             error = asyncio.CancelledError() if task.cancelled() else task.exception()
-            self._process.kernel.reply(sender, task.result() if error is None else _failure(error, state))
+            self._process.kernel.reply(sender, task.result() if error is None else failure(error, state))
 
         interruptible = on_loop and getattr(type(state), CHECKPOINT_AT_AWAIT, False)
         ordered = calls.in_order(request.ticket >> _TICKET_BITS, call, on_loop=on_loop)
@@ -537,10 +432,10 @@ class ActorServer(ClassHost):
             case Invoke() if begun is not NOT_RUN:
                 with self._process.kernel.in_place:
                     outcome = await stepped(begun, self._context)
-            case Invoke(name, arguments) if _is_async(state, name):
+            case Invoke(name, arguments) if is_async(state, name):
                 this_process(name).current = name
                 with this_process(name).kernel.in_place:
-                    outcome = await stepped(_guarded(self._invoke, state, name, arguments), self._context)
+                    outcome = await stepped(guarded(self._invoke, state, name, arguments), self._context)
             case Invoke(name):
                 self._process.current = name
                 with self._process.kernel.in_place:
@@ -565,7 +460,7 @@ class ActorServer(ClassHost):
             return await stepped(value, self._context) if inspect.iscoroutine(value) else value
 
     def _in_thread(self, work: Callable[..., Any], *args: Any) -> asyncio.Future[Any]:
-        here = functools.partial(self._context.run, _guarded, work, *args)
+        here = functools.partial(self._context.run, guarded, work, *args)
         return self._process.loop.run_in_executor(self._thread, here)
 
     def _invoke_here(self, request: Invoke) -> Any:
@@ -574,7 +469,7 @@ class ActorServer(ClassHost):
         try:
             return self._context.run(self._invoke, state, request.method, request.arguments)
         except BaseException as error:
-            return _failure(error, state)
+            return failure(error, state)
 
     def _small_call_of(self, request: Any) -> str | None:
         """Return the method of a request that may be quick; never in a simulation, which has no thread switches."""
@@ -589,128 +484,16 @@ class ActorServer(ClassHost):
 _actor_thread = threading.local()
 
 
-def _leave_actor() -> None:
-    """Make a forked child an ordinary client: the event loop that would send its calls does not run there."""
-    ActorServer.hosted = Timers.hosted = None
-    current.set(None)  # type: ignore[arg-type] # as if it was unset
-
-
-@types.coroutine
-def stepped(coroutine: Coroutine[Any, Any, Any], context: contextvars.Context) -> Generator[Any, Any, Any]:
-    """Await a coroutine in another context, which is cheaper than a task for it.
-
-    The search for background tasks stops at this generator, so it does not take a running method for one.
-    """
-    step: Callable[[Any], Any] = coroutine.send
-    value = None
-    while True:
-        try:
-            awaited = context.run(step, value)
-        except StopIteration as stop:
-            return stop.value
-        try:
-            step, value = coroutine.send, (yield awaited)
-        except BaseException as error:
-            step = coroutine.throw
-            value = error
-
-
-def _is_async(state: Any, method: str) -> bool:
-    return inspect.iscoroutinefunction(getattr(type(state), method, None))
-
-
-class _Raised(Exception):
-    """Wraps an exception raised by the actor's code.
-
-    Futures cannot carry every exception type, and the process's own cancellation must stay distinguishable.
-    """
-
-    def __init__(self, error: BaseException) -> None:
-        super().__init__(error)
-        self.error = error
-
-
-#: Exceptions that would terminate the caller instead of failing its call.
-_ENDING = (SystemExit, KeyboardInterrupt, GeneratorExit, asyncio.CancelledError)
-
-
-def _for_caller(error: BaseException, cls: type) -> BaseException:
-    raised = error.error if isinstance(error, _Raised) else error
-    if isinstance(raised, _ENDING):
-        return RuntimeError(f"{cls.__name__} raised {type(raised).__name__}: {raised}".removesuffix(": "))
-    return raised
-
-
-def _failure(error: BaseException, state: Any) -> MethodResult:
-    return "error", dumps_error(_for_caller(error, type(state)))
-
-
-def _guarded(work: Callable[..., Any], *args: Any) -> Any:
-    try:
-        return work(*args)
-    except BaseException as error:
-        raise _Raised(error) from None
-
-
 def _this_server() -> ServerProcess:
     process = this_process("actor")
     assert isinstance(process, ServerProcess)
     return process
 
 
-def _public(state: Any, name: str) -> Any:
-    if _is_private(name):
-        raise AttributeError(f"{name!r} is private to {type(state).__name__}")
-    return getattr(state, name)
-
-
-def _read(state: Any, name: str) -> MethodResult:
-    value = _public(state, name)
-    return ("method", b"") if inspect.isroutine(value) else ("value", dumps_large(value, "the attribute"))
-
-
-def _invoke(state: Any, name: str, arguments: Payload, begins: Callable[[], object] | None = None) -> Any:
-    """Run a method and return its `MethodResult`; for an async method, a coroutine that returns it."""
-    if type(arguments) is TimerCall:  # type: ignore[comparison-overlap]
-        rest = arguments.run(state)
-        return ("value", b"") if rest is None else _awaited(rest)
-    (args, kwargs), conflicts = loads_comparing(arguments, "the arguments")
-    if "distributed" in sys.modules and PICKLED_FUTURE in arguments:
-        dask_clients.adopt_futures((args, kwargs))
-    if begins is not None:
-        begins()
-    if not conflicts:
-        return _call(state, name, args, kwargs)
-    try:
-        outcome = _call(state, name, args, kwargs)
-    except BaseException as error:
-        outcome = _failure(error, state)
-    return (*outcome, conflicts) if type(outcome) is tuple else _with_conflicts(outcome, state, conflicts)
-
-
-async def _with_conflicts(outcome: Awaitable[Any], state: Any, conflicts: list[Conflict]) -> Any:
-    try:
-        return *await outcome, conflicts
-    except _Raised as error:
-        return *_failure(error, state), conflicts
-
-
-def _call(state: Any, name: str, args: Any, kwargs: Any) -> Any:
-    value = _public(state, name)(*args, **kwargs)
-    if type(value) in _GENERATORS and not inspect.isawaitable(value):
-        error = NotSerializable("the result", f"{name}() is a generator, and actors do not stream results")
-        error.advice = "Return a list, or one batch per call."
-        raise error
-    if inspect.isawaitable(value) and not hasattr(type(value), "__dask_graph__"):  # collections are values
-        return _awaited(value)
-    return "value", dumps_large(value, "the result")
-
-
-async def _awaited(value: Awaitable[Any]) -> MethodResult:
-    try:
-        return "value", dumps_large(await value, "the result")
-    except BaseException as error:
-        raise _Raised(error) from None
+def _leave_actor() -> None:
+    """Make a forked child an ordinary client: the event loop that would send its calls does not run there."""
+    ActorServer.hosted = Timers.hosted = None
+    current.set(None)  # type: ignore[arg-type] # as if it was unset
 
 
 def actor_application(

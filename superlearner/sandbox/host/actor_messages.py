@@ -1,0 +1,55 @@
+"""The requests that a proxy sends to its actor, and their replies."""
+
+from __future__ import annotations
+
+from dataclasses import field
+from typing import Any, Literal
+
+from superlearner._util.immutable import immutable
+from superlearner._util.moved_modules import pickled_in
+from superlearner.otp.lowlevel import (
+    Conflict,
+)
+from superlearner.sandbox.pickling.parcel import Payload
+
+#: The registered name of every actor's process; the sandbox has the actor's name.
+PROCESS = "actor"
+
+
+@pickled_in("sandbox.host.actor")
+@immutable
+class Invoke:
+    """Run a public method."""
+
+    method: str
+    #: ``(args, kwargs)``, serialised: large arguments must not block the sandbox's event loop.
+    arguments: Payload = field(repr=False)
+    #: Identifies the call, so that its caller can cancel it.
+    ticket: int = field(default=0, repr=False)
+    #: For a durable call: the caller no longer awaits any lower-numbered call.
+    acknowledged: int = field(default=0, repr=False)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        # Several times as fast as the default.
+        return Invoke, (self.method, self.arguments, self.ticket, self.acknowledged)
+
+
+@pickled_in("sandbox.host.actor")
+@immutable
+class Read:
+    """Return a public attribute."""
+
+    attribute: str
+    ticket: int = field(default=0, repr=False)
+
+
+@pickled_in("sandbox.host.actor")
+@immutable
+class Describe:
+    """Return the `ActorClass`."""
+
+
+#: The reply to a request: a serialised ``value`` or ``error``, ``method`` if the attribute is a method, or
+#: ``cancelled``. A third item lists the classes in the arguments that the actor has a different version of.
+_Kind = Literal["value", "error", "method", "cancelled"]
+MethodResult = tuple[_Kind, Payload] | tuple[_Kind, Payload, list[Conflict]]

@@ -1,0 +1,141 @@
+"""Runs one method of an actor's object, and turns its result or exception into a `MethodResult`."""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+import inspect
+import sys
+import types
+from collections.abc import Awaitable, Callable, Coroutine, Generator
+from typing import Any
+
+from superlearner.errors import NotSerializable
+from superlearner.otp.lowlevel import (
+    Conflict,
+)
+from superlearner.sandbox.host.actor_class import is_private
+from superlearner.sandbox.host.actor_messages import MethodResult
+from superlearner.sandbox.host.dask_client import PICKLED_FUTURE, dask_clients
+from superlearner.sandbox.host.timers import TimerCall
+from superlearner.sandbox.pickling.parcel import Payload
+from superlearner.sandbox.pickling.payload import dumps_error, dumps_large, loads_comparing
+
+_GENERATORS = (types.GeneratorType, types.AsyncGeneratorType)
+
+
+@types.coroutine
+def stepped(coroutine: Coroutine[Any, Any, Any], context: contextvars.Context) -> Generator[Any, Any, Any]:
+    """Await a coroutine in another context, which is cheaper than a task for it.
+
+    The search for background tasks stops at this generator, so it does not take a running method for one.
+    """
+    step: Callable[[Any], Any] = coroutine.send
+    value = None
+    while True:
+        try:
+            awaited = context.run(step, value)
+        except StopIteration as stop:
+            return stop.value
+        try:
+            step, value = coroutine.send, (yield awaited)
+        except BaseException as error:
+            step = coroutine.throw
+            value = error
+
+
+def is_async(state: Any, method: str) -> bool:
+    """Return whether a method of the object is defined with ``async def``."""
+    return inspect.iscoroutinefunction(getattr(type(state), method, None))
+
+
+class Raised(Exception):
+    """Wraps an exception raised by the actor's code.
+
+    Futures cannot carry every exception type, and the process's own cancellation must stay distinguishable.
+    """
+
+    def __init__(self, error: BaseException) -> None:
+        super().__init__(error)
+        self.error = error
+
+
+#: Exceptions that would terminate the caller instead of failing its call.
+_ENDING = (SystemExit, KeyboardInterrupt, GeneratorExit, asyncio.CancelledError)
+
+
+def for_caller(error: BaseException, cls: type) -> BaseException:
+    """Return the exception to raise in the caller, given one from the code of the actor class `cls`."""
+    raised = error.error if isinstance(error, Raised) else error
+    if isinstance(raised, _ENDING):
+        return RuntimeError(f"{cls.__name__} raised {type(raised).__name__}: {raised}".removesuffix(": "))
+    return raised
+
+
+def failure(error: BaseException, state: Any) -> MethodResult:
+    """Return the reply to a call that has raised `error`."""
+    return "error", dumps_error(for_caller(error, type(state)))
+
+
+def guarded(work: Callable[..., Any], *args: Any) -> Any:
+    """Call `work`, and wrap any exception in `Raised`."""
+    try:
+        return work(*args)
+    except BaseException as error:
+        raise Raised(error) from None
+
+
+def _public(state: Any, name: str) -> Any:
+    if is_private(name):
+        raise AttributeError(f"{name!r} is private to {type(state).__name__}")
+    return getattr(state, name)
+
+
+def read(state: Any, name: str) -> MethodResult:
+    """Return the reply to a request for an attribute."""
+    value = _public(state, name)
+    return ("method", b"") if inspect.isroutine(value) else ("value", dumps_large(value, "the attribute"))
+
+
+def invoke(state: Any, name: str, arguments: Payload, begins: Callable[[], object] | None = None) -> Any:
+    """Run a method and return its `MethodResult`; for an async method, a coroutine that returns it."""
+    if type(arguments) is TimerCall:  # type: ignore[comparison-overlap]
+        rest = arguments.run(state)
+        return ("value", b"") if rest is None else _awaited(rest)
+    (args, kwargs), conflicts = loads_comparing(arguments, "the arguments")
+    if "distributed" in sys.modules and PICKLED_FUTURE in arguments:
+        dask_clients.adopt_futures((args, kwargs))
+    if begins is not None:
+        begins()
+    if not conflicts:
+        return _call(state, name, args, kwargs)
+    try:
+        outcome = _call(state, name, args, kwargs)
+    except BaseException as error:
+        outcome = failure(error, state)
+    return (*outcome, conflicts) if type(outcome) is tuple else _with_conflicts(outcome, state, conflicts)
+
+
+async def _with_conflicts(outcome: Awaitable[Any], state: Any, conflicts: list[Conflict]) -> Any:
+    try:
+        return *await outcome, conflicts
+    except Raised as error:
+        return *failure(error, state), conflicts
+
+
+def _call(state: Any, name: str, args: Any, kwargs: Any) -> Any:
+    value = _public(state, name)(*args, **kwargs)
+    if type(value) in _GENERATORS and not inspect.isawaitable(value):
+        error = NotSerializable("the result", f"{name}() is a generator, and actors do not stream results")
+        error.advice = "Return a list, or one batch per call."
+        raise error
+    if inspect.isawaitable(value) and not hasattr(type(value), "__dask_graph__"):  # collections are values
+        return _awaited(value)
+    return "value", dumps_large(value, "the result")
+
+
+async def _awaited(value: Awaitable[Any]) -> MethodResult:
+    try:
+        return "value", dumps_large(await value, "the result")
+    except BaseException as error:
+        raise Raised(error) from None
