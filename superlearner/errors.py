@@ -15,13 +15,13 @@ from __future__ import annotations
 
 import dataclasses
 import errno
-import os
 import string
 from collections.abc import Iterable
 from difflib import get_close_matches
 from typing import Any, TypeVar, dataclass_transform
 
 from superlearner._util.node_names import GREEK
+from superlearner._util.user_code import is_runtime_file
 
 
 def did_you_mean(word: Any, known: Iterable[str]) -> str:
@@ -127,22 +127,12 @@ class SuperlearnerError(Exception):
 
         first = shown = traceback.TracebackException.from_exception(self)
         while shown is not None:
-            for frame in [frame for frame in shown.stack if is_library(frame.filename)]:
+            for frame in [frame for frame in shown.stack if is_runtime_file(frame.filename)]:
                 shown.stack.remove(frame)
             if shown.__cause__ is None:
                 shown.__context__ = None
             shown = shown.__cause__  # type: ignore[assignment]
         return "".join(first.format()).splitlines()
-
-
-def is_library(file: str) -> bool:
-    """Return whether a source file belongs to superlearner, the standard library or IPython."""
-    package, python = os.path.dirname(__file__), os.path.dirname(os.__file__)  # noqa: PTH120 - texts are compared
-    return (
-        file.startswith(package)
-        or "IPython" in file
-        or (file.startswith(python) and "site-packages" not in file)
-    )
 
 
 _Error = TypeVar("_Error", bound=SuperlearnerError)

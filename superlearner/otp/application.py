@@ -12,8 +12,9 @@ from dataclasses import field, replace
 from typing import Any
 
 from superlearner._util.immutable import immutable
+from superlearner._util.user_code import is_runtime_file, is_user_file
 from superlearner.core.childspec import ChildSpec, SupervisorSpec
-from superlearner.errors import InvalidSpec, is_library
+from superlearner.errors import InvalidSpec
 from superlearner.otp.genserver import GenServer
 from superlearner.otp.supervisor import Supervisor, child, is_behaviour, supervisor
 from superlearner.otp.task import Task
@@ -202,8 +203,8 @@ def _failed_line(error: BaseException) -> str:
         line = error.lineno
     else:
         frames = traceback.extract_tb(error.__traceback__)
-        own = [f for f in frames if not f.filename.startswith("<") and not is_library(f.filename)]
-        own = [f for f in own if "site-packages" not in f.filename] or own
+        own = [f for f in frames if not f.filename.startswith("<") and not is_runtime_file(f.filename)]
+        own = [f for f in own if is_user_file(f.filename)] or own
         if not own:
             return ""
         file = own[-1].filename

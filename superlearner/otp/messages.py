@@ -6,6 +6,7 @@ long.
 
 from __future__ import annotations
 
+import os
 import pickle
 import traceback as tracebacks
 from collections.abc import Callable
@@ -18,7 +19,7 @@ from typing import Any, Final
 from superlearner._util.immutable import immutable
 from superlearner.otp._pid import Pid, Ref
 
-_OTP_FOLDER = str(Path(__file__).parent)
+_OTP_FOLDER = f"{Path(__file__).parent}{os.sep}"
 _explainers: list[Callable[[BaseException], None]] = []
 
 

@@ -8,11 +8,10 @@ from dataclasses import dataclass
 from types import FrameType, TracebackType
 from typing import Any
 
+from superlearner._util.user_code import is_user_file
 from superlearner.core.message_reports import message_text
-from superlearner.sandbox.pickling.payload import is_library_file
 from superlearner.testing.virtual.runaway_handlers import NeverEnds
 
-_STDLIB = traceback.format_exc.__code__.co_filename.removesuffix("traceback.py")
 #: Values of these types are shown beside the failing line.
 _SHOWN = (bool, bytes, dict, float, frozenset, int, list, set, str, tuple, type(None))
 
@@ -67,12 +66,7 @@ class Failure:
 
 def _is_shown(frame: FrameType) -> bool:
     """Return whether a frame is the user's. A module opts out with ``__tracebackhide__``, as for pytest."""
-    return is_own_file(frame.f_code.co_filename) and not frame.f_globals.get("__tracebackhide__")
-
-
-def is_own_file(file: str) -> bool:
-    """Return whether a file is the user's; in a browser, the standard library is a zip archive."""
-    return not is_library_file(file) and not file.startswith(_STDLIB)
+    return is_user_file(frame.f_code.co_filename) and not frame.f_globals.get("__tracebackhide__")
 
 
 def _text(error: BaseException) -> str:

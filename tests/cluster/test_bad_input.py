@@ -12,6 +12,7 @@ import socket
 import sys
 import threading
 import time
+from pathlib import Path
 
 import dask
 import psutil
@@ -109,7 +110,7 @@ def one_sentence(error: BaseException) -> str:
     assert "superlearner." not in text.replace("superlearner.message-limit", "")
     assert not re.search(r"0x[0-9a-f]{6,}", text)
     notes = "".join(getattr(error, "__notes__", ()))
-    assert os.sep + "superlearner" + os.sep not in notes, "a learner has no use for our own lines"
+    assert f"{Path(sl.__file__).parent}{os.sep}" not in notes, "the traceback shows the package's frames"
     return text
 
 

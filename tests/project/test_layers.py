@@ -21,7 +21,7 @@ PACKAGE = ROOT / "superlearner"
 #: Each floor may import those before it. `superlearner` itself (the public names, resolved lazily) stands where
 #: the highest of its names lives.
 FLOORS = (
-    "_util.node_names", "errors", "_util", "setting", "config",
+    "_util.node_names", "_util.user_code", "errors", "_util", "setting", "config",
     "core", "otp", "sandbox", "arsenal", "cluster", "superlearner", "testing", "views", "server", "examples",
     "teaching", "cli", "__main__",
 )  # fmt: skip

@@ -13,12 +13,12 @@ import pickle
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from pathlib import Path
 from types import CodeType, FunctionType, MemberDescriptorType, ModuleType, SimpleNamespace
 from typing import Any
 
 import cloudpickle
 
+from superlearner._util.user_code import is_user_file
 from superlearner.otp._classes.read_only import is_read_only
 
 #: Class attributes that Python maintains, or that `definition` covers in another way.
@@ -30,7 +30,6 @@ _MAINTAINED = frozenset({
 _LAYOUT = frozenset({"NOP", "PUSH_NULL", "EXTENDED_ARG", "NOT_TAKEN"})
 _FLAGS = inspect.CO_VARARGS | inspect.CO_VARKEYWORDS | inspect.CO_GENERATOR | inspect.CO_COROUTINE
 CACHED = type(functools.cache(len))
-_STDLIB = str(Path(enum.__file__).parent)
 SCALARS = frozenset({bool, bytes, complex, float, int, str, type(None)})
 
 
@@ -56,7 +55,7 @@ def is_installed(obj: Any) -> bool:
         return False
     if (file := getattr(module, "__file__", None)) is None:
         return name.partition(".")[0] in sys.stdlib_module_names
-    return name.startswith("superlearner.") or file.startswith(_STDLIB) or "-packages" in file
+    return name.startswith("superlearner.") or not is_user_file(file)
 
 
 def attributes(cls: type) -> dict[str, Any]:

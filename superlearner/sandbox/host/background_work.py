@@ -23,7 +23,7 @@ from contextvars import Context
 from types import CodeType, FrameType, FunctionType, MethodType
 from typing import Any
 
-from superlearner.sandbox.pickling.payload import is_library_file
+from superlearner._util.user_code import is_user_file
 
 _RECREATE = (
     "A restore does not run __init__: recreate them in __actor_start__, which runs after every restore."
@@ -205,4 +205,4 @@ def _entry_point(frames: Iterable[FrameType], cls: type) -> str | None:
 
 
 def _is_application(code: CodeType, scope: dict[str, Any], cls: type) -> bool:
-    return scope.get("__name__") == cls.__module__ or not is_library_file(code.co_filename)
+    return scope.get("__name__") == cls.__module__ or is_user_file(code.co_filename)

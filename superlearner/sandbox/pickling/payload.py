@@ -28,6 +28,7 @@ from typing import Any
 
 import cloudpickle
 
+from superlearner._util.user_code import is_package_file
 from superlearner.errors import MessageTooLarge, NotSerializable, ProcessDied, SuperlearnerError, in_words
 from superlearner.otp.lowlevel import class_identity, snapshots
 from superlearner.otp.messages import explain
@@ -43,7 +44,6 @@ _PROTOCOL = 5
 _ALWAYS_ALLOWED = 64 * 1024
 #: Types whose pickle contains no class, and so no module that must be pickled by value.
 _PLAIN_TYPES = frozenset({bool, bytes, float, int, str, type(None)})
-_PACKAGE = str(Path(__file__).parents[2])
 
 
 def dumps(value: Any, what: str = "the request") -> bytes:
@@ -255,7 +255,7 @@ def _traceback_note(error: BaseException) -> str:
         return ""
     frames = traceback.extract_tb(error.__traceback__)
     # Skip the frames of this package before the first frame of user code.
-    users = [number for number, frame in enumerate(frames) if not frame.filename.startswith(_PACKAGE)]
+    users = [number for number, frame in enumerate(frames) if not is_package_file(frame.filename)]
     lines = "".join(traceback.format_list(frames[users[0] if users else -1 :]))
     return cut("In the sandbox (most recent call last):\n" + lines.rstrip())
 
@@ -430,12 +430,6 @@ def _configured_folders() -> frozenset[Path]:
         for file in Path(folder).glob("*.pth"):
             named += file.read_text(encoding="utf-8", errors="replace").splitlines()
     return frozenset(Path(line) for line in named if line and Path(line).is_absolute())
-
-
-@functools.lru_cache(maxsize=256)
-def is_library_file(file: str) -> bool:
-    """Return whether a source file belongs to Python, to an installed package or to this one."""
-    return file.startswith(("<frozen ", _PACKAGE + os.sep, *_prefixes(_INSTALLED)))
 
 
 def _is_below(path: Path, roots: tuple[Path, ...]) -> bool:

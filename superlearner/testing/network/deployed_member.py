@@ -25,6 +25,7 @@ from pathlib import Path
 from typing import Any, Literal
 
 from superlearner._util.paths import state_dir
+from superlearner._util.user_code import is_user_file
 from superlearner.cluster.storage.file_format import sync_file, sync_folder
 from superlearner.core.checking.protocol_trace import StepKind, TracedMessage
 from superlearner.core.history import EventLog
@@ -32,7 +33,7 @@ from superlearner.errors import NoProcess, NoSandbox, StartFailed, SuperlearnerE
 from superlearner.otp import GenServer, NoReply, Reply, child
 from superlearner.otp.lowlevel import Kernel, OnDown, Pid, SandboxAddress, Sender, current
 from superlearner.otp.messages import find_error, one_line
-from superlearner.sandbox.pickling.payload import dumps, is_library_file, loads
+from superlearner.sandbox.pickling.payload import dumps, loads
 from superlearner.testing.network.clients import operation
 from superlearner.testing.network.member_kernel import (
     add_server,
@@ -404,7 +405,7 @@ class DeployedMember:
 
     def _log_error(self, error: BaseException, *, fatal: bool) -> None:
         codes = [(frame.f_code, line) for frame, line in traceback.walk_tb(error.__traceback__)]
-        stack = [(code.co_qualname, line) for code, line in codes if not is_library_file(code.co_filename)]
+        stack = [(code.co_qualname, line) for code, line in codes if is_user_file(code.co_filename)]
         self.log("error", stack[-5:], one_line(error), fatal)
 
     def _on_exit(self, _pid: Pid | None, reason: Any) -> None:

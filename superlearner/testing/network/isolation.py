@@ -21,8 +21,8 @@ from types import CellType, CodeType, FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any
 from weakref import WeakValueDictionary
 
+from superlearner._util.user_code import is_user_file
 from superlearner.errors import NotSerializable
-from superlearner.testing.failure import is_own_file
 from superlearner.testing.virtual.environment import stand_in
 
 if TYPE_CHECKING:
@@ -188,7 +188,7 @@ class ProcessGlobals:
                 self._visit(type(value))
 
     def _visit_function(self, function: FunctionType) -> None:
-        if not is_own_file(function.__code__.co_filename):
+        if not is_user_file(function.__code__.co_filename):
             self._visit(getattr(function, "__wrapped__", None))
             return
         used = [(one.opname, one.argval) for one in _instructions(function.__code__)]
@@ -216,7 +216,7 @@ def _is_own(owner: type | ModuleType) -> bool:
     if name == "__main__" or name not in sys.modules:
         return True
     file = getattr(sys.modules[name], "__file__", None)
-    return file is not None and is_own_file(file)
+    return file is not None and is_user_file(file)
 
 
 def _is_mutable(value: Any) -> bool:

@@ -16,6 +16,7 @@ from types import FrameType, TracebackType
 from typing import TYPE_CHECKING, Any, Literal, NoReturn, TypeVarTuple
 
 from superlearner._util.forwarding_stream import ForwardingStream
+from superlearner._util.user_code import is_user_file
 from superlearner.core.childspec import ChildSpec
 from superlearner.core.history import EventLog
 from superlearner.errors import NoProcess
@@ -29,7 +30,6 @@ from superlearner.otp.lowlevel import (
     is_async,
 )
 from superlearner.otp.messages import Reply, one_line
-from superlearner.testing.failure import is_own_file
 from superlearner.testing.network.isolation import Frozen, Shared
 from superlearner.testing.network.member_kernel import add_server, deliver, refuse_request_id, task_error
 from superlearner.testing.network.message import Message
@@ -217,7 +217,7 @@ class Instance(_Loop):
         """Fail the run at the next line of the user's that calls something."""
 
         def on_call(frame: FrameType, event: str, _argument: Any) -> None:
-            if event == "call" and frame.f_back and is_own_file(frame.f_back.f_code.co_filename):
+            if event == "call" and frame.f_back and is_user_file(frame.f_back.f_code.co_filename):
                 self.halt("endless_loop", what)
 
         what = "keeps running without waiting for a message or a timer"

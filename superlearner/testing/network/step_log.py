@@ -16,8 +16,8 @@ from pathlib import Path
 from types import FunctionType
 from typing import Any
 
+from superlearner._util.user_code import is_user_file
 from superlearner.core.checking.protocol_trace import Effect, Frame, ProtocolTrace, TracedMessage
-from superlearner.sandbox.pickling.payload import is_library_file
 from superlearner.testing.network.recorder import operations_in
 
 #: The most steps of a trace; earlier ones are dropped.
@@ -125,7 +125,7 @@ def _locate(cls: type, function: str, line: int) -> traceback.FrameSummary:
         parts: Iterable[Any] = ()
         if isinstance(one, type):
             parts = [*vars(one).values(), *one.__bases__]
-        elif isinstance(one, FunctionType) and not is_library_file((code := one.__code__).co_filename):
+        elif isinstance(one, FunctionType) and is_user_file((code := one.__code__).co_filename):
             if f"{function}.".startswith(f"{code.co_qualname}.") and code.co_firstlineno <= line:
                 return traceback.FrameSummary(code.co_filename, line, function.rpartition(".")[2])
             parts = one.__globals__.values()

@@ -11,11 +11,12 @@ from time import monotonic as wall_clock
 from types import GeneratorType
 from typing import TYPE_CHECKING, Any
 
+from superlearner._util.user_code import is_user_file
 from superlearner.core.checking import linearizability
 from superlearner.core.checking.operations import Operation
 from superlearner.core.checking.protocol_trace import TracedViolation
 from superlearner.core.checking.shrinking import shrink
-from superlearner.testing.failure import Failure, is_own_file
+from superlearner.testing.failure import Failure
 from superlearner.testing.network import member
 from superlearner.testing.network.variables import text_of
 from superlearner.testing.virtual.runaway_handlers import NeverEnds, TookTooLong
@@ -139,7 +140,7 @@ def is_refusal(error: BaseException) -> bool:
 
 def describe(error: BaseException) -> str:
     """Return an exception with its last line in the user's code."""
-    frames = [frame for frame in traceback.extract_tb(error.__traceback__) if is_own_file(frame.filename)]
+    frames = [frame for frame in traceback.extract_tb(error.__traceback__) if is_user_file(frame.filename)]
     return "".join([*traceback.format_list(frames[-1:]), *traceback.format_exception_only(error)]).rstrip()
 
 

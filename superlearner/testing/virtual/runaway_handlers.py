@@ -11,20 +11,17 @@ import sys
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
-from pathlib import Path
 from time import monotonic as wall_clock
 from types import CodeType, FrameType
 from typing import Any
 
-import superlearner
+from superlearner._util.user_code import is_user_file
 
 #: Seconds that a handler may take. Waiting does not count: time is simulated.
 LIMIT = 10.0
 #: Python's `sys.monitoring`, and an unreserved tool id.
 _monitoring: Any = getattr(sys, "monitoring", None)
 _TOOL = 4
-#: Path fragments of library code.
-_LIBRARIES = ("/lib/python", "<frozen ", "<string>", str(Path(superlearner.__file__).parent))
 #: Seconds between two checks.
 _INTERVAL = 0.2
 
@@ -70,7 +67,7 @@ def time_limit(seconds: float = 5.0, error: Exception | None = None) -> Iterator
             if error:
                 began.clear()  # once, so that the block can clean up
                 raise error
-            while frame and frame.f_back and any(part in frame.f_code.co_filename for part in _LIBRARIES):
+            while frame and frame.f_back and not _is_user_code(frame.f_code):
                 frame = frame.f_back
             stopped[:] = [frame.f_code.co_qualname if frame else "A handler"]
             raise NeverEnds(*stopped)
@@ -141,9 +138,14 @@ def stop_endless_handlers() -> None:
         _monitoring.set_events(_TOOL, _monitoring.events.JUMP)
 
 
+def _is_user_code(code: CodeType) -> bool:
+    """Return whether the user wrote this code. Libraries such as `dataclasses` generate methods from a string."""
+    return code.co_filename != "<string>" and is_user_file(code.co_filename)
+
+
 def _jumped(code: CodeType, _from: int, _to: int) -> Any:
     # Handlers are never module-level code, and Python would miss the `except` around such a loop if it was interrupted.
-    if code.co_name == "<module>" or any(part in code.co_filename for part in _LIBRARIES):
+    if code.co_name == "<module>" or not _is_user_code(code):
         return _monitoring.DISABLE
     if busy_for() > LIMIT:
         raise TookTooLong(

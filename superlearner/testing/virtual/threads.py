@@ -11,7 +11,7 @@ from concurrent.futures import Future
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
-from superlearner.sandbox.pickling.payload import is_library_file
+from superlearner._util.user_code import is_user_file
 from superlearner.testing.virtual.event_loop import outside_loops
 
 if TYPE_CHECKING:
@@ -104,4 +104,4 @@ def _called_by_application() -> bool:
     frame: Any = sys._getframe()  # noqa: SLF001 - documented
     while (module := frame.f_globals.get("__name__", "")) in _WAITING or module.startswith(__package__):
         frame = frame.f_back
-    return not is_library_file(frame.f_code.co_filename)
+    return is_user_file(frame.f_code.co_filename)

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import threading
 import traceback
 from collections.abc import Mapping, Sequence
-from pathlib import Path
 from typing import Any, NamedTuple
 
-_LIBRARIES = (str(Path(__file__).parents[2]), str(Path(threading.__file__).parent))
+from superlearner._util.user_code import is_runtime_file
 
 
 class FailedPoint(NamedTuple):
@@ -25,7 +23,7 @@ class FailedPoint(NamedTuple):
 def explain(error: BaseException) -> str:
     """Return an error's message, then the lines of the user's code that led to it."""
     lines = [f"{type(error).__name__}: {error}", *getattr(error, "__notes__", ())]
-    frames = [f for f in traceback.extract_tb(error.__traceback__) if not f.filename.startswith(_LIBRARIES)]
+    frames = [f for f in traceback.extract_tb(error.__traceback__) if not is_runtime_file(f.filename)]
     return "\n".join([*lines, *(f"  in {f.name}, line {f.lineno}: {f.line}" for f in reversed(frames))])
 
 

@@ -1,0 +1,59 @@
+"""Decides whose code a source file holds: the user's, or that of Python, of an installed package or of superlearner.
+
+Only whole folder names are compared, so a project in ``my-packages`` or beside the package is still the user's.
+"""
+
+from __future__ import annotations
+
+import functools
+import itertools
+import os
+import traceback
+from pathlib import PurePath
+
+_PACKAGE = f"{PurePath(__file__).parents[1]}{os.sep}"
+#: In a browser, the standard library is a zip archive, and its bytecode may name another folder than its modules.
+_STANDARD_LIBRARY = tuple(
+    f"{PurePath(file).parent}{os.sep}"
+    for file in (traceback.__file__, traceback.format_exc.__code__.co_filename)
+)
+_INSTALLATION_FOLDERS = frozenset({"site-packages", "dist-packages"})
+
+
+@functools.lru_cache(maxsize=1024)
+def is_user_file(file: str) -> bool:
+    """Return whether a file is the user's: a script, a notebook cell, or a module that is not installed.
+
+    >>> is_user_file("/home/ann/my-packages/shop.py")
+    True
+    >>> is_user_file("/opt/env/lib/python3.11/site-packages/pandas/core/frame.py")
+    False
+    """
+    return not is_runtime_file(file) and _installed_package(file) is None
+
+
+def is_runtime_file(file: str) -> bool:
+    """Return whether a file belongs to what runs the user's code: Python, IPython or superlearner.
+
+    Tracebacks leave these out. They keep other installed packages, one of which may be the user's application.
+    """
+    if is_package_file(file):
+        return True
+    package = _installed_package(file)
+    if package is not None:
+        return package == "IPython"
+    return file.startswith(("<frozen ", *_STANDARD_LIBRARY))
+
+
+def is_package_file(file: str) -> bool:
+    """Return whether a file belongs to superlearner."""
+    return file.startswith(_PACKAGE)
+
+
+def _installed_package(file: str) -> str | None:
+    """Return the top-level name under which a file is installed, or None if it is not installed."""
+    package = None
+    for folder, name in itertools.pairwise(PurePath(file).parts):
+        if folder in _INSTALLATION_FOLDERS:
+            package = name
+    return package
