@@ -1,4 +1,4 @@
-"""What every test of the house gets: a runtime directory of its own, and the proof that nothing is left behind."""
+"""Shared test setup: an isolated runtime directory, scaled timeouts, and a leak check after each module."""
 
 from __future__ import annotations
 
@@ -21,17 +21,16 @@ import pytest
 from hypothesis import HealthCheck, settings
 from pace import scaled, slowness
 
-# Set at import, before any test module is loaded: sockets and connection files of the tests must never meet
+# Set at import, before any test module is loaded: the tests' sockets and connection files must not collide with
 # those of a cluster that the developer is running. The path is short because Unix sockets allow 107 bytes.
 SESSION_DIR = Path(tempfile.mkdtemp(prefix="sl-"))
 RUNTIME_DIR = SESSION_DIR / "run"
-# Journals outlive their cluster by design, so they are set apart and not counted as left behind.
+# Journals outlive their cluster by design, so they have their own directory, which the leak check ignores.
 STATE_DIR = SESSION_DIR / "state"
-# A sandbox's environment is scrubbed, but for its temporary folder: that tells whose child it is.
+# A sandbox's environment is scrubbed except for TMPDIR, which therefore identifies the session's processes.
 TEMPORARY_DIR = SESSION_DIR / "tmp"
-os.environ.setdefault(
-    "PYTEST_DEBUG_TEMPROOT", tempfile.gettempdir()
-)  # pytest keeps its own beyond this session
+# pytest's own temporary directories must outlive this session.
+os.environ.setdefault("PYTEST_DEBUG_TEMPROOT", tempfile.gettempdir())
 for _name, _path in {
     "SUPERLEARNER_RUNTIME_DIR": RUNTIME_DIR,
     "SUPERLEARNER_STATE_DIR": STATE_DIR,
@@ -41,23 +40,23 @@ for _name, _path in {
     os.environ[_name] = str(_path)
 tempfile.tempdir = str(TEMPORARY_DIR)
 _OWNER = os.getpid()
-# A shell that runs the tests in the background has them ignore what they interrupt themselves with, children included.
+# Background jobs of a shell ignore SIGINT, and so do their children. Some tests need to interrupt themselves.
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
-# An example takes as long as a shared machine lets it: how fast it is drawn and tried says nothing of what it shows.
+# No deadlines: on a shared machine, the duration of an example says nothing about its correctness.
 settings.register_profile(
     "quick", max_examples=50, deadline=None, suppress_health_check=[HealthCheck.too_slow]
 )
-# `.ci/run` tries the rules of the core with more of them: `--hypothesis-profile=thorough`.
+# `.ci/run` tests `core` with more examples: `--hypothesis-profile=thorough`.
 settings.register_profile("thorough", settings.get_profile("quick"), max_examples=200)
 settings.register_profile("long", settings.get_profile("quick"), max_examples=20_000)
 settings.load_profile("quick")
 
-#: Seconds that what a module has just ended may take to be gone, on a good machine.
+#: Seconds that a module's processes, threads and sockets may take to disappear, on a fast machine.
 GRACE = 10.0
 
-#: Threads that a library keeps for the life of the interpreter; the tests cannot end them.
+#: Threads that a library keeps for the life of the interpreter; the tests cannot stop them.
 LASTING_THREADS = ("Dask-Offload", "Dask-Callback")
 
 
@@ -69,14 +68,14 @@ def _remove_directories() -> None:
 
 @pytest.hookimpl(optionalhook=True)  # pytest runs without pytest-xdist, too
 def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
-    """Run all tests on two processes, and single ones or the slow ones in this one, where they can be followed."""
+    """Run the whole suite on two workers. Run selected or slow tests in this process, where they are easier to debug."""
     everything = config.args == list(config.getini("testpaths")) and "not slow" in config.option.markexpr
     return 2 if everything and (os.cpu_count() or 1) > 1 else 0
 
 
 @pytest.hookimpl(tryfirst=True)  # before `-m` selects
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Leave all but the first cases of a test marked ``full_after(count)`` to the full run."""
+    """Mark as ``full`` all but the first `count` cases of a test marked ``full_after(count)``."""
     cases: Counter[str] = Counter()
     for item in items:
         if marker := item.get_closest_marker("full_after"):
@@ -87,13 +86,13 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 
 def pytest_report_header() -> str:
-    """Say by what the time limits are multiplied."""
-    return f"time limits: those of a good machine, times {slowness():.1f}"
+    """Report the factor by which timeouts are scaled."""
+    return f"timeouts: scaled by {slowness():.1f} for this machine"
 
 
 @pytest.hookimpl(optionalhook=True)  # pytest runs without pytest-timeout, too
 def pytest_timeout_set_timer(item: pytest.Item, settings: Any) -> bool:
-    """Scale the time limit of each test, whether it is the project's or the test's own."""
+    """Scale each test's timeout, whether it is the default or the test's own."""
     import pytest_timeout
 
     pytest_timeout.pytest_timeout_set_timer(item, settings._replace(timeout=scaled(settings.timeout)))
@@ -101,19 +100,19 @@ def pytest_timeout_set_timer(item: pytest.Item, settings: Any) -> bool:
 
 
 def pytest_collection_finish() -> None:
-    """Let the collector pass over what was imported: each module is followed by a collection of its own."""
+    """Freeze the imported objects, to speed up the garbage collection that follows each module."""
     gc.collect()
     gc.freeze()
 
 
 def stalled() -> dict[str, float]:
-    """Return for how many seconds, since it was started, something on this machine has waited for what it lacked."""
+    """Return the seconds that tasks on this machine have stalled since boot, by resource."""
     found = {}
-    for pressure in Path("/proc/pressure").glob("*"):  # Linux, where the kernel counts it
+    for pressure in Path("/proc/pressure").glob("*"):  # Linux, Linux's pressure stall information
         found[pressure.name] = int(pressure.read_text().partition("total=")[2].split()[0]) / 1e6
     with suppress(OSError):
         steal = Path("/proc/stat").read_text().split()[8]
-        found["other machines"] = int(steal) / os.sysconf("SC_CLK_TCK")
+        found["steal"] = int(steal) / os.sysconf("SC_CLK_TCK")
     return found
 
 
@@ -121,19 +120,19 @@ _STALLED = pytest.StashKey[tuple[float, dict[str, float]]]()
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:
-    """Note how much has been waited for."""
+    """Record the stall times before the test."""
     item.stash[_STALLED] = time.monotonic(), stalled()
 
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    """Tell of a test that fails what the machine was short of meanwhile."""
+    """Add the machine's stall times to the report of a failed test."""
     report = yield
     if report.failed and _STALLED in item.stash:
         began, before = item.stash[_STALLED]
-        lacks = (f"{what} {now - before.get(what, 0.0):.1f} s" for what, now in sorted(stalled().items()))
-        told = f"waited for, in {time.monotonic() - began:.1f} s: {', '.join(lacks)}"
-        report.sections.append(("The machine", told))
+        stalls = (f"{name} {now - before.get(name, 0.0):.1f} s" for name, now in sorted(stalled().items()))
+        summary = f"stalls during {time.monotonic() - began:.1f} s: {', '.join(stalls)}"
+        report.sections.append(("Machine load", summary))
     return report
 
 
@@ -143,44 +142,42 @@ def runtime_dir() -> Path:
     return RUNTIME_DIR
 
 
-#: The daemons of clusters that several modules share: what these start and end is no module's.
+#: The daemons of clusters that several modules share. The leak check ignores them and their children.
 _lasting_daemons: set[int] = set()
 
 
 @pytest.fixture(scope="session")
 def lasting_daemons() -> set[int]:
-    """The process ids to which the fixture of a shared cluster adds its own."""
+    """The set to which the fixture of a shared cluster adds its daemon's pid."""
     return _lasting_daemons
 
 
 @pytest.fixture(scope="module")
 def lasting() -> bool:
-    """Whether a cluster that several modules share runs beside this one; what is its own comes and goes."""
+    """Whether a shared cluster runs alongside this module, creating and removing its own processes and files."""
     return False
 
 
 @pytest.fixture(scope="module", autouse=True)
 def nothing_left_behind(lasting: bool) -> Iterator[None]:
-    """Fail the module that leaves a process, a thread, a socket, a runtime file or a temporary folder behind."""
+    """Fail a module that leaks a process, a thread, a socket, a runtime file or a temporary folder."""
     with leaving_nothing(lasting=lasting):
         yield
 
 
 @pytest.fixture(scope="session", name="leaving_nothing")
 def give_leaving_nothing() -> Callable[[], AbstractContextManager[None]]:
-    """Give the proof to the fixtures of what several modules share."""
+    """Provide the leak check to fixtures that several modules share."""
     return leaving_nothing
 
 
 @contextmanager
 def leaving_nothing(*, lasting: bool = False) -> Iterator[None]:
-    """Fail when the block leaves something behind; beside a cluster that lasts, only what is in this process counts."""
-    threads, sockets, files, folders = (
-        set(threading.enumerate()),
-        open_sockets(),
-        runtime_files(),
-        our_folders(),
-    )
+    """Fail if the block leaks something. With `lasting`, check only this process's threads and sockets."""
+    threads = set(threading.enumerate())
+    sockets = open_sockets()
+    files = runtime_files()
+    folders = our_folders()
     processes = {process.pid for process in our_processes()}
     yield
     gc.collect()
@@ -195,9 +192,9 @@ def leaving_nothing(*, lasting: bool = False) -> Iterator[None]:
 
 
 def our_processes() -> list[psutil.Process]:
-    """Return the living children of the tests, at any depth, and what has been detached from them.
+    """Return the running descendants of the test process, including detached ones.
 
-    A detached daemon is nobody's child any more; the session's directory in its environment tells whose it is.
+    A detached daemon is recognized by the session's directory in its environment.
     """
     mine = psutil.Process()
     below = {p.pid: p for p in mine.children(recursive=True)}
@@ -210,7 +207,7 @@ def our_processes() -> list[psutil.Process]:
             if marker in entry.read_bytes():
                 below[pid] = psutil.Process(pid)
         except (OSError, psutil.NoSuchProcess):
-            continue  # somebody else's, or gone since
+            continue  # another user's process, or it has exited
     for daemon in map(psutil.Process, _lasting_daemons):
         for process in (daemon, *daemon.children(recursive=True)):
             below.pop(process.pid, None)
@@ -232,7 +229,7 @@ def describe(process: psutil.Process) -> str:
 
 
 def wait_for_processes(before: set[int]) -> list[str]:
-    """Wait for all new processes; end those that stay, so that they cannot disturb the next module, and name them."""
+    """Wait for new processes to exit. Kill and describe the survivors, so that they cannot disturb the next module."""
     new = [p for p in our_processes() if p.pid not in before]
     _, staying = psutil.wait_procs(new, timeout=scaled(GRACE))
     staying = [p for p in staying if alive(p)]
@@ -266,7 +263,7 @@ def open_sockets() -> set[str]:
 
 
 def wait_for_sockets(before: set[str]) -> set[str]:
-    """Give closing loops a moment: a descriptor tells nobody when it is closed, so this one must look again."""
+    """Wait for new sockets to close, and return the rest. This polls, because closing a descriptor sends no event."""
     deadline = time.monotonic() + scaled(GRACE)
     while (new := open_sockets() - before) and time.monotonic() < deadline:
         time.sleep(0.05)
@@ -285,7 +282,7 @@ def our_folders() -> set[Path]:
 
 @pytest.fixture
 def own_folders(monkeypatch):
-    """Folders of this test alone, with a path that is short enough for a socket."""
+    """Give the test its own runtime and state directory, with a path that is short enough for a Unix socket."""
     with tempfile.TemporaryDirectory() as folder:
         for variable in ("SUPERLEARNER_RUNTIME_DIR", "SUPERLEARNER_STATE_DIR"):
             monkeypatch.setenv(variable, folder)

@@ -26,20 +26,20 @@ paths = st.lists(words | st.just("{}"), min_size=1, max_size=4).map(
 
 @pytest.mark.slow
 @given(paths, st.data())
-def test_what_was_filled_in_is_found_again(path, data):
+def test_path_parameters_round_trip(path, data):
     route = Route.parse(path)
     given_values = {name: data.draw(values) for name in route.parameters}
     assert route.match(split(route.fill(given_values))) == given_values
 
 
 @given(st.lists(st.text(max_size=8), max_size=6))
-def test_a_path_leads_nowhere_else(parts):
+def test_path_matches_only_its_route(parts):
     found = split("/" + "/".join(quote(part, safe="./%") for part in parts))
     assert found is None or not {"", ".", ".."} & set(found)
 
 
 @given(st.lists(paths, min_size=1, max_size=6), st.lists(words, min_size=1, max_size=4))
-def test_a_request_means_a_route_that_fits_it_or_none(declared, parts):
+def test_request_matches_fitting_route_or_none(declared, parts):
     routes = [("GET", Route.parse(path), path) for path in declared]
     match = find(routes, "GET", tuple(parts))
     fits = [path for path in declared if Route.parse(path).match(tuple(parts)) is not None]
@@ -50,7 +50,7 @@ def test_a_request_means_a_route_that_fits_it_or_none(declared, parts):
 
 
 @given(st.sampled_from(LEVELS), st.sampled_from(LEVELS), st.sampled_from(LEVELS))
-def test_access_is_an_order(a, b, c):
+def test_access_levels_are_ordered(a, b, c):
     assert allows(a, a)
     assert allows(a, b) or allows(b, a)
     assert not (allows(a, b) and allows(b, c)) or allows(a, c)
@@ -60,7 +60,7 @@ secrets = st.text(min_size=1, max_size=12)
 
 
 @given(st.dictionaries(words, secrets, max_size=5), st.text(max_size=12), st.floats(0, 100))
-def test_only_a_secret_that_is_there_and_good_is_vouched_for(known, shown, now):
+def test_only_valid_secret_is_accepted(known, shown, now):
     tokens = [Token(name, "read", secret, expires=50.0) for name, secret in known.items()]
     found = find_token(tokens, shown, now)
     assert (found is not None) == (shown in known.values() and now < 50)
@@ -72,7 +72,7 @@ def test_a_token_does_not_show_its_secret():
 
 
 @given(st.lists(st.tuples(st.sampled_from("ab"), st.floats(0, 3)), max_size=60))
-def test_nobody_gets_more_than_the_rate_allows(requests):
+def test_rate_limit_is_never_exceeded(requests):
     limit, now, begun = RateLimit(rate=2.0, burst=3), 0.0, {}
     taken = {"a": 0, "b": 0}
     for who, wait in requests:
@@ -84,13 +84,13 @@ def test_nobody_gets_more_than_the_rate_allows(requests):
         assert taken[who] <= 3 + 2 * (now - begun[who]) + 1e-6
 
 
-def test_who_waits_as_long_as_told_is_let_in():
+def test_client_is_admitted_after_retry_after():
     limit = RateLimit(rate=0.5, burst=1)
     limit.take("a", 0.0)
     assert limit.take("a", limit.take("a", 0.0)) == 0
 
 
-def test_a_crowd_of_strangers_is_forgotten():
+def test_rate_limiter_evicts_idle_clients():
     limit = RateLimit(rate=1, burst=1, callers=10)
     for number in range(1000):
         limit.take(str(number), 0.0)
@@ -98,7 +98,7 @@ def test_a_crowd_of_strangers_is_forgotten():
 
 
 @given(st.lists(st.tuples(st.sampled_from("ab"), st.floats(0, 5)), max_size=100))
-def test_every_call_that_reads_is_told_or_waits_to_be(calls):
+def test_every_read_is_logged_or_pending(calls):
     readers, now, told_calls = audit.ReadSampler(rate=0.5, burst=3), 0.0, 0
     for who, wait in calls:
         now += wait
@@ -142,11 +142,11 @@ anything = st.recursive(
 
 
 @given(anything)
-def test_every_log_can_hold_what_is_told_of_a_call(value):
+def test_audit_record_is_always_serializable(value):
     assert msgpack.packb(audit.redacted(Anything(value=value)))
 
 
-def test_a_huge_number_and_what_is_deep_are_told_short():
+def test_huge_and_deep_values_are_truncated():
     deep: Any = 10**5000
     for _ in range(50):
         deep = [deep]
@@ -166,5 +166,5 @@ class Anything(Params):
         ('x\nTraceback (most recent call last):\n  File "/a/b.py"', "x <traceback>"),
     ],
 )
-def test_what_leaves_has_no_paths_and_no_tracebacks(text, kept):
+def test_responses_contain_no_paths_or_tracebacks(text, kept):
     assert clean_text(text) == kept

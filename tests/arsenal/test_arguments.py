@@ -1,4 +1,4 @@
-"""The parameters of a request are converted for the model, or refused with the place of the error."""
+"""Request parameters are converted for the model, or rejected with the location of the error."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ def as_texts(value):
 
 
 @given(texts, parts)
-def test_a_query_says_what_json_says(id, values):
+def test_query_and_json_are_equivalent(id, values):
     query = [(name, text) for name, value in values.items() for text in as_texts(value)]
     read = parse_qs(urlencode(query), keep_blank_values=True)
     by_query = validated(look, from_texts(look, {"id": id}, read), strict=True)
@@ -82,7 +82,7 @@ def test_a_query_says_what_json_says(id, values):
 
 
 @given(st.binary(max_size=60))
-def test_any_body_is_read_or_refused(raw):
+def test_any_body_is_parsed_or_rejected(raw):
     with suppress(BadRequest, InvalidParameters):
         assert validated(change, {"id": "x"} | from_body(change, raw), strict=True).id == "x"
 
@@ -101,13 +101,13 @@ def test_any_body_is_read_or_refused(raw):
         ({"nothing": 1}, "nothing"),
     ],
 )
-def test_a_wrong_type_is_named_by_its_place_and_never_by_its_value(body, where):
+def test_type_error_names_location_but_not_value(body, where):
     with pytest.raises(InvalidParameters) as caught:
         validated(change, {"id": "x", **body}, strict=True)
     assert caught.value.problems[0][0] == where
 
 
-def test_a_whole_number_may_be_written_with_a_point_where_one_is_wanted():
+def test_integral_float_is_accepted_as_integer():
     body = from_body(change, b'{"number": 3.0, "many": [1.0], "inner": {"size": 2.0}, "anything": 4.0}')
     found = validated(change, {"id": "x", **body}, strict=True)
     assert (found.number, found.many, found.inner.size, found.anything) == (3, [1], 2, 4.0)
@@ -115,11 +115,11 @@ def test_a_whole_number_may_be_written_with_a_point_where_one_is_wanted():
 
 
 @pytest.mark.parametrize("query", [{"number": ["1", "2"]}, {"nothing": ["1"]}, {"id": ["x"]}])
-def test_a_query_is_refused_that_says_something_twice_or_what_is_not_known(query):
+def test_duplicate_or_unknown_query_parameter_is_rejected(query):
     with pytest.raises(InvalidParameters):
         from_texts(look, {"id": "x"}, query)
 
 
-def test_what_is_in_the_path_is_not_in_the_body_too():
+def test_path_parameter_is_rejected_in_body():
     with pytest.raises(InvalidParameters, match="already given in the path"):
         from_body(change, b'{"id": "y"}')

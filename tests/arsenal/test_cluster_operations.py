@@ -56,7 +56,7 @@ def test_pages_of_events_hold_each_event_once_and_in_order(world: World, ask):
     assert ask("list_events", since=since, sandbox=sandbox.id).json["events"] == []
 
 
-def test_events_are_filtered_by_everything_at_once(world: World, ask):
+def test_event_filters_combine(world: World, ask):
     sandbox = world.sandbox(node="gamma")
     found = ask("list_events", kind="sandbox_started", node="gamma", sandbox=sandbox.id).json
     assert [(e["kind"], e["node"], e["sandbox"]) for e in found["events"]] == [
@@ -99,7 +99,7 @@ def test_events_are_filtered_by_everything_at_once(world: World, ask):
         ("run_schedule", {"steps": []}, 422, "invalid_parameters"),
     ],
 )
-def test_what_cannot_be_done_is_refused_and_nothing_is_broken(world: World, ask, name, given, status, code):
+def test_invalid_fault_is_rejected_and_injects_nothing(world: World, ask, name, given, status, code):
     answer = ask(name, **given)
     assert (answer.status, answer.code) == (status, code), answer.body
     assert answer.json["error"]["definite"] is True
@@ -107,7 +107,7 @@ def test_what_cannot_be_done_is_refused_and_nothing_is_broken(world: World, ask,
     assert world.cluster.status().nodes == ("alpha", "beta", "gamma")
 
 
-def test_a_plan_that_is_out_of_date_moves_nothing(world: World, ask):
+def test_stale_plan_migrates_nothing(world: World, ask):
     busy = [world.sandbox(node="alpha", resources=sl.Resources(cpu=0.3)) for _ in range(4)]
     planned = ask("plan_rebalance").json
     assert planned["moves"]
@@ -122,7 +122,7 @@ def test_a_plan_that_is_out_of_date_moves_nothing(world: World, ask):
 
 
 @pytest.mark.slow
-def test_a_sandbox_that_does_not_answer_is_named_and_the_other_trees_are_shown(world: World, ask):
+def test_unresponsive_sandbox_is_reported_beside_other_trees(world: World, ask):
     well, frozen = world.sandbox(node="beta"), world.sandbox(node="beta")
     world.afterwards(world.cluster.chaos.heal)
     world.cluster.chaos.pause_sandbox(frozen.id)
@@ -132,7 +132,7 @@ def test_a_sandbox_that_does_not_answer_is_named_and_the_other_trees_are_shown(w
 
 
 @pytest.mark.slow
-def test_what_is_cut_off_from_the_server_too_can_be_healed_through_it(world: World, ask):
+def test_partition_that_isolates_server_can_be_healed(world: World, ask):
     world.afterwards(world.cluster.chaos.heal)
     made = ask("inject_fault", fault={"kind": "partition", "groups": [["alpha"], ["client"]]})
     assert made.status == 201
@@ -142,7 +142,7 @@ def test_what_is_cut_off_from_the_server_too_can_be_healed_through_it(world: Wor
     assert ask("cluster_quorum").json["reachable"] == 3
 
 
-def test_a_schedule_that_fails_in_the_middle_heals_what_it_broke(world: World, ask):
+def test_failed_schedule_heals_its_faults(world: World, ask):
     steps = [
         {"after": 0.0, "fault": {"kind": "delay", "a": "alpha", "b": "beta", "seconds": 0.01}},
         {"after": 0.01, "fault": {"kind": "kill_sandbox", "id": "nobody"}},
@@ -159,7 +159,7 @@ def test_the_same_seed_chooses_the_same_victims(world: World, ask):
     assert [step["arguments"] for step in first] == [step["arguments"] for step in second]
 
 
-def test_a_node_that_is_killed_is_told_by_every_operation_that_asks(world: World, ask):
+def test_killed_node_appears_in_all_queries(world: World, ask):
     shop = world.sandbox(node="beta")
     shop.call("Counter", "increment")
     shop.checkpoint()
@@ -183,7 +183,7 @@ def test_a_node_that_is_killed_is_told_by_every_operation_that_asks(world: World
 
 
 @pytest.mark.slow
-def test_the_scheduler_is_killed_and_all_comes_back(world: World, ask):
+def test_cluster_recovers_from_scheduler_kill(world: World, ask):
     shop = world.sandbox(node="beta")
     shop.call("Counter", "increment")
     shop.checkpoint()
@@ -200,7 +200,7 @@ def test_the_scheduler_is_killed_and_all_comes_back(world: World, ask):
     lost.stop()
 
 
-def test_a_cluster_without_a_quorum_scores_nothing_and_says_what_to_do(world: World, ask):
+def test_cluster_without_quorum_scores_zero_with_advice(world: World, ask):
     world.afterwards(world.cluster.chaos.heal)
     with awaiting(world.cluster, "node_suspected") as suspected:
         for node in ("beta", "gamma"):
@@ -214,7 +214,7 @@ def test_a_cluster_without_a_quorum_scores_nothing_and_says_what_to_do(world: Wo
     world.cluster.chaos.heal()
 
 
-def test_the_document_names_each_kind_of_fault(server):
+def test_openapi_lists_each_fault_kind(server):
     document = fetch(f"{server.url}/api/v1/openapi.json", token=server.tokens["read"]).json
     schemas = document["components"]["schemas"]
     told = {

@@ -1,6 +1,6 @@
-"""Every operation works by REST, as a command and in Python, and answers what its declaration says.
+"""Every operation works over REST, as a command and in Python, and returns what it declares.
 
-A module of operations needs an ``examples_<group>.py`` beside this file, with an `Example` for each operation.
+Each module of operations needs an ``examples_<group>.py`` next to this file, with an `Example` for each operation.
 """
 
 from __future__ import annotations
@@ -75,7 +75,7 @@ def python(world, server, operation: Operation, given):
 
 
 @done_by_each_face
-def test_every_face_does_it_and_says_what_the_document_says(operation, world, server):
+def test_every_interface_matches_openapi(operation, world, server):
     example, given = EXAMPLES[operation.name], None
     for face in (rest, command, python):
         if given is None or not operation.reads:
@@ -87,7 +87,7 @@ def test_every_face_does_it_and_says_what_the_document_says(operation, world, se
 
 
 @each_operation
-def test_what_it_does_not_know_is_refused(operation, server):
+def test_unknown_parameter_is_rejected(operation, server):
     given = {**dict.fromkeys(operation.in_path, "nobody"), "no_such_parameter": 1}
     url = f"{server.url}/api/v1{operation.route.fill(given)}"
     token = server.tokens["admin"]

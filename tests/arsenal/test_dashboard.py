@@ -1,4 +1,4 @@
-"""The dashboard that servers serve, as its page uses it: over a WebSocket."""
+"""The served dashboard, tested over the WebSocket that its page uses."""
 
 from __future__ import annotations
 
@@ -81,7 +81,7 @@ def runs(id):
     return lambda traits: traits["view"]["state"]["sandboxes"].get(id, {}).get("status") == "running"
 
 
-def test_ten_pages_cost_the_cluster_no_more_than_one_and_closed_ones_nothing(server, world):
+def test_pages_share_one_subscription_and_release_it(server, world):
     async def work():
         async with AsyncExitStack() as stack:
             opened = [
@@ -98,7 +98,7 @@ def test_ten_pages_cost_the_cluster_no_more_than_one_and_closed_ones_nothing(ser
     assert not picture._watchers
 
 
-def test_a_button_does_what_the_token_allows_and_the_log_says_whose_it_was(server, world):
+def test_button_respects_token_and_is_audited(server, world):
     sandbox = world.sandbox()
     before = sandbox.info().pid
 
@@ -133,7 +133,7 @@ def test_a_page_shows_what_happened_before_it_was_opened(server, world):
     assert any(f"{sandbox.id} restarted" in say for say in told)
 
 
-def test_a_question_is_asked_of_whoever_may_look_and_a_yes_needs_access(server, world):
+def test_confirmation_needs_access_but_prompt_does_not(server, world):
     for _ in range(4):
         world.sandbox(node="alpha")
 
@@ -153,7 +153,7 @@ def test_every_button_has_the_access_of_an_operation():
     assert all(name in shared() for name in OPERATIONS.values())
 
 
-def test_a_page_that_sends_nonsense_is_closed_and_other_pages_go_on(server, world):
+def test_malformed_message_closes_only_that_page(server, world):
     async def work():
         async with (
             page(server.url, server.tokens["admin"]) as one,
@@ -172,7 +172,7 @@ def test_a_page_that_sends_nonsense_is_closed_and_other_pages_go_on(server, worl
 
 
 @pytest.mark.parametrize("headers", [{}, {"Authorization": "Bearer forged"}])
-def test_nobody_is_shown_anything_without_a_token(server, headers):
+def test_token_is_required(server, headers):
     async def work():
         await websocket_connect(
             HTTPRequest(f"{server.url.replace('http', 'ws')}/dashboard/live", headers=headers)
@@ -182,7 +182,7 @@ def test_nobody_is_shown_anything_without_a_token(server, headers):
         asyncio.run(work())
 
 
-def test_what_is_no_page_is_told_so(server):
+def test_non_page_request_is_rejected(server):
     answer = fetch(f"{server.url}/dashboard/live", token=server.tokens["read"])
     assert (answer.status, answer.code) == (400, "bad_request")
 
@@ -201,7 +201,7 @@ def test_a_jupyter_server_shows_the_cluster_too(jupyter, world):
 
 
 @pytest.mark.slow
-def test_a_page_that_is_opened_after_the_end_of_a_cluster_shows_how_it_ended_or_the_next_one(tmp_path):
+def test_page_opened_after_shutdown_shows_last_or_next_run(tmp_path):
     clusters, found = [], iter((True, False, True))
 
     async def connect():
@@ -239,7 +239,7 @@ def test_a_page_that_is_opened_after_the_end_of_a_cluster_shows_how_it_ended_or_
 @pytest.mark.filterwarnings(
     "ignore::pytest.PytestUnraisableExceptionWarning"
 )  # Playwright closes its loop late
-def test_the_page_keeps_its_picture_while_there_is_no_server_and_then_goes_on(world, tmp_path):
+def test_page_keeps_view_during_outage_and_reconnects(world, tmp_path):
     sandbox, tokens = world.sandbox(), tmp_path / "tokens.json"
     running = Running(tokens)
     try:

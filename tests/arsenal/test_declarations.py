@@ -1,4 +1,4 @@
-"""Invalid declarations are refused with the reason; valid operations have a route at once."""
+"""Invalid declarations are rejected with the reason; valid operations are routed immediately."""
 
 from __future__ import annotations
 
@@ -136,7 +136,7 @@ def test_access_and_timeout_have_no_default():
     assert signature["access"].default is signature["timeout"].default is inspect.Parameter.empty
 
 
-def test_a_good_declaration_says_everything_once():
+def test_valid_declaration_exposes_its_fields():
     found = declared(errors=[NoSandbox])
     assert (found.name, found.summary, found.description) == ("greet", "Say good day.", "To anybody.")
     assert (found.idempotent, found.dangerous, found.status) == (True, False, 200)
@@ -145,7 +145,7 @@ def test_a_good_declaration_says_everything_once():
     assert repr(found) == "<Operation greet: GET /greetings/{name}>"
 
 
-def test_a_registry_routes_what_is_added_and_not_what_was_removed():
+def test_registry_routes_added_but_not_removed_operations():
     registry = Registry()
     found = registry.add(declared())
     assert registry.find("GET", "/greetings/ann").target is found
@@ -158,7 +158,7 @@ def test_a_registry_routes_what_is_added_and_not_what_was_removed():
         registry.remove("greet")
 
 
-def test_names_and_routes_are_given_once():
+def test_names_and_routes_are_unique():
     registry = Registry()
     registry.add(declared())
     with pytest.raises(InvalidOperation, match="already exists; nothing was registered"):
@@ -186,7 +186,7 @@ class Point:
         return self._found
 
 
-def test_packages_bring_operations_and_a_broken_one_hurts_no_other(monkeypatch, caplog):
+def test_broken_plugin_does_not_affect_others(monkeypatch, caplog):
     module = types.ModuleType("others")
     module.wave = declared(name="wave", path="/waves/{name}")
     points = [Point("a", ImportError("it is broken")), Point("b", declared()), Point("c", module)]

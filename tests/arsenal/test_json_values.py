@@ -23,7 +23,7 @@ values = st.recursive(
 
 
 @given(values)
-def test_what_json_can_spell_comes_back_the_same(value):
+def test_json_values_round_trip(value):
     told = to_json_value(value)
     text = json.dumps(told.value)
     if not told.in_words:
@@ -63,11 +63,11 @@ cycle.append(cycle)
         ([ValueError("boom")], ["ValueError: boom"], ["$[0]"]),
     ],
 )
-def test_what_json_does_not_know_is_told_in_words_and_where(value, told, places):
+def test_non_json_value_is_described_with_its_location(value, told, places):
     found = to_json_value(value)
     assert (found.value, found.in_words) == (told, places)
 
 
 @pytest.mark.parametrize("value", [Colour.RED, Shy(), cycle, [[[]]] * 3, lambda: 0])
-def test_nothing_breaks_it(value):
+def test_conversion_never_raises(value):
     json.dumps(to_json_value(value).value)

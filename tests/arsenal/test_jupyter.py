@@ -1,4 +1,4 @@
-"""The operations in a Jupyter server: under its URL, with its token, and with nothing that its own checks let pass."""
+"""Operations in a Jupyter server: its base URL, its token, and stricter checks than its own."""
 
 from __future__ import annotations
 
@@ -8,10 +8,10 @@ import urllib.request
 
 import pytest
 from arsenal_kit import BASE, JUPYTER_TOKEN, fetch
-from strangers import OTHER_SITES, everywhere
+from auth_kit import OTHER_SITES, everywhere
 
 
-def test_what_is_asked_is_done(jupyter, world):
+def test_operations_are_executed(jupyter, world):
     made = jupyter.fetch(
         "/api/v1/distributed/sandboxes",
         method="POST",
@@ -28,7 +28,7 @@ def test_what_is_asked_is_done(jupyter, world):
     assert done[-4:-1] == ["create_sandbox", "get_sandbox", "destroy_sandbox"]
 
 
-def test_the_document_names_its_base_and_the_page_is_there(jupyter):
+def test_openapi_has_base_url_and_reference_page_is_served(jupyter):
     document = jupyter.fetch("/api/v1/openapi.json")
     assert document.json["servers"] == [{"url": f"{BASE}superlearner"}]
     again = jupyter.fetch("/api/v1/openapi.json", headers={"If-None-Match": document.headers["ETag"]})
@@ -38,7 +38,7 @@ def test_the_document_names_its_base_and_the_page_is_there(jupyter):
     assert "create_sandbox" in page.body.decode()
 
 
-def test_a_person_who_is_not_logged_in_is_led_to_where_one_logs_in(jupyter):
+def test_anonymous_user_is_redirected_to_login(jupyter):
     """And after that to the page; a program is refused."""
     jar = urllib.request.HTTPCookieProcessor(http.cookiejar.CookieJar())
     opener = urllib.request.build_opener(jar)
@@ -59,25 +59,25 @@ def test_a_person_who_is_not_logged_in_is_led_to_where_one_logs_in(jupyter):
     [{}, {"Authorization": "token forged"}, {"Cookie": "_xsrf=1; username-localhost=admin"}],
     ids=["nothing", "forged", "cookie"],
 )
-def test_no_route_in_jupyter_lets_a_stranger_in(jupyter, headers):
+def test_every_jupyter_route_requires_authentication(jupyter, headers):
     for verb, route, status, code in everywhere(jupyter.url, headers):
         assert status in {401, 403}, (verb, route)
         assert code in {"unauthenticated", "forbidden", None}, (verb, route)
 
 
 @pytest.mark.parametrize("headers", OTHER_SITES)
-def test_no_route_in_jupyter_serves_another_site(jupyter, headers):
+def test_every_jupyter_route_rejects_cross_origin_requests(jupyter, headers):
     known = {"Authorization": f"token {JUPYTER_TOKEN}", **headers}
     for verb, route, status, code in everywhere(jupyter.url, known):
         assert (status, code or "wrong_origin") == (403, "wrong_origin"), (verb, route)
 
 
-def test_its_own_pages_are_served(jupyter):
+def test_same_origin_requests_are_served(jupyter):
     path = "/api/v1/distributed/cluster/status"
     assert jupyter.fetch(path, headers={"Origin": jupyter.origin}).status == 200
 
 
-def test_a_page_that_is_logged_in_by_its_cookie_needs_the_xsrf_token_to_change_anything(jupyter):
+def test_cookie_login_needs_xsrf_token_for_writes(jupyter):
     jar = http.cookiejar.CookieJar()
     opener = urllib.request.build_opener(urllib.request.HTTPCookieProcessor(jar))
     opener.open(f"{jupyter.origin}{BASE}api/status?token={JUPYTER_TOKEN}").close()
@@ -91,7 +91,7 @@ def test_a_page_that_is_logged_in_by_its_cookie_needs_the_xsrf_token_to_change_a
     assert fetch(url, headers=given, method="POST", body={}).code == "invalid_parameters"
 
 
-def test_events_are_told_as_they_happen(jupyter, world):
+def test_events_are_streamed(jupyter, world):
     request = urllib.request.Request(
         f"{jupyter.url}/api/v1/events/stream?kind=sandbox_created",
         headers={"Authorization": f"token {JUPYTER_TOKEN}"},

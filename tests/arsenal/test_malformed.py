@@ -1,4 +1,4 @@
-"""Ten thousand malformed requests leave the server answering, within bounds of memory and descriptors."""
+"""The server survives ten thousand malformed requests, with bounded memory and file descriptors."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ def is_right(attempt: Attempt, statuses: list[int]) -> bool:
             return statuses == []
 
 
-def test_ten_thousand_malformed_requests_leave_it_answering(cluster):
+def test_server_survives_ten_thousand_malformed_requests(cluster):
     with serving() as (process, where):
         url = where["url"].removesuffix("/api/v1")
         address, token = (

@@ -20,7 +20,7 @@ def run():
     return lambda *words: runner.invoke(main, list(words))
 
 
-def test_op_lists_what_there_is(run):
+def test_op_lists_operations(run):
     table = run("op", "--list")
     assert table.exit_code == 0, table.output
     assert "list_sandboxes         read      List the sandboxes of all nodes\n" in table.stdout
@@ -51,7 +51,7 @@ def test_op_explains_each_operation(run):
     assert run("op", "migrate-sandbox", "--help").exit_code == 0
 
 
-def test_an_operation_that_does_not_exist_is_told_with_the_nearest(run):
+def test_unknown_operation_gets_a_suggestion(run):
     done = run("op", "list_sandboxs")
     assert done.exit_code == 1
     assert "Did you mean 'list_sandboxes'?" in done.stderr
@@ -72,7 +72,7 @@ def test_a_token_file_without_a_server_is_refused(run, tmp_path):
     assert (done.exit_code, "--token-file requires --url" in done.stderr) == (2, True)
 
 
-def test_op_without_a_cluster_says_so_and_starts_none(run, tmp_path, monkeypatch):
+def test_op_without_cluster_fails_and_starts_none(run, tmp_path, monkeypatch):
     monkeypatch.setenv("SUPERLEARNER_RUNTIME_DIR", str(tmp_path / "run"))
     monkeypatch.setenv("SUPERLEARNER_STATE_DIR", str(tmp_path / "state"))
     done = run("op", "list_sandboxes")
@@ -92,12 +92,12 @@ def test_a_failure_is_one_sentence(run, cluster):
         assert done.stderr.count("\n") == 1
 
 
-def test_what_misses_a_pattern_is_told_what_is_wanted(run, cluster):
+def test_pattern_mismatch_shows_expected_format(run, cluster):
     done = run("op", "create_sandbox", "--id=shop", "--application=nonsense")
     assert (done.exit_code, 'such as "package.module:name"' in done.stderr) == (1, True)
 
 
-def test_op_asks_a_server_where_it_is_told_to(run, server, world, tmp_path):
+def test_op_uses_given_server(run, server, world, tmp_path):
     sandbox = world.sandbox()
     path = server.served.tokens.path
     through = ["--url", f"{server.url}/api/v1", "--token-file", str(path)]
@@ -116,7 +116,7 @@ def test_op_asks_a_server_where_it_is_told_to(run, server, world, tmp_path):
     assert (done.exit_code, done.stdout) == (0, "")
 
 
-def test_a_server_that_is_not_there_is_said_in_one_sentence(run, tmp_path):
+def test_unreachable_server_is_reported(run, tmp_path):
     (tmp_path / "token").write_text("x")
     done = run("op", "cluster_status", "--url", "http://127.0.0.1:9", "--token-file", str(tmp_path / "token"))
     assert done.exit_code == 1

@@ -49,7 +49,7 @@ def sandbox(world) -> sl.Sandbox:
 
 class TestList:
     @pytest.mark.parametrize("sort", ["pid", "mailbox", "messages", "restarts"])
-    def test_pages_hold_everyone_once_and_in_order(self, cluster, sandbox, sort):
+    def test_pages_list_each_process_once_in_order(self, cluster, sandbox, sort):
         sandbox.suspend("ann")
         for _ in range(3):
             sandbox.send("ann", "hello")
@@ -70,7 +70,7 @@ class TestList:
             numbers = [getattr(row, sort) for row in rows]
             assert numbers == sorted(numbers, reverse=True)
 
-    def test_it_covers_all_nodes_and_can_be_narrowed(self, world, cluster):
+    def test_list_covers_all_nodes_and_can_be_filtered(self, world, cluster):
         ids = {node: opened(world, node=node).id for node in ("alpha", "beta", "gamma")}
         found = cluster.ops.list_processes(limit=1000, type="supervisor")
         assert set(ids.values()) <= {row.sandbox for row in found.processes}
@@ -79,7 +79,7 @@ class TestList:
         assert {row.node for row in only.processes} == {"beta"}
         assert cluster.ops.list_processes(node="beta", sandbox=ids["alpha"]).total == 0
 
-    def test_who_is_not_there_is_named(self, cluster, sandbox):
+    def test_unknown_target_is_named(self, cluster, sandbox):
         with pytest.raises(sl.UnknownNode):
             cluster.ops.list_processes(node="delta")
         with pytest.raises(sl.NoSandbox):
@@ -87,7 +87,7 @@ class TestList:
         with pytest.raises(sl.NoProcess, match="Did you mean 'ann'"):
             cluster.ops.get_process(sandbox.id, "anm")
 
-    def test_a_sandbox_that_has_failed_has_no_processes_and_is_no_failure(self, world, cluster):
+    def test_failed_sandbox_lists_no_processes(self, world, cluster):
         sandbox = opened(world, restart="temporary")
         ended = ended_of(sandbox)
         sandbox.crash("shop")
@@ -110,7 +110,7 @@ def ended_of(sandbox: sl.Sandbox) -> threading.Event:
 
 
 @pytest.mark.slow
-def test_who_does_not_answer_is_told_beside_the_others_within_five_seconds(world):
+def test_unresponsive_sandbox_is_reported_within_five_seconds(world):
     with sl.Cluster(nodes=3) as cluster:
         here = cluster.create_sandbox("here", Clerk, node="alpha")
         frozen = cluster.create_sandbox("frozen", Clerk, node="beta")
@@ -153,14 +153,14 @@ class TestTerminate:
             cluster.ops.terminate_process("delta", pid, confirm=True)
         assert sandbox.process("ann").pid == pid
 
-    def test_one_that_traps_exits_is_said_to_live_on(self, world, cluster):
+    def test_survival_of_trapping_process_is_reported(self, world, cluster):
         sandbox = cluster.create_sandbox(world.fresh(), Stubborn)
         where = sandbox.info().node, sandbox.process("Stubborn").pid
         with pytest.raises(NotEnded, match="'kill'"):
             cluster.ops.terminate_process(*where, reason="please", timeout=0.05, confirm=True)
         assert cluster.ops.terminate_process(*where, confirm=True).reason == "killed"
 
-    def test_the_root_can_be_ended_and_the_sandbox_comes_back(self, cluster, sandbox):
+    def test_terminating_root_restarts_sandbox(self, cluster, sandbox):
         told: queue.SimpleQueue = queue.SimpleQueue()
         stop = cluster.subscribe(told.put, "sandbox_restarted")
         done = cluster.ops.terminate_process(sandbox.info().node, sandbox.process("shop").pid, confirm=True)
@@ -179,20 +179,20 @@ class TestMessages:
         assert sandbox.get_state("ann") == [("cast", (1,)), ("info", (1,))]
 
     @pytest.mark.parametrize("form", ["call", "cast", "send"])
-    def test_nobody_there_is_told(self, cluster, sandbox, form):
+    def test_missing_process_is_reported(self, cluster, sandbox, form):
         with pytest.raises(sl.NoProcess, match="Did you mean 'bob'"):
             cluster.ops.send_message(sandbox.id, "bop", message=1, form=form)
 
-    def test_as_it_stands(self, cluster, sandbox):
+    def test_plain_message_is_sent_unconverted(self, cluster, sandbox):
         sent = cluster.ops.send_message(sandbox.id, "ann", message={"tuple": [1]}, plain=True)
         assert sent.in_words == ["$"]
         assert sent.reply == "{'tuple': [1]}"
 
-    def test_a_reply_that_json_does_not_know_is_told_in_words(self, cluster, sandbox):
+    def test_non_json_reply_is_described(self, cluster, sandbox):
         sent = cluster.ops.send_message(sandbox.id, "ann", message="secret")
         assert (sent.reply, sent.in_words) == ("{1, 2}", ["$"])
 
-    def test_the_log_does_not_tell_what_was_said(self, cluster, sandbox):
+    def test_audit_log_omits_message_content(self, cluster, sandbox):
         cluster.ops.send_message(sandbox.id, "ann", message="between us")
         told = [event for event in cluster.events(kind="operation_called") if event.name == "send_message"]
         assert told
@@ -200,14 +200,14 @@ class TestMessages:
 
 
 class TestStates:
-    def test_a_state_that_json_does_not_know(self, world, cluster):
+    def test_non_json_state_is_described(self, world, cluster):
         sandbox = cluster.create_sandbox(world.fresh(), Odd)
         state = cluster.ops.get_process_state(sandbox.id, "Odd")
         assert state.value == {"open": "{1}", "pair": {"tuple": [1, 2]}}
         assert state.in_words == ["$.open"]
         assert json.loads(to_json(state))["value"] == state.value
 
-    def test_who_has_none_says_so(self, cluster, sandbox):
+    def test_stateless_process_is_reported(self, cluster, sandbox):
         with pytest.raises(Unsupported):
             cluster.ops.replace_process_state(sandbox.id, "desk", value=1)
 
@@ -219,19 +219,19 @@ class TestStates:
 
 
 class TestTraces:
-    def test_a_trace_ends_with_the_os_process_and_that_is_said(self, cluster, sandbox):
+    def test_trace_reports_exit_of_os_process(self, cluster, sandbox):
         begun = cluster.ops.start_trace(sandbox.id)
         sandbox.restart()
         with pytest.raises(NoTrace, match="none"):
             cluster.ops.read_trace(sandbox.id, begun.trace)
 
-    def test_there_are_few_at_once(self, cluster, sandbox):
+    def test_concurrent_traces_are_limited(self, cluster, sandbox):
         for _ in range(8):
             cluster.ops.start_trace(sandbox.id)
         with pytest.raises(TooManyTraces):
             cluster.ops.start_trace(sandbox.id)
 
-    def test_an_ended_one_can_be_read(self, cluster, sandbox):
+    def test_finished_trace_is_readable(self, cluster, sandbox):
         begun = cluster.ops.start_trace(sandbox.id, limit=2)
         sandbox.call("ann", "hello")
         read = cluster.ops.read_trace(sandbox.id, begun.trace)

@@ -84,7 +84,7 @@ def read():
     return reader
 
 
-def test_it_is_well_formed_and_needs_nothing_from_elsewhere(read):
+def test_page_is_well_formed_and_self_contained(read):
     assert len(read.ids) == len(set(read.ids))
     assert read.foreign == []
     assert "@import" not in PAGE
@@ -92,13 +92,13 @@ def test_it_is_well_formed_and_needs_nothing_from_elsewhere(read):
     assert {link for link in read.links if not link.startswith("#")} == {"/api/v1/openapi.json"}
 
 
-def test_every_link_leads_somewhere_and_every_operation_has_one(read):
+def test_links_resolve_and_cover_every_operation(read):
     inner = {link.removeprefix("#") for link in read.links if link.startswith("#")}
     assert inner <= set(read.ids)
     assert {one.name for one in REGISTRY} <= inner
 
 
-def test_everything_that_is_declared_is_told():
+def test_every_declared_field_is_documented():
     for one in REGISTRY:
         body = PAGE.partition(f'<div class="body" id="{one.name}">')[2].partition('<details class="op"')[0]
         for name in one.params.model_fields:
@@ -111,7 +111,7 @@ def test_everything_that_is_declared_is_told():
         assert ("not_confirmed" in body) == one.dangerous
 
 
-def test_what_another_package_writes_cannot_break_out_of_the_page():
+def test_plugin_text_is_escaped():
     registry = Registry()
     registry.add(sly)
     page = reference(registry, document(registry), origin='http://"><script>')
@@ -121,7 +121,7 @@ def test_what_another_package_writes_cannot_break_out_of_the_page():
     assert "<code>code</code>" in page
 
 
-def test_it_may_run_its_own_script_and_nothing_else():
+def test_csp_allows_only_own_script():
     assert "unsafe" not in POLICY
     assert POLICY.startswith("default-src 'none'; ")
 
@@ -164,7 +164,7 @@ def of_python(text, one):
 
 
 @each_operation
-def test_the_three_examples_are_valid_and_ask_for_the_same(one):
+def test_three_examples_are_valid_and_equivalent(one):
     given = examples.example(one)
     validated(one, given, strict=True)
     for text, read in (
@@ -176,7 +176,7 @@ def test_the_three_examples_are_valid_and_ask_for_the_same(one):
         assert max(map(len, text.splitlines())) <= 120
 
 
-def test_an_operation_that_nobody_knows_has_examples_too():
+def test_custom_operation_has_examples():
     given = examples.example(odd)
     assert given == {"first_name": "FIRST_NAME", "count": 3, "flag": True, "tags": [], "note": "it's"}
     assert examples.as_command(odd, given).endswith("""--note 'it'"'"'s'""")
@@ -185,7 +185,7 @@ def test_an_operation_that_nobody_knows_has_examples_too():
 # -- As it is served ----------------------------------------------------------------------------------
 
 
-def test_it_is_served_with_its_policy_and_no_secret(server):
+def test_page_is_served_with_csp_and_no_secret(server):
     for path in ("/", "/api/v1", "/api/v1/"):
         page = fetch(server.url + path, token=server.tokens["read"])
         assert page.headers["Content-Security-Policy"] == POLICY
@@ -193,7 +193,7 @@ def test_it_is_served_with_its_policy_and_no_secret(server):
         assert not any(secret in page.body.decode() for secret in server.tokens.values())
 
 
-def test_an_operation_that_is_registered_is_on_the_page_at_once(server):
+def test_registered_operation_appears_immediately(server):
     token = server.tokens["read"]
     before = fetch(server.url, token=token).body.decode()
     shared().add(sly)
@@ -244,7 +244,7 @@ def destroyed(cluster, id):
 
 @pytest.mark.slow
 @each_operation
-def test_the_example_with_curl_does_it(one, world, server):
+def test_curl_example_works(one, world, server):
     as_on_the_page(world, one)
     lines = [
         f"URL={server.url}/api/v1",

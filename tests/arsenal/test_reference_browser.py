@@ -1,6 +1,6 @@
-"""The reference page in a real browser: as a reader meets it, with the keyboard alone.
+"""The reference page in a real browser, used with only the keyboard.
 
-Skipped where there is no Chromium, except in CI, where a missing browser is a failure.
+Skipped without Chromium, except in CI, where a missing browser is a failure.
 """
 
 from __future__ import annotations
@@ -120,7 +120,7 @@ def test_a_reader_finds_reads_and_copies_with_the_keyboard(opened):
 
 
 @pytest.mark.parametrize("scheme", ["light", "dark"])
-def test_everything_can_be_read_and_nothing_runs_over_the_edge(opened, scheme):
+def test_page_is_legible_and_does_not_overflow(opened, scheme):
     page = opened(color_scheme=scheme)
     page.evaluate("document.querySelectorAll('details').forEach((one) => (one.open = true))")
     worst = page.evaluate(CONTRAST)
@@ -131,7 +131,7 @@ def test_everything_can_be_read_and_nothing_runs_over_the_edge(opened, scheme):
         assert page.evaluate(over) == 0
 
 
-def test_without_scripts_it_is_whole_and_links_open_what_they_name(opened):
+def test_page_and_links_work_without_scripts(opened):
     page = opened("#get_node", java_script_enabled=False)
     page.locator("#get_node").wait_for()
     assert page.locator(".find").is_hidden()

@@ -101,7 +101,7 @@ def ask(request, guest):
 # -- Everywhere ----------------------------------------------------------------------------------------
 
 
-def test_it_is_routed_at_once_and_carried_out_where_it_was_registered(ask, guest, world):
+def test_operation_is_routed_immediately_and_runs_in_its_process(ask, guest, world):
     world.sandbox()
     answer = ask("/greetings/ann%2Fe?times=2&words=Welcome&words=back")
     assert (answer.status, answer.json) == (
@@ -123,7 +123,7 @@ def test_it_is_routed_at_once_and_carried_out_where_it_was_registered(ask, guest
     assert kinds[-3:] == ["operation_registered", "operation_registered", "operation_removed"]
 
 
-def test_what_is_declared_is_enforced(ask):
+def test_declaration_is_enforced(ask):
     assert ask("/greetings/ann?times=4").code == "invalid_parameters"
     assert "times" in ask("/greetings/ann?times=4").json["error"]["message"]
     assert ask("/greetings/ann?often=4").code == "invalid_parameters"
@@ -137,14 +137,14 @@ def test_what_is_declared_is_enforced(ask):
     assert (gone.status, gone.body) == (204, b"")
 
 
-def test_who_may_not_does_not(guest, server):
+def test_insufficient_access_is_rejected(guest, server):
     url = f"{server.url}/api/v1/guests?confirm=true"
     refused = fetch(url, token=server.tokens["operate"], method="POST", body={"name": "mallory"})
     assert (refused.status, refused.code) == (403, "forbidden")
     assert fetch(f"{server.url}/api/v1/greetings/ann").status == 401
 
 
-def test_it_fails_in_its_own_words(ask, guest):
+def test_operation_error_is_passed_through(ask, guest):
     failed = ask("/greetings/nobody")
     assert failed.status == 404
     assert failed.json["error"] == {
@@ -168,14 +168,14 @@ def test_secrets_stay_out_of_the_events(ask, world):
     assert told == {"name": "ann", "key": "<hidden>", "pin": "<hidden>"}
 
 
-def test_the_document_and_the_page_have_it(ask):
+def test_operation_appears_in_openapi_and_reference(ask):
     told = ask("/openapi.json").json["paths"]["/api/v1/greetings/{name}"]["get"]
     assert (told["operationId"], told["summary"]) == ("greet", "Say good day.")
     assert set(told["responses"]) >= {"200", "404", "422"}
     assert "invite" in ask("/").body.decode()
 
 
-def test_a_command_runs_it(guest):
+def test_operation_is_available_as_command(guest):
     done = CliRunner().invoke(main, ["op", "greet", "ann", "--times", "2"])
     assert json.loads(done.stdout)["text"] == "Good day! Good day!"
     assert "Whom to greet." in CliRunner().invoke(main, ["op", "greet", "--help"]).stdout
@@ -187,7 +187,7 @@ def test_a_command_runs_it(guest):
     assert "'greet'" in wrong.stderr
 
 
-def test_another_python_process_has_it_as_a_method(guest, cluster):
+def test_operation_is_a_method_in_other_processes(guest, cluster):
     assert cluster.ops.greet("ann", times=2).text == "Good day! Good day!"
     assert cluster.ops.invite(name="carol", confirm=True).name == "carol"
     assert cluster.ops.send_home("carol") is None
@@ -205,7 +205,7 @@ def test_another_python_process_has_it_as_a_method(guest, cluster):
 # -- Who it belongs to -----------------------------------------------------------------------------------
 
 
-def test_it_is_gone_with_its_process_and_who_waits_for_it_is_told(guest, server):
+def test_process_exit_removes_operation_and_notifies_callers(guest, server):
     def get(name: str) -> Answer:
         return fetch(f"{server.url}/api/v1/greetings/{name}", token=server.tokens["read"])
 
@@ -220,7 +220,7 @@ def test_it_is_gone_with_its_process_and_who_waits_for_it_is_told(guest, server)
 
 
 @pytest.mark.parametrize("declared", [same_name, same_route], ids=lambda one: one.name)
-def test_what_another_process_has_taken_is_refused_and_nothing_changes(guest, cluster, declared):
+def test_name_taken_by_another_process_is_rejected(guest, cluster, declared):
     with pytest.raises(OfferTaken, match="nother process"):
         cluster.ops.register(declared)
     assert declared.name not in shared()
@@ -229,7 +229,7 @@ def test_what_another_process_has_taken_is_refused_and_nothing_changes(guest, cl
     assert cluster.ops.greet("ann").text == "Good day!"
 
 
-def test_what_is_no_operation_is_refused(cluster):
+def test_invalid_operation_is_rejected(cluster):
     with pytest.raises(InvalidOperation, match="is not an operation"):
         cluster.ops.register("greet")
 
@@ -238,7 +238,7 @@ def test_what_is_no_operation_is_refused(cluster):
 
 
 @pytest.mark.parametrize("real", list(shared()), ids=lambda one: one.name)
-def test_a_stand_in_reads_as_the_operation_does(real):
+def test_proxy_describes_the_same_operation(real):
     other = remote_operation(to_offer(real))
     for name in ("name", "method", "route", "summary", "description", "access", "idempotent", "dangerous"):
         assert getattr(other, name) == getattr(real, name)
@@ -252,7 +252,7 @@ def test_a_stand_in_reads_as_the_operation_does(real):
     assert {name: field.is_required() for name, field in other.params.model_fields.items()} == needed
 
 
-def test_a_result_without_fields_passes_as_it_is():
+def test_result_without_fields_is_passed_through():
     other = remote_operation(to_offer(same_route))
     assert other.result.model_validate(["ann"]).model_dump_json() == '["ann"]'
     assert other.result.model_json_schema() == Names.model_json_schema()

@@ -17,7 +17,7 @@ from superlearner.otp import GenServer, child
 COUNTER = "superlearner.cli.demo_app:Counter"
 
 
-def test_a_checkpoint_that_is_not_there_changes_nothing(cluster, world):
+def test_missing_checkpoint_changes_nothing(cluster, world):
     sandbox = world.sandbox()
     sandbox.call("Counter", "increment")
     before = sandbox.info()
@@ -61,7 +61,7 @@ def test_a_restored_state_can_be_undone(cluster, world):
     assert sandbox.get_state("Counter") == 2
 
 
-def test_there_is_no_version_before_the_first(cluster, world):
+def test_rollback_needs_an_earlier_version(cluster, world):
     sandbox = world.sandbox()
     with pytest.raises(
         sl.InvalidSpec, match=r"no earlier version of its .* nothing was changed\. .* scheduler restarts"
@@ -71,7 +71,7 @@ def test_there_is_no_version_before_the_first(cluster, world):
         cluster.ops.roll_back_sandbox(sandbox.id, version=5)
 
 
-def test_a_roll_back_returns_the_states_that_a_wrong_application_ended(cluster, world):
+def test_rollback_restores_states_dropped_by_bad_version(cluster, world):
     sandbox, shop = world.sandbox(), "superlearner.cli.demo_app:shop"
     sandbox.call("Counter", "increment")
     cluster.ops.reload_sandbox(sandbox.id, application=shop)
@@ -89,7 +89,7 @@ def test_another_sandbox_of_the_same_id_has_versions_of_its_own(cluster, world):
     assert [version.number for version in sandbox.versions()] == [1]
 
 
-def test_in_python_parameters_are_checked_and_dangers_confirmed_too(cluster, world):
+def test_python_interface_validates_and_needs_confirmation(cluster, world):
     sandbox = world.sandbox()
     with pytest.raises(NotConfirmed, match="nothing was done"):
         cluster.ops.destroy_sandbox(sandbox.id)
@@ -113,7 +113,7 @@ def test_the_methods_of_an_asynchronous_cluster_are_awaited(cluster):
 
 
 @pytest.mark.slow
-def test_a_node_that_does_not_answer_is_named_beside_what_the_others_say(cluster, world, server):
+def test_unresponsive_node_is_reported_beside_other_results(cluster, world, server):
     there = world.sandbox(node="gamma")
     cluster.chaos.pause_node("gamma")
     try:

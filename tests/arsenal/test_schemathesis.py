@@ -1,4 +1,4 @@
-"""Both faces keep to the document that they serve: schemathesis asks what it allows, and what it does not."""
+"""Both servers conform to their OpenAPI document, under valid and invalid requests from schemathesis."""
 
 from __future__ import annotations
 
@@ -67,10 +67,10 @@ def shop(cluster):
     sandbox.stop()
 
 
-def test_the_own_server_keeps_to_its_document(shop, server, tmp_path):
+def test_standalone_server_matches_openapi(shop, server, tmp_path):
     keeps_to_its_document(tmp_path, server.url, f"Bearer {server.tokens['admin']}")
 
 
 @pytest.mark.full  # the same routes again
-def test_the_jupyter_server_keeps_to_its_document(shop, jupyter, tmp_path):
+def test_jupyter_server_matches_openapi(shop, jupyter, tmp_path):
     keeps_to_its_document(tmp_path, jupyter.url, f"token {JUPYTER_TOKEN}")

@@ -24,7 +24,7 @@ from superlearner.server.standalone import serve_path
 
 @pytest.mark.slow
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-def test_serve_serves_until_it_is_stopped_and_leaves_nothing(number, tmp_path, monkeypatch):
+def test_serve_runs_until_stopped_and_leaks_nothing(number, tmp_path, monkeypatch):
     """With a cluster of its own, which it takes along, and with an operation of somebody else's module."""
     with tempfile.TemporaryDirectory(prefix="run-") as folder:  # short: it holds Unix sockets
         monkeypatch.setenv("SUPERLEARNER_RUNTIME_DIR", folder)
@@ -55,7 +55,7 @@ def serves_until_it_is_stopped(number, tmp_path):
 
 
 @pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")  # tornado's, of the taken port
-def test_what_cannot_be_served_is_said_in_one_sentence(cluster):
+def test_startup_failure_is_reported(cluster):
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))
         taken.listen()
@@ -70,7 +70,7 @@ def test_what_cannot_be_served_is_said_in_one_sentence(cluster):
 
 
 @pytest.mark.slow
-def test_ctrl_c_ends_an_operation_that_waits(cluster):
+def test_ctrl_c_cancels_waiting_operation(cluster):
     heard = threading.Event()
     stop = cluster.subscribe(lambda _: heard.set(), kind="fault_injected")
     faults = [{"kind": "delay", "a": "alpha", "b": b, "seconds": 0.001} for b in ("beta", "gamma")]

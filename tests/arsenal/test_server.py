@@ -47,7 +47,7 @@ PATHS = [STATUS, SANDBOXES, "/api/v1/openapi.json", "/api/v1/", "/", "/x", "/api
 
 
 @pytest.mark.parametrize("path", PATHS)
-def test_nobody_is_let_in_without_a_token(server, path):
+def test_token_is_required(server, path):
     is_failure(fetch(server.url + path), 401, "unauthenticated")
     is_failure(fetch(server.url + path, token="forged"), 401, "unauthenticated")
     # One header for each: Chromium asks for no password where both stand in one.
@@ -58,7 +58,7 @@ def test_nobody_is_let_in_without_a_token(server, path):
 
 
 @pytest.mark.parametrize("method", ["GET", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "TRACE", "WHATEVER"])
-def test_no_verb_is_a_way_in(server, method):
+def test_no_http_method_bypasses_authentication(server, method):
     for path in PATHS:
         assert fetch(server.url + path, method=method).status == 401
     if method != "GET":
@@ -67,7 +67,7 @@ def test_no_verb_is_a_way_in(server, method):
             is_failure(wrong, 405, "method_not_allowed")
 
 
-def test_a_browser_may_show_the_token_as_a_password(server):
+def test_token_is_accepted_as_basic_auth_password(server):
     word = base64.b64encode(f"me:{server.tokens['read']}".encode()).decode()
     answer = fetch(f"{server.url}/api/v1/", headers={"Authorization": f"Basic {word}"})
     assert answer.status == 200
@@ -76,7 +76,7 @@ def test_a_browser_may_show_the_token_as_a_password(server):
     assert not re.search("https?://", page.replace(server.url, ""))
 
 
-def test_another_sites_page_and_another_name_are_refused(server):
+def test_foreign_origin_and_host_are_rejected(server):
     token = server.tokens["admin"]
     for headers in (
         {"Origin": "http://evil.example"},
@@ -107,7 +107,7 @@ def test_an_expired_token_and_one_that_was_removed_are_refused(server):
     assert fetch(server.url + STATUS, token="y" * 40).status == 401
 
 
-def test_a_token_file_is_for_its_owner_alone(tmp_path):
+def test_token_file_is_private(tmp_path):
     path = tmp_path / "tokens.json"
     file = TokenFile(path)
     assert path.stat().st_mode & 0o777 == 0o600
@@ -125,7 +125,7 @@ NO_ACCESS = '{"tokens": [{"name": "a", "access": "root", "secret": "s"}]}'
 
 
 @pytest.mark.parametrize("text", ["", "{}", "[]", '{"tokens": 1}', '{"tokens": [{}]}', NO_ACCESS])
-def test_a_broken_token_file_lets_nobody_in(tmp_path, text):
+def test_corrupt_token_file_rejects_everyone(tmp_path, text):
     path = tmp_path / "tokens.json"
     path.touch(0o600)
     path.write_text(text)
@@ -183,7 +183,7 @@ def test_each_refusal_has_its_status(server):
         (b"x" * 2_000_000, "application/json", 413, "too_large"),
     ],
 )  # fmt: skip
-def test_a_body_that_is_wrong_is_refused(small_server, raw, kind, status, code):
+def test_invalid_body_is_rejected(small_server, raw, kind, status, code):
     answer = fetch(
         small_server.url + SANDBOXES,
         token=small_server.tokens["admin"],
@@ -206,7 +206,7 @@ def small_server(cluster, tmp_path_factory):
         running.close()
 
 
-def test_a_body_in_chunks_that_grows_too_large_is_refused(small_server):
+def test_oversized_chunked_body_is_rejected(small_server):
     connection = http.client.HTTPConnection("127.0.0.1", small_server.served.port, timeout=10)
     headers = {"Content-Type": "application/json", "Authorization": f"Bearer {small_server.tokens['admin']}"}
     connection.request(
@@ -216,7 +216,7 @@ def test_a_body_in_chunks_that_grows_too_large_is_refused(small_server):
     connection.close()
 
 
-def test_a_body_that_does_not_come_ends_its_connection_and_nothing_else(small_server):
+def test_stalled_body_closes_only_its_connection(small_server):
     token = small_server.tokens["admin"]
     with socket.create_connection(("127.0.0.1", small_server.served.port), timeout=10) as slow:
         head = f"POST {SANDBOXES} HTTP/1.1\r\nHost: 127.0.0.1:{small_server.served.port}\r\n"
@@ -228,7 +228,7 @@ def test_a_body_that_does_not_come_ends_its_connection_and_nothing_else(small_se
         assert slow.recv(100) == b""
 
 
-def test_who_asks_too_fast_waits_and_others_do_not(cluster, tmp_path):
+def test_rate_limit_is_per_client(cluster, tmp_path):
     limits = Limits(rate=0.01, burst=3, stranger_rate=0.01, stranger_burst=2)
     running = Running(tmp_path / "tokens.json", limits=limits)
     try:
@@ -285,7 +285,7 @@ def odd_server(cluster, tmp_path_factory):
         running.close()
 
 
-def test_what_nobody_has_foreseen_is_logged_and_not_told(odd_server, caplog):
+def test_unexpected_error_is_logged_but_not_exposed(odd_server, caplog):
     for path in ("broken", "wrong"):
         answer = fetch(f"{odd_server.url}/api/v1/{path}", token=odd_server.tokens["read"])
         is_failure(answer, 500, "internal_error")
@@ -294,7 +294,7 @@ def test_what_nobody_has_foreseen_is_logged_and_not_told(odd_server, caplog):
     assert "the key is s3cret" in caplog.text
 
 
-def test_what_takes_too_long_is_broken_off(odd_server):
+def test_slow_operation_times_out(odd_server):
     answer = fetch(f"{odd_server.url}/api/v1/slow", token=odd_server.tokens["operate"], method="POST")
     is_failure(answer, 504, "operation_timeout")
     assert not answer.json["error"]["definite"]
@@ -302,7 +302,7 @@ def test_what_takes_too_long_is_broken_off(odd_server):
     assert "Retry in 2 s" in answer.json["error"]["advice"]
 
 
-def test_an_operation_that_is_added_is_routed_at_once(odd_server):
+def test_added_operation_is_routed_immediately(odd_server):
     @operation("GET", "/added/{word}", access="read", timeout=5.0)
     async def added(cluster, params: Word) -> Told:
         """Count the letters."""
@@ -322,7 +322,7 @@ class Word(Params):
     word: str
 
 
-def test_without_a_cluster_it_says_so_and_finds_one_that_comes(cluster, tmp_path):
+def test_server_reports_missing_cluster_and_finds_it_later(cluster, tmp_path):
     there, made = threading.Event(), []
 
     async def connect():
@@ -350,7 +350,7 @@ def test_without_a_cluster_it_says_so_and_finds_one_that_comes(cluster, tmp_path
 # -- What is told
 
 
-def test_the_document_is_valid(server):
+def test_openapi_document_is_valid(server):
     answer = fetch(f"{server.url}/api/v1/openapi.json", token=server.tokens["read"])
     validate(answer.json)
     assert answer.json["openapi"].startswith("3.1")
@@ -362,7 +362,7 @@ def test_the_document_is_valid(server):
     assert made["links"]["restart_sandbox"]["parameters"] == {"path.id": "$response.body#/id"}
 
 
-def test_what_has_not_changed_is_not_sent_again(server):
+def test_unchanged_resource_is_not_resent(server):
     for path in ("/api/v1/openapi.json", STATUS):
         first = fetch(server.url + path, token=server.tokens["read"])
         again = fetch(
@@ -371,7 +371,7 @@ def test_what_has_not_changed_is_not_sent_again(server):
         assert (again.status, again.body) == (304, b"")
 
 
-def test_a_list_is_told_in_pages(server, world):
+def test_lists_are_paginated(server, world):
     ids = {world.sandbox().id for _ in range(3)}
     seen, cursor = [], ""
     while True:
@@ -433,7 +433,7 @@ def stream(server, query="", **headers):
     return connection, answer
 
 
-def test_events_are_told_as_they_happen_and_again_from_where_one_left_off(server, world):
+def test_event_stream_is_live_and_resumable(server, world):
     connection, answer = stream(server, "?kind=sandbox_created")
     first, second = world.sandbox().id, world.sandbox().id
     told = lines(answer, 2)
@@ -446,7 +446,7 @@ def test_events_are_told_as_they_happen_and_again_from_where_one_left_off(server
 
 
 @pytest.mark.parametrize("query", ["?since=x", "?since=-1", "?nonsense=1", "?kind=a&kind=b"])
-def test_a_stream_refuses_what_it_does_not_know(server, query):
+def test_stream_rejects_unknown_parameters(server, query):
     answer = fetch(f"{server.url}/api/v1/events/stream{query}", token=server.tokens["read"])
     is_failure(answer, 422, "invalid_parameters")
 
@@ -457,7 +457,7 @@ def test_a_stream_refuses_what_it_does_not_know(server, query):
 CLIENTS = 200
 
 
-def test_two_hundred_clients_at_once_get_each_their_own_answers(server, world):
+def test_concurrent_clients_get_their_own_responses(server, world):
     sandbox = world.cluster.create_sandbox(world.fresh(), demo_app.application())
     together = threading.Barrier(CLIENTS)
     headers = {

@@ -1,4 +1,4 @@
-"""Operations on supervisors: what survives what, who gave up and why, failures on purpose, children by name."""
+"""Operations on supervisors: options, pausing, restart history, injected failures and children."""
 
 from __future__ import annotations
 
@@ -35,9 +35,7 @@ def ops(cluster):
 
 
 class TestOptions:
-    def test_they_survive_a_move_and_a_lost_os_process_but_not_the_supervisors_own_restart(
-        self, ops, sandbox
-    ):
+    def test_options_survive_migration_and_host_crash_but_not_own_restart(self, ops, sandbox):
         ops.change_supervisor(sandbox.id, "desk", strategy="rest_for_one", max_restarts=7, max_seconds=9.0)
         other = next(name for name in sandbox.cluster.status().nodes if name != sandbox.info().node)
         sandbox.migrate(other)
@@ -54,13 +52,13 @@ class TestOptions:
         row = ops.get_supervisor(sandbox.id, "desk").supervisor
         return row.strategy, row.max_restarts, row.max_seconds
 
-    def test_what_its_kind_cannot_have_is_refused(self, world, cluster, ops):
+    def test_unsupported_option_is_rejected(self, world, cluster, ops):
         jobs = supervisor([], id="jobs", name="jobs", kind="dynamic")
         sandbox = cluster.create_sandbox(world.fresh(), supervisor([jobs]))
         with pytest.raises(sl.InvalidSpec, match="one_for_one"):
             ops.change_supervisor(sandbox.id, "jobs", strategy="one_for_all")
 
-    def test_who_is_no_supervisor_says_so(self, ops, sandbox):
+    def test_non_supervisor_is_rejected(self, ops, sandbox):
         for operation in (
             ops.get_supervisor,
             ops.change_supervisor,
@@ -72,7 +70,7 @@ class TestOptions:
 
 
 class TestPause:
-    def test_a_move_ends_it_and_starts_all(self, ops, sandbox):
+    def test_migration_ends_pause_and_starts_all_children(self, ops, sandbox):
         ops.pause_supervision(sandbox.id, "desk")
         sandbox.terminate("ann")
         assert ops.count_children(sandbox.id, "desk").active == 1
@@ -80,14 +78,14 @@ class TestPause:
         assert not ops.get_supervisor(sandbox.id, "desk").supervisor.paused
         assert ops.count_children(sandbox.id, "desk").active == 2
 
-    def test_by_hand_a_child_is_started_meanwhile(self, ops, sandbox):
+    def test_child_can_be_started_manually_while_paused(self, ops, sandbox):
         ops.pause_supervision(sandbox.id, "desk")
         sandbox.terminate("ann")
         row = ops.restart_child(sandbox.id, "desk", "ann").row
         assert row.pid == sandbox.process("ann").pid
         assert ops.resume_supervision(sandbox.id, "desk").decides_on == []
 
-    def test_too_many_ends_at_once_make_it_give_up_over_them(self, ops, sandbox):
+    def test_too_many_exits_make_supervisor_give_up(self, ops, sandbox):
         ops.change_supervisor(sandbox.id, "desk", max_restarts=1)
         ops.pause_supervision(sandbox.id, "desk")
         for name in ("ann", "bob"):
@@ -97,7 +95,7 @@ class TestPause:
 
 
 class TestHistory:
-    def test_giving_up_is_told_with_its_reason(self, ops, sandbox):
+    def test_giving_up_is_listed_with_reason(self, ops, sandbox):
         ops.change_supervisor(sandbox.id, "desk", max_restarts=0)
         failed = after(
             sandbox,
@@ -122,7 +120,7 @@ class TestHistory:
         assert (rate.failures, rate.per_minute, rate.spent) == (3, 1.5, 3)
         assert rate.by_reason == {"one": 1, "two": 1, "three": 1}
 
-    def test_a_start_that_failed_and_another_supervisor_of_the_same_name(self):
+    def test_failed_start_and_namesake_supervisor(self):
         path = {"path": ["desk", "ann"]}
         told = [
             Event("restart_scheduled", seq=1, at=1.0, reason="jam", detail=path),
@@ -140,7 +138,7 @@ class TestHistory:
         ]
         assert failures(told, ["desk"], 0.0, 60.0).by_child == {"ann": 1}
 
-    def test_who_is_stopped_by_its_supervisor_has_not_failed(self):
+    def test_child_stopped_by_supervisor_has_not_failed(self):
         told = [
             Event("process_started", at=1.0, pid="<a.b.1>", detail={"path": []}),
             Event("process_exited", at=2.0, reason="killed", detail={"path": ["ann"], "who": "<a.b.1>"}),
@@ -152,7 +150,7 @@ class TestHistory:
 
 
 class TestFailures:
-    def test_a_supervisor_takes_its_children_with_it_and_comes_back(self, ops, sandbox):
+    def test_crashed_supervisor_restarts_with_its_children(self, ops, sandbox):
         before = sandbox.process("ann").pid
         failed = ops.simulate_failure(sandbox.id, "desk", reason="boom", confirm=True)
         assert (failed.target, failed.failed, failed.reason) == ("supervisor", "desk", "boom")
@@ -160,12 +158,12 @@ class TestFailures:
         assert sandbox.process("desk").pid != failed.pid
         assert sandbox.process("ann").pid != before
 
-    def test_after_the_end_of_the_root_the_sandbox_starts_again(self, ops, sandbox):
+    def test_root_crash_restarts_sandbox(self, ops, sandbox):
         failed = ops.simulate_failure(sandbox.id, "shop", reason="boom", confirm=True)
         assert (failed.reason, failed.children) == ("boom", None)
         assert sandbox.call("ann", "hello", timeout=20.0, idempotent=True) == "hello"
 
-    def test_who_is_not_there_or_does_not_run_cannot_fail(self, ops, sandbox):
+    def test_missing_or_stopped_child_cannot_be_crashed(self, ops, sandbox):
         with pytest.raises(ChildNotFound):
             ops.simulate_failure(sandbox.id, "desk", child="eve", confirm=True)
         sandbox.terminate_child("desk", "ann")
@@ -173,7 +171,7 @@ class TestFailures:
             ops.simulate_failure(sandbox.id, "desk", child="ann", confirm=True)
 
 
-def test_a_number_that_no_wire_carries_does_not_silence_the_control_plane(ops, sandbox):
+def test_unencodable_number_does_not_break_control_plane(ops, sandbox):
     with pytest.raises(InvalidParameters):
         ops.list_restarts(sandbox.id, "desk", since=10**30)
     sandbox.crash("ann", 10**30)
@@ -192,7 +190,7 @@ class TestChildren:
             (COUNTER, [1, 2, 3], StartFailed, "argument"),
         ],
     )
-    def test_what_cannot_be_started_changes_nothing(self, ops, sandbox, start, arguments, error, words):
+    def test_failed_child_start_changes_nothing(self, ops, sandbox, start, arguments, error, words):
         with pytest.raises(error, match=words):
             ops.start_child(sandbox.id, "desk", start=start, arguments=arguments)
         assert [child.id for child in ops.list_children(sandbox.id, "desk").children] == ["ann", "bob"]
@@ -208,9 +206,7 @@ class TestChildren:
         with pytest.raises(AlreadyPresent):
             ops.start_child(sandbox.id, "desk", start=COUNTER)
 
-    def test_a_dynamic_supervisor_names_the_second_itself_and_forgets_who_is_stopped(
-        self, world, cluster, ops
-    ):
+    def test_dynamic_supervisor_assigns_ids_and_drops_stopped_children(self, world, cluster, ops):
         jobs = supervisor([], id="jobs", name="jobs", kind="dynamic", max_children=2)
         sandbox = cluster.create_sandbox(world.fresh(), supervisor([jobs]))
         started = [ops.start_child(sandbox.id, "jobs", start=COUNTER, child="job").child for _ in range(2)]
@@ -233,7 +229,7 @@ class TestChildren:
         with pytest.raises(ChildNotFound):
             ops.get_child(sandbox.id, "shards", "2")
 
-    def test_a_started_child_moves_along_with_its_state(self, ops, sandbox):
+    def test_added_child_migrates_with_its_state(self, ops, sandbox):
         ops.start_child(sandbox.id, "desk", start=COUNTER, name="counter", arguments=[41])
         sandbox.call("counter", "increment")
         sandbox.migrate()

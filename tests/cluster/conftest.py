@@ -24,7 +24,7 @@ SHARING = {
     "test_between_sandboxes.py",
     "test_connect.py",
     "test_dual_manager.py",
-    "test_durable_answers.py",
+    "test_durable_calls.py",
     "test_durable_dict.py",
     "test_hostile.py",
     "test_large_messages.py",

@@ -1,4 +1,4 @@
-"""Actors made from ordinary classes, as a person who knows Dask's actors uses them."""
+"""Actors made from ordinary classes, used like Dask's actors."""
 
 from __future__ import annotations
 
@@ -101,7 +101,7 @@ class Sums:
         self.node = node
 
 
-def test_the_counter_of_dasks_documentation_needs_one_changed_line(cluster):
+def test_dask_docs_counter_needs_one_changed_line(cluster):
     future = cluster.actor(Counter)  # was: client.submit(Counter, actor=True)
     counter = future.result()
     future = counter.increment()
@@ -121,7 +121,7 @@ def test_methods_complete_with_signature_and_docstring(cluster, fresh):
         assert counter.n == 41
 
 
-def test_a_wrong_name_is_an_attribute_error_at_the_caller_and_harms_nobody(cluster):
+def test_unknown_attribute_raises_only_in_caller(cluster):
     counter = cluster.actor(Counter, 41)
     with pytest.raises(AttributeError, match=r"nothing was done\. Did you mean 'increment'"):
         counter.incremnt()
@@ -130,14 +130,14 @@ def test_a_wrong_name_is_an_attribute_error_at_the_caller_and_harms_nobody(clust
     assert counter.n == 41
 
 
-def test_an_exception_reaches_the_caller_and_the_actor_lives_on(cluster):
+def test_exception_reaches_caller_and_actor_survives(cluster):
     counter = cluster.actor(Counter)
     with pytest.raises(ValueError, match="no luck"):
         counter.fails().result()
     assert counter.n == 100
 
 
-def test_whatever_a_method_raises_reaches_the_caller_and_the_actor_keeps_its_state(cluster):
+def test_any_exception_reaches_caller_and_keeps_state(cluster):
     counter = cluster.actor(Counter, 41)
     for error in (StopIteration("end"), CancelledError("no"), TimeoutError("no answer"), Own("mine")):
         with pytest.raises(type(error), match=str(error)):
@@ -149,7 +149,7 @@ def test_whatever_a_method_raises_reaches_the_caller_and_the_actor_keeps_its_sta
     assert counter.n == 41 + 4 + 8
 
 
-def test_a_durable_actor_remembers_all_calls_that_are_under_way(cluster, fresh, monkeypatch):
+def test_durable_actor_keeps_all_calls_in_flight(cluster, fresh, monkeypatch):
     counter = cluster.actor(Counter, name=fresh, durable=True)
     limit, transport, under_way, most = sl.setting.get("request-ids.limit"), cluster._session.transport, 0, 0
     send = transport.request
@@ -170,7 +170,7 @@ def test_a_durable_actor_remembers_all_calls_that_are_under_way(cluster, fresh, 
 
 
 @pytest.mark.parametrize("durable", [True, False])
-def test_the_end_of_its_process_does_not_take_its_state(cluster, fresh, durable):
+def test_state_survives_process_exit(cluster, fresh, durable):
     counter = cluster.actor(Counter, name=fresh, durable=durable)
     counter.increment(7).result()
     cluster.sandbox(fresh).checkpoint()
@@ -180,7 +180,7 @@ def test_the_end_of_its_process_does_not_take_its_state(cluster, fresh, durable)
     assert counter.n == 7
 
 
-def test_a_durable_call_survives_the_end_of_its_process(cluster, fresh, pipe):
+def test_durable_call_survives_process_exit(cluster, fresh, pipe):
     counter = cluster.actor(Counter, name=fresh, durable=True)
     running, *queued = counter.reads(str(pipe)), counter.increment(), counter.increment()
     with pipe.open("w"):
@@ -191,7 +191,7 @@ def test_a_durable_call_survives_the_end_of_its_process(cluster, fresh, pipe):
     assert [call.result() for call in queued] == [2, 3]
 
 
-def test_what_init_raises_is_raised_and_nothing_is_left(cluster):
+def test_init_error_is_raised_and_leaks_nothing(cluster):
     before = {sandbox.id for sandbox in cluster.sandboxes()}
     with pytest.raises(LookupError, match="no stock"):
         cluster.actor(Refuses)
@@ -202,14 +202,14 @@ def test_what_init_raises_is_raised_and_nothing_is_left(cluster):
     assert {sandbox.id for sandbox in cluster.sandboxes()} <= before  # those without a proxy end
 
 
-def test_an_actor_that_cannot_be_made_says_why_in_its_history(cluster, fresh):
+def test_creation_failure_is_in_history(cluster, fresh):
     with pytest.raises(LookupError, match="no stock"):
         cluster.actor(Refuses, name=fresh)
     (event,) = cluster.events(kind="start_failed", sandbox=fresh)
     assert "no stock" in str(event.reason)
 
 
-def test_an_init_that_hangs_ends_the_waiting_and_leaves_nothing(cluster, fresh, pipe):
+def test_hanging_init_times_out_and_leaks_nothing(cluster, fresh, pipe):
     class Hangs:
         def __init__(self, path):
             Path(path).read_text()
@@ -294,7 +294,7 @@ def test_a_method_that_waits_for_its_own_actor_raises(cluster):
     assert counter.n == 0
 
 
-def test_a_timeout_names_the_call_in_the_way(cluster, pipe):
+def test_timeout_names_the_blocking_call(cluster, pipe):
     class Impatient:
         def ask(self, other):
             return other.increment().result(0.05)
@@ -319,14 +319,14 @@ def test_a_plain_method_runs_beside_async_ones(cluster, pipe):
     reading.result()
 
 
-def test_dask_takes_no_task_of_an_earlier_actor_for_one_of_its_successor(cluster, fresh):
+def test_successor_does_not_reuse_dask_tasks_of_earlier_actor(cluster, fresh):
     first = tokenize(cluster.actor(Counter, name=fresh))
     assert tokenize(cluster.actor(fresh)) == first
     cluster.destroy_sandbox(fresh)
     assert tokenize(cluster.actor(Counter, name=fresh)) != first
 
 
-def test_a_task_that_closes_its_connection_leaves_those_of_others_alone(cluster):
+def test_task_closing_its_connection_does_not_affect_others(cluster):
     def connects(address, security):
         with sl.connect(address, security=security) as own:
             kept.append(own)  # as a reference cycle would, until the garbage collector comes
@@ -340,14 +340,14 @@ def test_a_task_that_closes_its_connection_leaves_those_of_others_alone(cluster)
         assert client.submit(lambda actor: actor.increment(5).result(), counter, workers=worker).result() == 5
 
 
-def test_a_proxy_that_comes_back_finds_any_open_connection(cluster):
+def test_returned_proxy_uses_any_open_connection(cluster):
     counter = cluster.actor(Counter, 1)
     with sl.connect(cluster.address, security=cluster.security):
         pass
     assert pickle.loads(pickle.dumps(counter)).increment().result() == 2
 
 
-def test_only_the_end_of_its_os_process_restarts_it_without_init(cluster, fresh):
+def test_only_os_process_exit_restarts_without_init(cluster, fresh):
     counter = cluster.actor(Counter, name=fresh, durable=True)
     counter.increment(7).result()
     made_by, pid = counter.made_by, counter.os_pid().result()
@@ -366,7 +366,7 @@ def pipe(tmp_path):
     return path
 
 
-def test_a_checkpoint_never_has_half_of_a_method(cluster, fresh, pipe):
+def test_checkpoint_never_splits_a_method(cluster, fresh, pipe):
     counter = cluster.actor(Counter, name=fresh)
     pid = counter.os_pid().result()
     before = cluster.sandbox(fresh).checkpoint()
@@ -401,7 +401,7 @@ def test_a_broken_call_raises_and_is_not_repeated(cluster, fresh, pipe):
 
 
 @pytest.mark.slow
-def test_what_cannot_be_saved_is_named_at_once_and_while_it_lasts(cluster, fresh, caplog):
+def test_unsaveable_state_is_reported_immediately_and_until_fixed(cluster, fresh, caplog):
     class Till:
         def __init__(self):
             self.total, self.lock = 0, threading.Lock()
@@ -430,7 +430,7 @@ def test_what_cannot_be_saved_is_named_at_once_and_while_it_lasts(cluster, fresh
     assert cluster.sandbox(fresh).info().unsaved is None
 
 
-def test_what_an_actor_is_asked_for_must_go_together(cluster, fresh, tmp_path):
+def test_conflicting_actor_options_are_rejected(cluster, fresh, tmp_path):
     with pytest.raises(sl.InvalidSpec, match="conflict; nothing was created"):
         cluster.actor(Counter, name=fresh, durable=True, checkpoint=sl.Checkpoint(durability="interval"))
     with pytest.raises(sl.InvalidSpec, match=r"write checkpoint=Checkpoint\(every=2.0\)"):
@@ -491,7 +491,7 @@ class Fussy:
         raise LookupError("no cents")
 
 
-def test_a_new_class_takes_the_object_at_once_or_the_old_one_stays(cluster, fresh):
+def test_class_upgrade_is_atomic(cluster, fresh):
     counter = cluster.actor(Counter, 41, name=fresh)
     with pytest.raises(errors.ReloadFailed, match="no cents"):
         cluster.sandbox(fresh).reload(Fussy)
@@ -502,7 +502,7 @@ def test_a_new_class_takes_the_object_at_once_or_the_old_one_stays(cluster, fres
     assert cluster.actor(fresh).value().result() == 4200
 
 
-def test_an_unnamed_actor_ends_with_its_proxy_and_a_named_one_stays(cluster, fresh):
+def test_only_unnamed_actor_is_destroyed_with_its_proxy(cluster, fresh):
     named, unnamed = cluster.actor(Counter, name=fresh), cluster.actor(Counter)
     id = repr(unnamed).partition("name=")[2].rstrip(">")
     future = unnamed.increment()
@@ -514,7 +514,7 @@ def test_an_unnamed_actor_ends_with_its_proxy_and_a_named_one_stays(cluster, fre
     assert cluster.actor(fresh).n == 0
 
 
-def test_options_go_to_the_sandbox_and_what_both_know_is_refused(cluster, fresh):
+def test_options_go_to_sandbox_and_ambiguous_ones_are_rejected(cluster, fresh):
     cluster.actor(Counter, n=3, name=fresh, node="beta")
     assert cluster.sandbox(fresh).info().node == "beta"
     with pytest.raises(sl.InvalidSpec, match="Both the sandbox and Sums accept 'node'; nothing was created"):
@@ -528,7 +528,7 @@ def test_options_go_to_the_sandbox_and_what_both_know_is_refused(cluster, fresh)
     assert "durable=False" in str(inspect.signature(cluster.actor))
 
 
-def test_what_is_no_ordinary_class_is_refused_with_what_to_write(cluster):
+def test_invalid_class_is_rejected_with_advice(cluster):
     with pytest.raises(sl.InvalidSpec, match=r"Use actor\(Counter, 41\)"):
         cluster.actor(Counter(), 1)
     with pytest.raises(sl.NoSandbox):

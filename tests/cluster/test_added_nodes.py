@@ -11,7 +11,7 @@ import superlearner as sl
 
 
 @pytest.mark.slow
-def test_a_node_killed_in_the_moment_it_joins_is_started_again():
+def test_node_killed_while_joining_is_restarted():
     """Then its nanny has not yet noticed that the worker runs, and Dask would give it up."""
     killers = []
 

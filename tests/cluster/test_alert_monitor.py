@@ -1,4 +1,4 @@
-"""Alerts and scores of a real cluster: what breaks is told at once, and what is mended ends it."""
+"""Alerts and scores on a real cluster: failures alert immediately, and recovery resolves the alert."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from superlearner.errors import NoAlert
 COUNTER = "superlearner.cli.demo_app:Counter"
 
 
-def test_a_sandbox_that_is_given_up_fires_until_it_is_restarted(cluster, fresh):
+def test_failed_sandbox_alerts_until_restarted(cluster, fresh):
     cluster.create_sandbox(fresh, COUNTER, restart="temporary")
     with awaiting(cluster, "alert_firing", sandbox=fresh) as fired:
         cluster.chaos.kill_sandbox(fresh)
@@ -43,7 +43,7 @@ def test_a_sandbox_that_is_given_up_fires_until_it_is_restarted(cluster, fresh):
         cluster.acknowledge_alert(alert.id, "ann")
 
 
-def test_what_fails_again_and_again_is_flapping_and_what_was_asked_for_is_not(cluster, fresh):
+def test_repeated_failures_are_flapping_but_manual_restarts_are_not(cluster, fresh):
     shop = cluster.create_sandbox(fresh, COUNTER, max_restarts=10, max_seconds=600.0)
     for _ in range(4):
         shop.restart()
@@ -64,7 +64,7 @@ def test_what_fails_again_and_again_is_flapping_and_what_was_asked_for_is_not(cl
         resolved()
 
 
-def test_a_node_that_is_lost_fires_at_once_and_is_resolved_when_it_is_back(cluster):
+def test_lost_node_alerts_immediately_and_resolves_on_return(cluster):
     with (
         awaiting(cluster, "alert_firing", node="beta") as fired,
         awaiting(cluster, "alert_resolved", node="beta") as resolved,
@@ -77,7 +77,7 @@ def test_a_node_that_is_lost_fires_at_once_and_is_resolved_when_it_is_back(clust
         assert resolved().detail["id"] == event.detail["id"]
 
 
-def test_a_node_that_is_silent_is_a_warning(cluster):
+def test_silent_node_is_a_warning(cluster):
     with (
         awaiting(cluster, "alert_firing", node="gamma") as fired,
         awaiting(cluster, "alert_resolved", node="gamma") as resolved,
@@ -89,7 +89,7 @@ def test_a_node_that_is_silent_is_a_warning(cluster):
         resolved()
 
 
-def test_a_state_that_alerts_do_not_have_is_refused(cluster):
+def test_unknown_alert_state_is_rejected(cluster):
     with pytest.raises(sl.InvalidSpec, match="state"):
         cluster.alerts("burning")
 
@@ -117,7 +117,7 @@ def drained(plane, name):
     plane.tell(DrainRequested, name)
 
 
-def test_a_node_that_is_removed_alarms_nobody_while_its_sandboxes_wait():
+def test_removed_node_raises_no_alert_while_sandboxes_wait():
     async def work():
         plane = Plane()
         plane.launcher = Launcher(plane)
@@ -137,7 +137,7 @@ def test_a_node_that_is_removed_alarms_nobody_while_its_sandboxes_wait():
 @pytest.mark.parametrize(
     ("announce", "home"), [(leaving, "alpha"), (restarted_by_dask, "alpha"), (drained, "beta")]
 )
-def test_a_worker_that_is_closed_as_planned_has_not_failed_though_it_is_killed(announce, home):
+def test_planned_worker_close_is_not_a_failure_even_if_killed(announce, home):
     async def work():
         plane = Plane()
         plane.launcher = Launcher(plane)
@@ -154,7 +154,7 @@ def test_a_worker_that_is_closed_as_planned_has_not_failed_though_it_is_killed(a
     run(work())
 
 
-def test_a_disk_that_fills_up_while_nothing_happens_is_seen_and_shown(tmp_path, monkeypatch):
+def test_full_disk_is_detected_while_idle(tmp_path, monkeypatch):
     free = ROOM
     monkeypatch.setattr("shutil.disk_usage", lambda _: SimpleNamespace(free=free))
 
@@ -182,7 +182,7 @@ def test_a_disk_that_fills_up_while_nothing_happens_is_seen_and_shown(tmp_path, 
         run(work())
 
 
-def test_a_journal_that_cannot_be_written_is_told(tmp_path):
+def test_unwritable_journal_raises_alert(tmp_path):
     async def work():
         plane = Plane(str(tmp_path / "missing" / "journal.sqlite"))
         disk = plane.alert_monitor.disk()

@@ -1,4 +1,4 @@
-"""Clusters that somebody else runs: workers are scaled, retired, restarted and killed, and actors count on."""
+"""Externally managed clusters: actors keep their state while workers are scaled, retired, restarted and killed."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def retire(cluster, client, name):
 
 
 @pytest.mark.slow
-def test_an_actor_outlives_every_planned_end_and_the_quorum_stays(tmp_path):
+def test_actor_and_quorum_survive_planned_worker_exits(tmp_path):
     with (
         dask_by_hand(tmp_path, ["a", "b", "c"]) as address,
         Client(address, set_as_default=False) as client,
@@ -101,7 +101,7 @@ def test_a_retired_worker_keeps_its_lease_until_all_is_saved(tmp_path):
 
 
 @pytest.mark.slow
-def test_what_an_actor_with_a_large_state_answered_outlives_the_only_worker(tmp_path):
+def test_large_acknowledged_state_survives_the_only_worker(tmp_path):
     with dask_by_hand(tmp_path, ["a"]) as address, sl.connect(address) as cluster:
         wait_for_nodes(cluster, 1)
         table = cluster.actor(Counter, 30 * 2**20, name="table", durable=True)
@@ -115,7 +115,7 @@ def test_what_an_actor_with_a_large_state_answered_outlives_the_only_worker(tmp_
 
 
 @pytest.mark.slow
-def test_workers_without_names_that_their_nannies_replace_stop_counting(tmp_path):
+def test_replaced_unnamed_workers_leave_the_quorum(tmp_path):
     with dask_by_hand(tmp_path, [None, None]) as address, sl.connect(address) as cluster:
         wait_for_nodes(cluster, 2)
         for _ in range(2):
@@ -182,7 +182,7 @@ class Stream:
 
 
 @pytest.mark.slow
-def test_nothing_that_was_answered_is_lost_when_busy_workers_restart(tmp_path):
+def test_busy_worker_restarts_lose_no_acknowledged_call(tmp_path):
     with (
         dask_by_hand(tmp_path, ["a", "b", "c"]) as address,
         Client(address, set_as_default=False) as client,
@@ -205,7 +205,7 @@ def test_nothing_that_was_answered_is_lost_when_busy_workers_restart(tmp_path):
 
 
 @pytest.mark.slow
-def test_an_actor_without_a_worker_shows_its_saved_state_and_has_dask_start_one(tmp_path):
+def test_actor_without_worker_shows_saved_state_and_requests_one(tmp_path):
     async def asks_for_worker(dask_scheduler):
         # There is no event for it. An adaptive cluster looks at the same figure.
         while dask_scheduler.adaptive_target() == 0:  # noqa: ASYNC110

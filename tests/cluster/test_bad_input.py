@@ -1,4 +1,4 @@
-"""What a learner gets wrong: each answer is one sentence, says whether anything happened, and loses nothing."""
+"""Common mistakes: each error is one sentence and says whether anything happened, and no state is lost."""
 
 from __future__ import annotations
 
@@ -134,7 +134,7 @@ NO_APPLICATIONS = {
 
 
 @pytest.mark.parametrize("case", NO_APPLICATIONS)
-def test_what_is_no_application_is_told_what_to_write(cluster, fresh, case):
+def test_invalid_application_is_rejected_with_advice(cluster, fresh, case):
     app, says = NO_APPLICATIONS[case]
     with pytest.raises(sl.InvalidSpec, match=says) as caught:
         cluster.create_sandbox(fresh, app)
@@ -167,7 +167,7 @@ FAILED_STARTS = {
 
 
 @pytest.mark.parametrize("case", FAILED_STARTS)
-def test_a_start_that_fails_says_why_and_leaves_nothing(cluster, fresh, case):
+def test_failed_start_reports_reason_and_leaks_nothing(cluster, fresh, case):
     app, says = FAILED_STARTS[case]
     with pytest.raises(sl.StartFailed, match=says) as caught:
         cluster.create_sandbox(fresh, app, start_timeout=1.0 if app is Loops else 30.0)
@@ -197,7 +197,7 @@ def test_a_wrong_option_creates_nothing(cluster, fresh, options, says):
     assert fresh not in {info.id for info in cluster.sandboxes()}
 
 
-def test_of_two_creations_in_the_same_instant_one_wins(cluster, fresh):
+def test_one_of_two_concurrent_creations_wins(cluster, fresh):
     barrier, outcomes = threading.Barrier(4), []
 
     def create():
@@ -296,7 +296,7 @@ LOOKS = {
 
 
 @pytest.mark.parametrize("case", LOOKS)
-def test_who_is_not_there_is_said_with_who_was_meant(answers, case):
+def test_unknown_target_gets_a_suggestion(answers, case):
     ask, kind, says = LOOKS[case]
     with pytest.raises(kind, match=says) as caught:
         ask(answers)
@@ -306,7 +306,7 @@ def test_who_is_not_there_is_said_with_who_was_meant(answers, case):
 
 
 @pytest.mark.parametrize("timeout", [-1, math.nan, "5", True, [], -math.inf], ids=repr)
-def test_a_timeout_that_is_none_sends_nothing(answers, timeout):
+def test_invalid_timeout_sends_nothing(answers, timeout):
     before = answers.call("answers", "handled")
     with pytest.raises(sl.InvalidSpec, match="must be a number of seconds, 0 or more; nothing was done"):
         answers.call("answers", "count me", timeout=timeout)
@@ -314,18 +314,18 @@ def test_a_timeout_that_is_none_sends_nothing(answers, timeout):
 
 
 @pytest.mark.parametrize("timeout", [1e12, math.inf, None, 30], ids=repr)
-def test_a_timeout_may_be_as_long_as_one_likes(answers, timeout):
+def test_timeout_may_be_very_long(answers, timeout):
     assert answers.call("answers", "hello", timeout=timeout) == "hello"
 
 
-def test_no_time_at_all_may_still_take_effect(answers):
+def test_zero_timeout_may_still_take_effect(answers):
     with pytest.raises(sl.CallTimeout) as caught:
         answers.call("answers", "count, but say nothing", timeout=0)
     assert not caught.value.definite
 
 
 @pytest.mark.parametrize("message", [(n for n in ()), threading.Lock(), {"a": [threading.Lock()]}], ids=type)
-def test_a_message_that_cannot_leave_is_not_sent(answers, message):
+def test_unpicklable_message_is_not_sent(answers, message):
     before = answers.call("answers", "handled")
     for send in (answers.call, answers.cast, answers.send):
         with pytest.raises(NotSerializable, match="nothing was done") as caught:
@@ -337,9 +337,7 @@ def test_a_message_that_cannot_leave_is_not_sent(answers, message):
 
 
 @pytest.mark.parametrize("handle", ["cluster", "sandbox"])
-def test_a_handle_in_a_message_or_an_application_is_told_what_to_send_instead(
-    cluster, fresh, answers, handle
-):
+def test_pickled_handle_is_rejected_with_advice(cluster, fresh, answers, handle):
     held = {"cluster": cluster, "sandbox": answers}[handle]
     says = {
         "cluster": "a Cluster cannot be sent to another process",
@@ -360,7 +358,7 @@ def test_a_handle_in_a_message_or_an_application_is_told_what_to_send_instead(
     one_sentence(caught.value)
 
 
-def test_the_way_to_what_cannot_leave_is_not_told_without_end(answers):
+def test_path_to_unpicklable_object_is_truncated(answers):
     deep = threading.Lock()
     for _ in range(100):
         deep = [deep]
@@ -369,7 +367,7 @@ def test_the_way_to_what_cannot_leave_is_not_told_without_end(answers):
     one_sentence(caught.value)
 
 
-def test_a_state_that_cannot_be_saved_is_named_and_keeps_the_sandbox_where_it_is(cluster, fresh):
+def test_unsaveable_state_is_reported_and_blocks_migration(cluster, fresh):
     class Locks(GenServer):
         def init(self):
             return threading.Lock()
@@ -397,7 +395,7 @@ def test_a_state_that_cannot_be_saved_is_named_and_keeps_the_sandbox_where_it_is
 
 
 @pytest.mark.parametrize("request_", ["generator", "lock"])
-def test_a_reply_that_cannot_leave_does_not_cost_the_callee_its_state(answers, request_):
+def test_unpicklable_reply_keeps_callee_state(answers, request_):
     before = answers.call("answers", "handled")
     with pytest.raises(NotSerializable, match="the request was handled, and the new state is kept") as caught:
         answers.call("answers", request_)
@@ -406,7 +404,7 @@ def test_a_reply_that_cannot_leave_does_not_cost_the_callee_its_state(answers, r
     assert answers.call("answers", "handled") == before + 1
 
 
-def test_a_crash_shows_the_lines_of_the_user_alone(cluster, fresh):
+def test_crash_traceback_shows_only_user_code(cluster, fresh):
     sandbox = cluster.create_sandbox(fresh, child(Answers, name="answers"))
     with pytest.raises(sl.ProcessDied, match="division by zero") as caught:
         sandbox.call("answers", "divide")
@@ -418,7 +416,7 @@ def test_a_crash_shows_the_lines_of_the_user_alone(cluster, fresh):
         sandbox.call("answers", "exit")
 
 
-def test_what_an_application_may_not_hold_is_found(cluster, fresh):
+def test_forbidden_objects_in_application_are_detected(cluster, fresh):
     class HoldsLock(GenServer):
         lock = threading.Lock()
 
@@ -452,7 +450,7 @@ class Keeps(GenServer):
         return Reply((function(request), item, item.color is Color.RED), state)
 
 
-def test_lambdas_closures_dataclasses_and_enums_travel(cluster, fresh):
+def test_lambdas_closures_dataclasses_and_enums_are_picklable(cluster, fresh):
     step = 5
     sandbox = cluster.create_sandbox(fresh, child(Keeps, lambda n: n + step, Item("book"), name="keeps"))
     assert sandbox.call("keeps", 1) == (6, Item("book"), True)
@@ -481,7 +479,7 @@ def limited():
 
 
 @pytest.mark.slow
-def test_a_reply_above_the_limit_is_refused_and_the_memory_comes_back(limited):
+def test_oversized_reply_is_rejected_and_memory_is_freed(limited):
     answers = limited
     host = psutil.Process(answers.info().pid)
     before, memory = answers.call("answers", "handled"), host.memory_info().rss
@@ -494,7 +492,7 @@ def test_a_reply_above_the_limit_is_refused_and_the_memory_comes_back(limited):
 
 
 @pytest.mark.slow
-def test_a_large_message_leaves_the_neighbours_and_the_memory_alone(cluster, fresh):
+def test_large_message_spares_neighbours_and_memory(cluster, fresh):
     one, other = (
         cluster.create_sandbox(f"{fresh}-{n}", child(Answers, name="answers"), node="alpha") for n in range(2)
     )
@@ -529,7 +527,7 @@ class Plain:
 
 
 @pytest.mark.slow
-def test_a_closed_cluster_says_so_and_can_be_closed_again():
+def test_closed_cluster_raises_and_close_is_idempotent():
     cluster = sl.Cluster(nodes=1)
     sandbox = cluster.create_sandbox("shop", shop())
     secrets = [text for text in vars(cluster._session.connection_info)["tls"].values() if text]
@@ -564,6 +562,6 @@ def test_a_closed_cluster_says_so_and_can_be_closed_again():
         ("inproc://x", "pass that cluster's Dask client"),
     ],
 )
-def test_an_address_that_is_none_is_told_what_one_looks_like(target, says):
+def test_invalid_address_shows_expected_format(target, says):
     with pytest.raises(sl.InvalidSpec, match=says):
         sl.connect(target)

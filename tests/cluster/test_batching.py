@@ -35,7 +35,7 @@ def apart(batch):
 
 
 @given(st.lists(messages, max_size=200))
-def test_each_sandbox_gets_all_that_was_sent_to_it_in_order(batch):
+def test_each_sandbox_gets_its_messages_in_order(batch):
     sent = [(verb, number, *rest) for number, (verb, _, *rest) in enumerate(batch)]
     got = list(apart(batch_calls(sent)))
     for sandbox in ("shop", "bank"):
@@ -43,13 +43,13 @@ def test_each_sandbox_gets_all_that_was_sent_to_it_in_order(batch):
     assert len(got) == len(sent)
 
 
-def test_calls_of_many_callers_to_a_few_sandboxes_become_few_messages():
+def test_calls_are_batched_into_few_messages():
     batch = [("call", n, f"box-{n % 10}", 1, "counter", b"", 5.0) for n in range(500)]
     assert len(batch_calls(batch)) == 10
     assert len(batch_calls([("call", n, "box", 1, "counter", b"", 5.0) for n in range(MAX_BATCH * 3)])) == 3
 
 
-def test_a_channel_to_a_node_sends_them_and_takes_their_answers_apart():
+def test_channel_batches_calls_and_splits_replies():
     seen = []
 
     async def accept(comm):

@@ -1,4 +1,4 @@
-"""Processes of different sandboxes, on different nodes of a real cluster, that call, send to and watch each other."""
+"""Calls, messages and monitors between sandboxes on different nodes of a real cluster."""
 
 from __future__ import annotations
 
@@ -155,7 +155,7 @@ class TestMessages:
         assert do(a, talk, f"{b.id}/talker") == list(range(2, 1000, 3))
         assert b.call("talker", "seen") == list(range(1000))
 
-    def test_nothing_is_lost_or_overtaken_while_the_other_sandbox_moves(self, cluster, pair, meanwhile):
+    def test_migration_loses_and_reorders_nothing(self, cluster, pair, meanwhile):
         a, b = pair
 
         async def talk(target):
@@ -191,7 +191,7 @@ class TestMessages:
         there, here = meanwhile(a, ask, f"{b.id}/echo"), meanwhile(b, ask, f"{a.id}/echo")
         assert there.result() == here.result() == list(range(200))
 
-    def test_a_thousand_calls_in_flight_are_answered_each_with_its_own(self, pair):
+    def test_concurrent_calls_get_their_own_replies(self, pair):
         a, b = pair
 
         async def ask(target):
@@ -199,7 +199,7 @@ class TestMessages:
 
         assert do(a, ask, f"{b.id}/echo") == list(range(1000))
 
-    def test_a_supervisor_elsewhere_starts_a_child_that_answers_by_its_pid(self, cluster, fresh, pair):
+    def test_remote_supervisor_starts_child_addressable_by_pid(self, cluster, fresh, pair):
         pool = supervisor([], id="pool", name="pool", kind="dynamic")
         cluster.create_sandbox(fresh, supervisor([pool]), node="gamma")
 
@@ -212,14 +212,14 @@ class TestMessages:
 
 
 class TestFailures:
-    def test_nobody_is_there(self, pair):
+    def test_missing_target(self, pair):
         a, b = pair
         assert do(a, failure, f"{b.id}/nobody", 1)[:2] == (sl.NoProcess, f"{b.id}/nobody")
         assert do(a, failure, "nowhere/talker", 1)[:2] == (sl.NoSandbox, "nowhere")
         assert do(a, whereis, f"{b.id}/nobody") is None
         assert do(a, whereis, "nowhere/talker") is None
 
-    def test_nobody_answers_or_the_callee_dies(self, pair):
+    def test_timeout_or_callee_exit(self, pair):
         a, b = pair
         assert do(a, failure, f"{b.id}/talker", "never", 0.1)[:2] == (sl.CallTimeout, f"{b.id}/talker")
         assert do(a, failure, f"{b.id}/talker", ("raise", KeyError("boom")))[::2][:2] == (
@@ -236,7 +236,7 @@ class TestFailures:
         assert calling.result()[0] is sl.ProcessDied
         assert end.result() == "noconnection"
 
-    def test_what_cannot_be_sent_was_not(self, pair):
+    def test_unpicklable_message_is_not_sent(self, pair):
         a, b = pair
 
         async def try_to_send(target):
@@ -249,7 +249,7 @@ class TestFailures:
         assert do(a, try_to_send, f"{b.id}/talker") == (NotSerializable, True)
         assert b.call("talker", "seen") == []
 
-    def test_links_are_refused_in_words(self, pair):
+    def test_remote_links_are_rejected(self, pair):
         a, b = pair
 
         async def tie(target):
@@ -262,12 +262,12 @@ class TestFailures:
         assert code == "unsupported"
         assert "monitor()" in words
 
-    def test_a_call_to_a_sandbox_that_is_starting_again_waits_for_it(self, cluster, pair):
+    def test_call_waits_for_restarting_sandbox(self, cluster, pair):
         a, b = pair
         cluster.chaos.kill_sandbox(b.id)
         assert do(a, failure, f"{b.id}/echo", "hello", 10.0) == "hello"
 
-    def test_a_sandbox_that_has_failed_is_told_as_that(self, cluster, fresh, pair):
+    def test_failed_sandbox_is_reported(self, cluster, fresh, pair):
         failed = cluster.create_sandbox(fresh, talkers(), restart="temporary")
         with awaiting(cluster, "sandbox_failed", sandbox=fresh) as told:
             cluster.chaos.kill_sandbox(fresh)
@@ -278,14 +278,14 @@ class TestFailures:
 
 class TestMonitors:
     @pytest.mark.parametrize("reason", ["normal", ("shutdown", 1), {"plain": [1.5]}], ids=str)
-    def test_they_tell_the_real_reason(self, pair, meanwhile, reason):
+    def test_monitors_report_the_real_reason(self, pair, meanwhile, reason):
         a, b = pair
         end = meanwhile(a, end_of, f"{b.id}/talker")
         watched(b)
         b.call("talker", ("stop", reason))
         assert end.result() == reason
 
-    def test_a_crash_is_told_with_its_exception_and_traceback(self, pair, meanwhile):
+    def test_crash_is_reported_with_exception_and_traceback(self, pair, meanwhile):
         a, b = pair
         end = meanwhile(a, end_of, f"{b.id}/talker")
         watched(b)
@@ -294,7 +294,7 @@ class TestMonitors:
         assert type(end.result().reason) is KeyError
         assert "handle_call" in end.result().traceback
 
-    def test_an_end_is_told_after_what_the_process_has_sent_before_it(self, pair):
+    def test_down_follows_earlier_messages(self, pair):
         a, b = pair
 
         async def last_words(listener):
@@ -313,7 +313,7 @@ class TestMonitors:
             assert told[:20] == list(range(20))
             assert told[20] in ("normal", "noproc")
 
-    def test_an_answer_comes_after_what_the_callee_has_sent_before_it(self, pair):
+    def test_reply_follows_earlier_messages(self, pair):
         a, b = pair
 
         async def greet(listener):
@@ -328,7 +328,7 @@ class TestMonitors:
 
         assert do(a, listen, f"{b.id}/talker") == ["first"] * 20
 
-    def test_nobody_there_is_told_at_once(self, pair):
+    def test_missing_target_is_reported_immediately(self, pair):
         a, b = pair
         assert do(a, end_of, f"{b.id}/nobody") == "noproc"
         assert do(a, end_of, "nowhere/talker") == "noproc"
@@ -348,7 +348,7 @@ class TestMonitors:
         cluster.destroy_sandbox(fresh)
         assert end.result() == "shutdown"
 
-    def test_one_that_was_ended_tells_nothing_and_leaves_nothing(self, cluster, pair):
+    def test_cancelled_monitor_is_silent_and_leaks_nothing(self, cluster, pair):
         a, b = pair
 
         async def watch_and_end(target):
@@ -365,7 +365,7 @@ class TestMonitors:
         assert a.call("talker", "seen") == []
         assert leftovers(cluster)[1:3] == [0, 0]
 
-    def test_a_watcher_that_is_gone_with_its_sandbox_is_forgotten(self, cluster, fresh, pair, meanwhile):
+    def test_watcher_is_removed_with_its_sandbox(self, cluster, fresh, pair, meanwhile):
         _, b = pair
         watcher = cluster.create_sandbox(fresh, talkers(), node="gamma")
         end = meanwhile(watcher, end_of, f"{b.id}/talker")
@@ -378,10 +378,8 @@ class TestMonitors:
         assert leftovers(cluster)[1:3] == [0, 0]
 
 
-class TestTheLossOfANode:
-    def test_calls_and_monitors_learn_of_it_at_once_and_the_next_call_reaches_the_new_place(
-        self, cluster, pair, meanwhile
-    ):
+class TestNodeLoss:
+    def test_node_loss_is_reported_immediately_and_next_call_fails_over(self, cluster, pair, meanwhile):
         a, b = pair
         b.call("talker", ("note", "kept"))
         b.checkpoint()
@@ -406,7 +404,7 @@ class TestTheLossOfANode:
             joined()
 
     @pytest.mark.slow
-    def test_a_frozen_node_counts_as_lost_when_its_lease_is_over(self, cluster, fresh, pair, meanwhile):
+    def test_frozen_node_is_lost_when_lease_expires(self, cluster, fresh, pair, meanwhile):
         a, _ = pair
         frozen = cluster.create_sandbox(fresh, talkers(), node="gamma")
         frozen.checkpoint()
@@ -438,7 +436,7 @@ class TestTheLossOfANode:
             joined()
 
 
-def test_a_caller_that_dies_during_its_call_leaves_nothing(cluster, fresh, pair, meanwhile):
+def test_caller_exit_during_call_leaks_nothing(cluster, fresh, pair, meanwhile):
     _, b = pair
     caller = cluster.create_sandbox(fresh, talkers(), node="gamma")
 
@@ -454,7 +452,7 @@ def test_a_caller_that_dies_during_its_call_leaves_nothing(cluster, fresh, pair,
     assert leftovers(cluster)[1:] == [0, 0, 0], "also where it was called"
 
 
-def test_message_senders_end_with_their_host(cluster, fresh):
+def test_message_senders_stop_with_their_host(cluster, fresh):
     a = cluster.create_sandbox(fresh, talkers())
     before = leftovers(cluster)[0]
     do(a, failure, f"{fresh}-none/echo", 1)
@@ -480,7 +478,7 @@ def test_the_sandboxes_of_a_local_manager_talk_to_each_other(meanwhile):
         assert end.result() == "shutdown"
 
 
-def test_an_answer_of_before_a_nodes_loss_does_not_lead_there():
+def test_stale_lookup_does_not_route_to_lost_node():
     """The look-up was answered, and the node lost, before whoever asked could go on: a wait for its time-out."""
 
     class Answered(ClusterTransport):
@@ -511,7 +509,7 @@ def test_an_answer_of_before_a_nodes_loss_does_not_lead_there():
     assert run(reach()) == (("tls://found", 2), "the channel to tls://found")
 
 
-def test_who_subscribes_to_kinds_is_told_of_no_others(cluster, fresh):
+def test_subscription_filters_by_kind(cluster, fresh):
     async def told():
         address = cluster.address
         link_ = ClusterTransport(address, cluster.security.get_connection_args("client"), kinds=KINDS)

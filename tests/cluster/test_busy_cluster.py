@@ -1,4 +1,4 @@
-"""A busy cluster is not a broken one: blocked workers and schedulers restart nothing, and hosts can be replaced."""
+"""Blocked workers and schedulers cause no restarts, and machines can be replaced."""
 
 from __future__ import annotations
 

@@ -37,7 +37,7 @@ def echo(channel, message):
         channel.answer(id, 0, fields[0])
 
 
-def test_a_thousand_requests_in_flight_are_answered_each_with_its_own():
+def test_concurrent_requests_get_their_own_replies():
     async def work():
         async with await serve(echo) as server:
             channel = await Channel.open(server.address, "echo_channel", {}, timeout=5)
@@ -48,7 +48,7 @@ def test_a_thousand_requests_in_flight_are_answered_each_with_its_own():
     run(work())
 
 
-def test_requests_arrive_in_the_order_in_which_they_were_made():
+def test_requests_arrive_in_order():
     seen = []
 
     def record(channel, message):
@@ -65,7 +65,7 @@ def test_requests_arrive_in_the_order_in_which_they_were_made():
     assert seen == list(range(500))
 
 
-def test_a_message_that_cannot_be_encoded_ends_the_channel_instead_of_hanging_it(caplog):
+def test_unencodable_message_closes_the_channel(caplog):
     def pushes_a_huge_number(channel, message):
         channel.push(2**70)
 
@@ -80,7 +80,7 @@ def test_a_message_that_cannot_be_encoded_ends_the_channel_instead_of_hanging_it
     assert "could not be written" in caplog.text
 
 
-def test_requests_in_flight_fail_at_once_when_the_other_side_goes():
+def test_requests_in_flight_fail_when_peer_closes():
     def leave(channel, message):
         channel.comm.abort()
 
@@ -100,7 +100,7 @@ def test_requests_in_flight_fail_at_once_when_the_other_side_goes():
     run(work())
 
 
-def test_an_aborted_channel_fails_its_requests_with_no_word_from_the_other_side():
+def test_aborted_channel_fails_requests_without_peer():
     async def work():
         async with await serve(lambda *_: None) as server:
             channel = await Channel.open(server.address, "echo_channel", {}, timeout=5)
@@ -114,7 +114,7 @@ def test_an_aborted_channel_fails_its_requests_with_no_word_from_the_other_side(
     run(work())
 
 
-def test_a_late_answer_to_a_cancelled_request_is_dropped():
+def test_late_reply_to_cancelled_request_is_dropped():
     held = []
 
     def hold(channel, message):
@@ -136,7 +136,7 @@ def test_a_late_answer_to_a_cancelled_request_is_dropped():
     run(work())
 
 
-def test_what_is_pushed_reaches_the_client_between_answers():
+def test_pushed_messages_arrive_between_replies():
     pushed = []
 
     def push(channel, message):
@@ -153,7 +153,7 @@ def test_what_is_pushed_reaches_the_client_between_answers():
     assert pushed == [("event", 1)]
 
 
-def test_who_is_cancelled_in_the_moment_in_which_a_node_is_given_up_stays_cancelled(unused_port):
+def test_cancellation_is_kept_when_node_is_abandoned(unused_port):
     async def work():
         pool = ChannelPool("echo_channel", {})
         address = f"tcp://127.0.0.1:{unused_port}"
@@ -170,7 +170,7 @@ def test_who_is_cancelled_in_the_moment_in_which_a_node_is_given_up_stays_cancel
     run(work())
 
 
-def test_what_was_just_begun_ends_at_once_when_its_node_is_given_up(unused_port):
+def test_new_request_fails_immediately_when_node_is_abandoned(unused_port):
     async def work():
         nodes = ChannelNodeClient({})
         address = f"tcp://127.0.0.1:{unused_port}"
@@ -183,7 +183,7 @@ def test_what_was_just_begun_ends_at_once_when_its_node_is_given_up(unused_port)
     run(work())
 
 
-def test_a_channel_is_opened_ahead_while_there_are_few_and_is_there_for_whoever_needs_it(unused_port):
+def test_channels_are_preopened_while_there_are_few(unused_port):
     accepted = []
 
     def note(channel, message):
@@ -224,7 +224,7 @@ def reset_between_the_handshakes(monkeypatch):
 
 
 @pytest.mark.usefixtures("reset_between_the_handshakes")
-def test_a_node_that_dies_between_the_handshakes_is_lost_as_any_other():
+def test_node_death_between_handshakes_is_a_normal_loss():
     async def work():
         async with await serve(echo) as server:
             args = Security.temporary().get_connection_args("client")
@@ -235,7 +235,7 @@ def test_a_node_that_dies_between_the_handshakes_is_lost_as_any_other():
 
 
 @pytest.mark.usefixtures("reset_between_the_handshakes")
-def test_on_a_transport_of_our_own_dask_may_try_again():
+def test_dask_may_retry_on_custom_transport():
     async def work():
         async with await serve(echo) as server:
             args = Security.temporary().get_connection_args("client")
@@ -246,7 +246,7 @@ def test_on_a_transport_of_our_own_dask_may_try_again():
 
 
 @pytest.mark.parametrize("scheme", ["tcp", "faulty"])
-def test_a_server_that_accepts_and_says_nothing_is_given_up_in_time(scheme):
+def test_silent_server_times_out(scheme):
     async def connect():
         with socket.create_server(("127.0.0.1", 0)) as silent:
             address = f"{scheme}://127.0.0.1:{silent.getsockname()[1]}"
@@ -256,7 +256,7 @@ def test_a_server_that_accepts_and_says_nothing_is_given_up_in_time(scheme):
     run(connect())
 
 
-def test_a_server_that_leaves_has_read_all_that_was_sent():
+def test_closing_server_reads_all_sent_data():
     """A client that goes on asking learns of each request whether it was answered or never sent."""
     channels, answered, not_sent = ServedChannels(), [], []
 
@@ -292,7 +292,7 @@ def test_a_server_that_leaves_has_read_all_that_was_sent():
     assert len(answered) == sum(not_sent), "each request before them was answered"
 
 
-def test_a_server_that_leaves_still_answers_while_it_counts_as_lost():
+def test_closing_server_replies_while_considered_lost():
     channels, held = ServedChannels(), asyncio.Queue()
 
     async def accept(comm):

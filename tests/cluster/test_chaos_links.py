@@ -1,4 +1,4 @@
-"""Faults on a real cluster: what is cut off does not answer, the rest does, and healing brings everything back."""
+"""Link faults on a real cluster: only the affected nodes are unreachable, and healing restores them."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def increment(sandbox, timeout=10.0):
     return sandbox.call("counter", "increment", timeout=timeout)
 
 
-def test_a_node_behind_a_partition_does_not_answer_until_it_is_healed(cluster, counters):
+def test_partitioned_node_is_unreachable_until_healed(cluster, counters):
     before = increment(counters["alpha"])
     with cluster.chaos.partition([["alpha"], ["beta", "gamma"]]) as partition:
         with pytest.raises(sl.CallTimeout):
@@ -64,7 +64,7 @@ def test_a_node_behind_a_partition_does_not_answer_until_it_is_healed(cluster, c
     assert increment(counters["alpha"]) == before + 2
 
 
-def test_a_cut_between_scheduler_and_node_leaves_the_way_of_calls_alone(cluster, counters):
+def test_scheduler_cut_does_not_affect_calls(cluster, counters):
     cluster.chaos.cut("scheduler", "alpha")
     assert increment(counters["alpha"]) > 0  # a client talks to a node directly
     cluster.chaos.cut("client", "alpha")
@@ -74,7 +74,7 @@ def test_a_cut_between_scheduler_and_node_leaves_the_way_of_calls_alone(cluster,
     assert value(counters["alpha"]) > 0
 
 
-def test_whoever_is_cut_off_from_the_scheduler_can_heal_that(cluster, counters):
+def test_partitioned_client_can_heal(cluster, counters):
     asked = []
     with cluster.chaos.cut("client", "scheduler") as cut:
         asking = threading.Thread(target=lambda: asked.append(cluster.status().total_nodes))
@@ -86,7 +86,7 @@ def test_whoever_is_cut_off_from_the_scheduler_can_heal_that(cluster, counters):
     assert asked == [3]
 
 
-def test_a_delay_is_as_long_as_it_says(cluster, counters):
+def test_delay_has_requested_length(cluster, counters):
     value(counters["alpha"])
     with cluster.chaos.delay("client", "alpha", 0.15):
         assert took(lambda: value(counters["alpha"])) >= 0.3  # there and back
@@ -94,7 +94,7 @@ def test_a_delay_is_as_long_as_it_says(cluster, counters):
     assert took(lambda: value(counters["alpha"])) < 0.15
 
 
-def test_a_flapping_link_lets_calls_pass_now_and_then(cluster, counters):
+def test_flapping_link_passes_some_calls(cluster, counters):
     with cluster.chaos.flap("client", "alpha", cut_for=0.2, open_for=0.2):
         assert max(took(lambda: value(counters["alpha"])) for _ in range(200)) > 0.05
     assert took(lambda: value(counters["alpha"])) < 0.15
@@ -110,7 +110,7 @@ def test_a_lost_message_breaks_the_connection_and_the_next_call_opens_another(cl
     assert value(counters["alpha"]) == before
 
 
-def test_a_paused_node_is_silent_and_goes_on_where_it_was(cluster, counters):
+def test_paused_node_is_silent_and_resumes(cluster, counters):
     before = value(counters["beta"])
     (pid,) = [node.pid for node in cluster.nodes() if node.name == "beta"]
     with cluster.chaos.pause_node("beta") as pause:
@@ -134,7 +134,7 @@ def test_sandboxes_freeze_and_resume_with_their_node(cluster, counters):
     assert counters["beta"].info().pid == host.pid
 
 
-def test_a_pause_ends_by_itself(cluster, counters):
+def test_pause_expires_automatically(cluster, counters):
     with awaiting(cluster, "fault_reverted") as reverted:
         pause = cluster.chaos.pause_node("beta", seconds=0.2)
         assert value(counters["beta"]) >= 0
@@ -142,7 +142,7 @@ def test_a_pause_ends_by_itself(cluster, counters):
     assert cluster.chaos.faults() == []
 
 
-def test_a_paused_sandbox_does_not_answer_and_its_neighbour_does(cluster, counters, fresh):
+def test_paused_sandbox_does_not_affect_its_neighbour(cluster, counters, fresh):
     neighbour = cluster.create_sandbox(fresh, shop(), node="gamma")
     with cluster.chaos.pause_sandbox("on-gamma"):
         with pytest.raises(sl.CallTimeout):
@@ -152,7 +152,7 @@ def test_a_paused_sandbox_does_not_answer_and_its_neighbour_does(cluster, counte
     neighbour.stop()
 
 
-def test_rules_made_while_a_node_is_frozen_hold_when_it_wakes(cluster, counters):
+def test_rules_set_during_freeze_apply_on_resume(cluster, counters):
     value(counters["beta"])
     pause = cluster.chaos.pause_node("beta")
     cluster.chaos.cut("client", "beta")
@@ -161,7 +161,7 @@ def test_rules_made_while_a_node_is_frozen_hold_when_it_wakes(cluster, counters)
         value(counters["beta"], timeout=0.2)
 
 
-def test_a_fault_is_recorded_before_it_acts_and_so_is_its_end(cluster, counters):
+def test_fault_start_and_end_are_recorded_first(cluster, counters):
     since = cluster.events()[-1].seq
     cut = cluster.chaos.cut("alpha", "beta", one_way=True)
     assert cut.revert() is True
@@ -190,7 +190,7 @@ def test_a_fault_is_recorded_before_it_acts_and_so_is_its_end(cluster, counters)
         (lambda chaos: chaos.run(["cut"]), sl.InvalidSpec, "not a valid step"),
     ],
 )
-def test_what_cannot_be_broken_is_refused_in_a_sentence(cluster, make, error, word):
+def test_invalid_fault_target_is_rejected(cluster, make, error, word):
     with pytest.raises(error, match=word):
         make(cluster.chaos)
     assert cluster.chaos.faults() == []
@@ -208,7 +208,7 @@ def test_a_schedule_runs_in_time_and_heals_at_its_end(cluster, counters):
     assert again[0][2] == done[0][2]
 
 
-def test_a_dask_client_of_ones_own_works_over_the_same_address(cluster):
+def test_own_dask_client_works_over_faulty_address(cluster):
     assert cluster.address.startswith("tls://")
     assert cluster.status().address == cluster.address
     for address in (cluster.address, f"faulty+{cluster.address}"):
@@ -216,7 +216,7 @@ def test_a_dask_client_of_ones_own_works_over_the_same_address(cluster):
             assert client.submit(lambda x: x + 1, 41).result() == 42
 
 
-def test_whoever_connected_by_the_plain_address_can_heal_too(cluster):
+def test_client_on_plain_address_can_heal(cluster):
     with (
         sl.connect(cluster.address, security=cluster.security) as other,
         cluster.chaos.cut("client", "scheduler"),
@@ -242,7 +242,7 @@ def test_everything_can_be_awaited(cluster, counters):
 
 
 @pytest.mark.slow
-def test_a_node_that_dies_behind_a_cut_is_missed_only_when_that_is_healed(cluster, counters):
+def test_node_death_behind_cut_is_noticed_after_healing(cluster, counters):
     cluster.chaos.cut("scheduler", "gamma")
     with (
         awaiting(cluster, "node_lost", node="gamma") as lost,
@@ -266,7 +266,7 @@ def test_a_frozen_node_can_be_killed(cluster, counters):
 
 
 @pytest.mark.slow
-def test_a_node_behind_a_partition_is_replaced_and_fenced_and_joins_again_when_it_is_healed():
+def test_partitioned_node_is_replaced_fenced_and_rejoins():
     with dask.config.set({"superlearner.lease": 1.0}), sl.Cluster(nodes=3) as parted:
         sandbox = parted.create_sandbox("shop", shop(), node="alpha")
         assert increment(sandbox) == 1
@@ -288,7 +288,7 @@ def test_a_node_behind_a_partition_is_replaced_and_fenced_and_joins_again_when_i
 
 
 @pytest.mark.slow
-def test_a_node_that_lost_its_connection_to_the_scheduler_is_started_again(cluster, counters):
+def test_node_that_lost_its_scheduler_is_restarted(cluster, counters):
     (before,) = [node.pid for node in cluster.nodes() if node.name == "gamma"]
     with awaiting(cluster, "node_joined", timeout=60.0, node="gamma") as joined:
         with (
@@ -311,7 +311,7 @@ def test_a_cluster_can_be_closed_while_everything_is_broken():
     assert not any(psutil.pid_exists(pid) for pid in pids)
 
 
-def test_a_node_cannot_be_called_as_another_end_of_links_is(cluster):
+def test_reserved_link_names_are_invalid_node_names(cluster):
     with pytest.raises(sl.InvalidSpec, match="another part of the cluster"):
         sl.Cluster(nodes=["client"])
     with pytest.raises(sl.InvalidSpec, match="another part of the cluster"):

@@ -1,4 +1,4 @@
-"""How a person reaches a cluster: by Dask's own objects and words, from a script, a notebook or a task."""
+"""Connecting to a cluster with Dask's objects and options, from a script, a notebook or a task."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ def test_an_asynchronous_client_used_synchronously_is_refused_at_once(cluster):
 
 
 @pytest.mark.slow
-def test_of_dasks_settings_a_local_cluster_heeds_the_dashboards_form_and_not_the_ends_of_schedulers(
+def test_local_cluster_honours_dashboard_link_but_not_scheduler_timeouts(
     monkeypatch,
 ):
     monkeypatch.setenv("DASK_DISTRIBUTED__SCHEDULER__IDLE_TIMEOUT", "1s")
@@ -101,7 +101,7 @@ def test_a_local_cluster_follows_the_tasks_and_keeps_nodes_with_sandboxes():
         assert cluster.call("shop/Counter", "increment") == 1
 
 
-def test_both_words_for_a_number_of_nodes_are_refused():
+def test_conflicting_node_count_options_are_rejected():
     with pytest.raises(sl.InvalidSpec, match="are aliases; nothing was started"):
         sl.Cluster(nodes=2, n_workers=3)
 
@@ -129,13 +129,13 @@ def test_settings_take_dasks_durations_and_a_wrong_one_is_named():
         config.get("lease")
 
 
-def test_options_are_written_out_where_they_are_looked_for():
+def test_options_appear_in_signatures():
     assert "resources=Resources()" in str(inspect.signature(sl.Cluster.create_sandbox))
     assert "restart='permanent'" in str(inspect.signature(sl.child))
     assert "max_restarts=3" in str(inspect.signature(sl.supervisor))
 
 
-def test_a_dask_cluster_is_taken_as_it_is_unless_a_setting_is_wrong():
+def test_dask_cluster_is_accepted_unless_misconfigured():
     async def use():
         async with LocalCluster(
             n_workers=1, processes=False, dashboard_address="127.0.0.1:0", asynchronous=True
@@ -173,7 +173,7 @@ if __name__ == "__main__":
 
 
 @pytest.mark.slow
-def test_a_client_that_is_not_closed_ends_quietly_with_its_cluster(tmp_path):
+def test_unclosed_client_exits_quietly_with_its_cluster(tmp_path):
     script = tmp_path / "unclosed.py"
     script.write_text(_UNCLOSED)
     ended = subprocess.run([sys.executable, script], capture_output=True, text=True, check=True, timeout=60)

@@ -1,4 +1,4 @@
-"""Planned changes under a stream of calls: nothing lost, nothing doubled, order kept."""
+"""Draining and rebalancing under load lose, duplicate and reorder no call."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ def test_a_node_is_drained_under_a_stream_of_calls_and_retired():
 
 
 @pytest.mark.slow
-def test_a_plan_is_shown_before_it_is_carried_out():
+def test_drain_plan_is_shown_before_execution():
     async def work():
         async with sl.Cluster(nodes=2, asynchronous=True) as cluster:
             boxes = [await cluster.create_sandbox(f"shop-{n}", shop(), node="alpha") for n in range(4)]

@@ -1,4 +1,4 @@
-"""What is peculiar to a manager of two sides: the way back to this machine, and promotion into the cluster."""
+"""The dual manager: falling back to the local machine, and promoting a sandbox to the cluster."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ class Asked:
 
 
 class TestWithoutACluster:
-    def test_a_sandbox_starts_on_this_machine_and_an_event_says_why(self, unused_port):
+    def test_local_fallback_is_explained_by_an_event(self, unused_port):
         with sl.DualSandboxManager(f"tcp://127.0.0.1:{unused_port}") as manager:
             sandbox = manager.create_sandbox("shop", shop())
             assert (sandbox.call("counter", "increment"), sandbox.info().node) == (1, "local")
@@ -59,7 +59,7 @@ class TestWithoutACluster:
                 manager.promote("shop")
             assert sandbox.call("counter", "increment") == 2
 
-    def test_a_cluster_without_quorum_is_none_for_a_new_sandbox(self, manager, fresh, monkeypatch):
+    def test_cluster_without_quorum_falls_back_to_local(self, manager, fresh, monkeypatch):
         async def status(real):
             return replace(await real(), quorum=False)
 
@@ -68,7 +68,7 @@ class TestWithoutACluster:
         (why,) = manager.events(kind="sandbox_kept_local", sandbox=fresh)
         assert why.reason == "the cluster has no quorum"
 
-    def test_a_refusal_for_want_of_quorum_is_heeded_too(self, manager, fresh, monkeypatch):
+    def test_quorum_refusal_falls_back_to_local(self, manager, fresh, monkeypatch):
         async def create(real):
             raise sl.NoQuorum(1, 3)
 
@@ -76,12 +76,12 @@ class TestWithoutACluster:
         assert manager.create_sandbox(fresh, shop()).info().node == "local"
 
 
-def test_what_names_no_cluster_is_refused():
+def test_invalid_cluster_is_rejected():
     with pytest.raises(sl.InvalidSpec, match="is not a valid cluster"):
         sl.DualSandboxManager(3)
 
 
-def test_what_is_where_can_be_seen(manager, fresh):
+def test_sandbox_locations_are_listed(manager, fresh):
     manager.create_sandbox(f"{fresh}-a", shop(), node="beta")
     manager.create_sandbox(f"{fresh}-b", shop(), node="local")
     assert ids(manager)[f"{fresh}-a"] == "beta"
@@ -95,7 +95,7 @@ def test_what_is_where_can_be_seen(manager, fresh):
 
 
 class TestPromotion:
-    def test_takes_the_state_along_and_leaves_nothing(self, manager, cluster, fresh):
+    def test_promotion_moves_state_and_leaks_nothing(self, manager, cluster, fresh):
         sandbox = manager.create_sandbox(fresh, shop(), node="local")
         for _ in range(3):
             sandbox.call("counter", "increment")
@@ -117,7 +117,7 @@ class TestPromotion:
         sandbox.stop()
         assert manager.create_sandbox(fresh, shop(), node="local").call("counter", "value") == 0
 
-    def test_stores_the_state_on_the_peers_before_it_is_done(self, manager, cluster, fresh):
+    def test_promotion_replicates_before_it_returns(self, manager, cluster, fresh):
         sandbox = manager.create_sandbox(fresh, shop(), node="local", checkpoint=sl.Checkpoint(every=None))
         sandbox.call("counter", "increment")
         manager.promote(fresh, node="alpha")
@@ -126,7 +126,7 @@ class TestPromotion:
             assert sandbox.call("counter", "value", timeout=15) == 1
             joined()
 
-    def test_loses_and_doubles_no_call_under_way(self, manager, fresh):
+    def test_promotion_loses_and_duplicates_no_call(self, manager, fresh):
         sandbox = manager.create_sandbox(fresh, shop(), node="local")
         answers: list[list[int]] = [[], [], []]
         ready, enough = threading.Barrier(4), threading.Event()
@@ -150,7 +150,7 @@ class TestPromotion:
         assert sorted(counted) == list(range(1, len(counted) + 1))
         assert all(mine == sorted(mine) for mine in answers)
 
-    def test_loses_and_reorders_no_message_under_way(self, cluster, fresh):
+    def test_promotion_loses_and_reorders_no_message(self, cluster, fresh):
         async def work():
             async with sl.DualSandboxManager(cluster, asynchronous=True) as manager:
                 sandbox = await manager.create_sandbox(fresh, listening(), node="local")
@@ -170,7 +170,7 @@ class TestPromotion:
     @pytest.mark.parametrize(
         ("node", "why"), [("nowhere", "no node 'nowhere'"), ("local", "no node 'local'")]
     )
-    def test_that_is_refused_lets_the_local_one_go_on(self, manager, fresh, node, why):
+    def test_refused_promotion_resumes_local_sandbox(self, manager, fresh, node, why):
         sandbox = manager.create_sandbox(fresh, shop(), node="local")
         sandbox.call("counter", "increment")
         with pytest.raises(sl.MoveFailed, match=why) as caught:
@@ -180,7 +180,7 @@ class TestPromotion:
         assert ids(manager)[fresh] == "local"
         assert manager.promote(fresh).source == "local", "it may be tried again"
 
-    def test_of_an_id_that_the_cluster_has_touches_neither(self, manager, cluster, fresh):
+    def test_promotion_with_duplicate_id_changes_nothing(self, manager, cluster, fresh):
         mine = manager.create_sandbox(fresh, shop(), node="local")
         theirs = cluster.create_sandbox(fresh, shop())
         theirs.call("counter", "increment")
@@ -189,7 +189,7 @@ class TestPromotion:
         assert mine.call("counter", "value") == 0
         assert theirs.call("counter", "value") == 1
 
-    def test_of_what_is_not_there_or_not_running(self, manager, fresh):
+    def test_promotion_of_missing_or_stopped_sandbox_fails(self, manager, fresh):
         with pytest.raises(sl.NoSandbox):
             manager.promote("nowhere")
         manager.create_sandbox(fresh, shop(), node="local", restart="temporary")
@@ -199,9 +199,7 @@ class TestPromotion:
         with pytest.raises(sl.MoveFailed, match="it is failed"):
             manager.promote(fresh)
 
-    def test_whose_answer_is_lost_leaves_one_sandbox_and_that_is_the_local_one(
-        self, manager, cluster, fresh, monkeypatch
-    ):
+    def test_promotion_with_lost_reply_keeps_only_local_sandbox(self, manager, cluster, fresh, monkeypatch):
         async def create(real):
             await real()
             raise sl.NoConnection("the control plane", "cut")
@@ -216,9 +214,7 @@ class TestPromotion:
         assert fresh not in {info.id for info in cluster.sandboxes()}
         assert sandbox.call("counter", "increment") == 2
 
-    def test_of_which_nothing_certain_is_known_is_undone_when_the_cluster_answers_again(
-        self, manager, cluster, fresh, monkeypatch
-    ):
+    def test_uncertain_promotion_is_undone_when_cluster_returns(self, manager, cluster, fresh, monkeypatch):
         async def create(real):
             await real()
             raise sl.NoConnection("the control plane", "cut")
@@ -240,7 +236,7 @@ class TestPromotion:
         assert fresh not in {info.id for info in cluster.sandboxes()}
         assert sandbox.call("counter", "increment") == 2
 
-    def test_that_cannot_be_noted_on_disk_does_not_begin(self, cluster, fresh, tmp_path, monkeypatch):
+    def test_promotion_does_not_start_if_it_cannot_be_recorded(self, cluster, fresh, tmp_path, monkeypatch):
         with sl.DualSandboxManager(cluster, state_dir=tmp_path) as manager:
             sandbox = manager.create_sandbox(fresh, shop(), node="local")
 
@@ -254,7 +250,7 @@ class TestPromotion:
             assert fresh not in {info.id for info in cluster.sandboxes()}
             assert sandbox.call("counter", "increment") == 1
 
-    def test_that_is_cancelled_lets_the_local_one_go_on(self, cluster, fresh, monkeypatch):
+    def test_cancelled_promotion_resumes_local_sandbox(self, cluster, fresh, monkeypatch):
         async def work():
             async with sl.DualSandboxManager(cluster, asynchronous=True) as manager:
                 sandbox = await manager.create_sandbox(fresh, shop(), node="local")
@@ -275,7 +271,7 @@ class TestPromotion:
 
         run(work())
 
-    def test_lets_a_call_that_waits_too_long_time_out(self, cluster, fresh, monkeypatch):
+    def test_call_waiting_for_promotion_times_out(self, cluster, fresh, monkeypatch):
         async def work():
             async with sl.DualSandboxManager(cluster, asynchronous=True) as manager:
                 sandbox = await manager.create_sandbox(fresh, shop(), node="local")
@@ -323,7 +319,7 @@ manager.promote({id!r})
 
 @pytest.mark.slow
 @pytest.mark.parametrize("arrives", [True, False])
-def test_a_program_that_dies_over_a_promotion_leaves_one_sandbox(cluster, fresh, tmp_path, arrives):
+def test_crash_during_promotion_leaves_one_sandbox(cluster, fresh, tmp_path, arrives):
     keys = ("tls_ca_file", "tls_client_key", "tls_client_cert")
     security = {"require_encryption": True} | {name: getattr(cluster.security, name) for name in keys}
     code = CRASHES.format(
@@ -349,7 +345,7 @@ def test_a_program_that_dies_over_a_promotion_leaves_one_sandbox(cluster, fresh,
 
 
 @pytest.mark.slow
-def test_a_lost_cluster_leaves_the_local_ones_at_work_and_its_own_are_asked_for_in_vain():
+def test_cluster_loss_affects_only_remote_sandboxes():
     with sl.Cluster(nodes=1) as own, sl.DualSandboxManager(own) as manager:
         away = manager.create_sandbox("away", shop())
         here = manager.create_sandbox("here", shop(), node="local")

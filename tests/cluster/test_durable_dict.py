@@ -53,7 +53,7 @@ def shop_class(version=1):
     return Shop
 
 
-def test_it_survives_a_crash_a_move_a_reload_a_roll_back_and_a_restore(cluster, fresh):
+def test_survives_crash_migration_reload_rollback_and_restore(cluster, fresh):
     shop, sandbox = cluster.actor(shop_class(), 400, name=fresh, durable=True), cluster.sandbox(fresh)
     shop.select(1).result()
     operations = [
@@ -170,7 +170,7 @@ def test_no_crash_while_a_base_is_written_loses_a_change(nodes):
     assert report.coverage.tried == report.coverage.possible > 5, str(report)
 
 
-def test_it_is_promoted_from_a_local_manager_to_a_cluster(cluster, fresh):
+def test_promotion_from_local_manager_to_cluster(cluster, fresh):
     with sl.DualSandboxManager(cluster) as manager:
         shop = manager.actor(shop_class(), 200, name=fresh, durable=True, node="local")
         shop.add(0, "tea").result()

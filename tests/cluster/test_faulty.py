@@ -1,4 +1,4 @@
-"""The transport whose links can be broken: two ends in one loop, each under its own name."""
+"""The fault-injecting transport, with two named endpoints in one event loop."""
 
 from __future__ import annotations
 
@@ -116,7 +116,7 @@ def test_a_cut_holds_both_directions_and_healing_releases_everything_in_order(pa
     scenario(pair, work)
 
 
-def test_what_was_on_its_way_when_the_link_was_cut_is_held_too(pair):
+def test_cut_holds_messages_in_flight(pair):
     async def work(here, there):
         await here.write(1)  # in the socket of the other side by now, and not yet read
         pair.rules({FORTH: CUT})
@@ -131,7 +131,7 @@ def test_what_was_on_its_way_when_the_link_was_cut_is_held_too(pair):
     scenario(pair, work)
 
 
-def test_a_message_is_held_as_it_was_when_it_was_written(pair):
+def test_held_message_is_a_snapshot(pair):
     async def work(here, there):
         pair.rules({FORTH: CUT})
         message = [1]
@@ -143,7 +143,7 @@ def test_a_message_is_held_as_it_was_when_it_was_written(pair):
     scenario(pair, work)
 
 
-def test_nobody_learns_over_a_cut_link_that_the_other_side_has_closed(pair):
+def test_close_does_not_cross_a_cut_link(pair):
     async def work(here, there):
         pair.rules({FORTH: CUT, BACK: CUT})
         await here.write("last words")
@@ -188,7 +188,7 @@ def test_an_exempt_connection_passes_every_fault(pair):
     scenario(pair, work)
 
 
-def test_a_delayed_link_delays_each_message_and_not_one_after_the_other(pair):
+def test_delay_applies_to_messages_concurrently(pair):
     async def work(here, there):
         pair.rules({FORTH: LinkRule(delay=0.2)})
         loop = asyncio.get_running_loop()
@@ -201,7 +201,7 @@ def test_a_delayed_link_delays_each_message_and_not_one_after_the_other(pair):
     scenario(pair, work)
 
 
-def test_jitter_lets_no_message_overtake_another(pair):
+def test_jitter_preserves_order(pair):
     async def work(here, there):
         pair.rules({FORTH: LinkRule(jitter=0.05, seed=1)})
         for number in range(50):
@@ -211,7 +211,7 @@ def test_jitter_lets_no_message_overtake_another(pair):
     scenario(pair, work)
 
 
-def test_a_slow_link_lets_so_many_bytes_pass_per_second(pair):
+def test_slow_link_limits_bandwidth(pair):
     async def work(here, there):
         pair.rules({FORTH: LinkRule(rate=1_000_000)})
         loop = asyncio.get_running_loop()
@@ -237,7 +237,7 @@ def test_a_lost_message_breaks_its_connection(pair):
     scenario(pair, work)
 
 
-def test_a_fault_that_ends_early_lets_go_of_what_it_had_delayed(pair):
+def test_early_heal_releases_delayed_messages(pair):
     async def work(here, there):
         pair.rules({FORTH: LinkRule(delay=60.0)})
         await here.write(1)
@@ -249,7 +249,7 @@ def test_a_fault_that_ends_early_lets_go_of_what_it_had_delayed(pair):
     scenario(pair, work)
 
 
-def test_a_link_that_is_cut_while_it_is_slow_is_slow_again_afterwards(pair):
+def test_slow_link_stays_slow_after_cut_heals(pair):
     async def work(here, there):
         pair.rules({FORTH: CUT})
         await here.write(1)
@@ -262,7 +262,7 @@ def test_a_link_that_is_cut_while_it_is_slow_is_slow_again_afterwards(pair):
     scenario(pair, work)
 
 
-def test_closing_does_not_wait_for_what_is_held(pair):
+def test_close_does_not_wait_for_held_messages(pair):
     async def work(here, there):
         pair.rules({FORTH: CUT, BACK: CUT})
         reading = asyncio.create_task(here.read())
@@ -277,7 +277,7 @@ def test_closing_does_not_wait_for_what_is_held(pair):
     scenario(pair, work)
 
 
-def test_a_reader_that_gives_up_loses_nothing(pair):
+def test_cancelled_read_loses_nothing(pair):
     async def work(here, there):
         await here.write(1)
         pair.rules({FORTH: CUT})
@@ -292,7 +292,7 @@ def test_a_reader_that_gives_up_loses_nothing(pair):
 
 
 @pytest.mark.parametrize("who", ["client listens to", "client talks to"])
-def test_the_other_end_enforces_both_directions_of_a_link_to_a_client(monkeypatch, who):
+def test_server_enforces_both_directions_of_client_link(monkeypatch, who):
     names = ("alpha", "client") if who == "client listens to" else ("client", "alpha")
     pair = Pair(monkeypatch, names=names)
     to_alpha, to_client = ("client", "alpha"), ("alpha", "client")
@@ -323,7 +323,7 @@ def test_the_other_end_enforces_both_directions_of_a_link_to_a_client(monkeypatc
     scenario(pair, work)
 
 
-def test_the_end_of_a_connection_is_never_lost(monkeypatch):
+def test_connection_close_is_never_dropped(monkeypatch):
     pair = Pair(monkeypatch, names=("client", "alpha"))
 
     async def work(client, alpha):
@@ -336,7 +336,7 @@ def test_the_end_of_a_connection_is_never_lost(monkeypatch):
     scenario(pair, work)
 
 
-def test_whoever_meets_the_scheduler_learns_the_rules_that_hold(monkeypatch):
+def test_new_connection_learns_current_rules(monkeypatch):
     pair = Pair(monkeypatch, names=("alpha", "scheduler"))
     pair.ends["scheduler"].adopt(next(_versions), plain_rules({FORTH: CUT}))
 
@@ -353,7 +353,7 @@ def test_older_rules_do_not_replace_newer_ones():
     assert end.rule(*FORTH).cut
 
 
-def test_a_peer_without_a_name_is_a_client_and_a_plain_address_reaches_the_same_port(monkeypatch):
+def test_unnamed_peer_is_a_client_and_plain_address_shares_the_port(monkeypatch):
     pair = Pair(monkeypatch)
 
     async def work():
@@ -372,7 +372,7 @@ def test_a_peer_without_a_name_is_a_client_and_a_plain_address_reaches_the_same_
     run(work())
 
 
-def test_links_can_be_broken_only_where_the_scheme_says_so():
+def test_link_faults_need_the_faulty_scheme():
     assert can_break("faulty://127.0.0.1:1")
     assert can_break("faulty+tls://127.0.0.1:1")
     assert not can_break("tcp://127.0.0.1:1")

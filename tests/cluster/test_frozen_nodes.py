@@ -1,4 +1,4 @@
-"""A frozen node: replaced when its lease has run out, fenced when it wakes; and what a minority may not do."""
+"""A frozen node is replaced when its lease expires and fenced when it wakes; a minority decides nothing."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ def test_a_frozen_node_is_replaced_and_fenced_when_it_wakes(cluster, fresh):
 
 
 @pytest.mark.slow
-def test_a_node_that_was_cut_off_for_several_leases_is_as_good_as_before_when_it_is_back(fresh):
+def test_node_recovers_fully_after_long_partition(fresh):
     lease = scaled(0.5)  # nodes that have to wait for a processor lose shorter ones
     with dask.config.set({"superlearner.lease": lease}), sl.Cluster(nodes=3) as parted:
         sandbox = parted.create_sandbox(fresh, shop(), node="beta")
@@ -91,7 +91,7 @@ def test_a_node_that_was_cut_off_for_several_leases_is_as_good_as_before_when_it
 
 
 @pytest.mark.slow
-def test_without_a_majority_nothing_that_is_asked_of_a_lost_sandbox_waits_for_ever(fresh):
+def test_requests_to_lost_sandbox_time_out_without_quorum(fresh):
     settings = {"superlearner.lease": scaled(0.5), "superlearner.call-timeout": 0.5}
     with dask.config.set(settings), sl.Cluster(nodes=2) as parted:
         sandbox = parted.create_sandbox(fresh, shop())
@@ -113,7 +113,7 @@ def test_without_a_majority_nothing_that_is_asked_of_a_lost_sandbox_waits_for_ev
 
 
 @pytest.mark.slow
-def test_a_node_that_wakes_within_its_lease_goes_on(cluster, fresh):
+def test_node_that_wakes_within_lease_continues(cluster, fresh):
     sandbox = cluster.create_sandbox(fresh, shop(), node="beta")
     sandbox.call("counter", "increment")
     with awaiting(cluster, "node_recovered", node="beta") as recovered:
@@ -127,7 +127,7 @@ def test_a_node_that_wakes_within_its_lease_goes_on(cluster, fresh):
 
 
 @pytest.mark.slow
-def test_without_a_majority_nothing_is_decided_and_everything_resumes_after_it(cluster, fresh):
+def test_decisions_pause_without_quorum_and_then_resume(cluster, fresh):
     staying = cluster.create_sandbox(f"{fresh}-a", shop(), node="gamma")
     leaving = cluster.create_sandbox(f"{fresh}-b", shop(), node="alpha")
     leaving.call("counter", "increment")
@@ -152,7 +152,7 @@ def test_without_a_majority_nothing_is_decided_and_everything_resumes_after_it(c
 
 
 @pytest.mark.slow
-def test_under_availability_both_sides_go_on(fresh):
+def test_both_sides_continue_under_availability(fresh):
     settings = {"superlearner.lease": LEASE, "superlearner.partition": "availability"}
     with dask.config.set(settings), sl.Cluster(nodes=3) as cluster:
         sandbox = cluster.create_sandbox(fresh, shop(), node="alpha")

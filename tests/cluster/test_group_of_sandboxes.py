@@ -50,7 +50,7 @@ def group(cluster, fresh):
         ("rest_for_one", [1, 2, 2]),
     ],
 )
-def test_when_an_os_process_dies_its_group_decides_who_starts_again(cluster, group, strategy, again):
+def test_group_strategy_decides_restarts_after_process_death(cluster, group, strategy, again):
     ids = [f"{name}-{group}" for name in ("db", "web", "cache")]
     cluster.create_group(group, strategy=strategy)
     sandboxes = members(cluster, group, *ids)
@@ -105,7 +105,7 @@ def test_a_group_is_destroyed_in_reverse_order_and_leaves_nothing(cluster, group
         cluster.group(group)
 
 
-def test_misuse_of_groups_is_refused_with_sentences(cluster, group):
+def test_group_misuse_is_rejected(cluster, group):
     with pytest.raises(sl.InvalidSpec, match="did you mean 'rest_for_one'"):
         cluster.create_group(group, strategy="rest_for_on")
     with pytest.raises(NoGroup, match="create_group"):
@@ -118,7 +118,7 @@ def test_misuse_of_groups_is_refused_with_sentences(cluster, group):
             verb("nobody")
 
 
-def test_a_member_that_somebody_destroys_leaves_its_group(cluster, group):
+def test_destroyed_member_leaves_its_group(cluster, group):
     ids = [f"db-{group}", f"web-{group}"]
     cluster.create_group(group, strategy="one_for_all")
     members(cluster, group, *ids)
@@ -128,7 +128,7 @@ def test_a_member_that_somebody_destroys_leaves_its_group(cluster, group):
 
 
 @pytest.mark.slow
-def test_members_that_are_lost_with_one_node_come_back_once_each_and_in_order(cluster, group):
+def test_members_of_lost_node_recover_once_in_order(cluster, group):
     ids = [f"{name}-{group}" for name in ("db", "web", "cache", "mail")]
     cluster.create_group(group, strategy="one_for_all", max_restarts=0)
     for id, node in zip(ids, ("gamma", "alpha", "gamma", "beta"), strict=True):
@@ -168,7 +168,7 @@ def test_nodes_show_their_labels_and_sandboxes_select_them(cluster, fresh):
     cluster.destroy_sandbox(fresh)
 
 
-def test_sandboxes_whose_labels_keep_them_apart_never_share_a_node(cluster, fresh):
+def test_anti_affinity_separates_sandboxes(cluster, fresh):
     alike = {"labels": {"app": fresh}, "anti_affinity": {"app": fresh}}
     made = [cluster.create_sandbox(f"{fresh}-{n}", shop(), **alike) for n in range(3)]
     assert {sandbox.info().node for sandbox in made} == {"alpha", "beta", "gamma"}
@@ -198,7 +198,7 @@ def test_a_node_can_be_added_with_labels(cluster, fresh):
 # -- Looking ----------------------------------------------------------------------------------------
 
 
-def test_what_the_cluster_shows_is_true_at_once_after_each_change(cluster, fresh):
+def test_queries_reflect_each_change_immediately(cluster, fresh):
     def shown():
         lists = {node.name: set(node.sandboxes) for node in cluster.nodes()}
         by_node = {name: {info.id for info in cluster.sandboxes(node=name)} for name in LABELS}

@@ -1,4 +1,4 @@
-"""What the control plane does for an event does not grow with what there is beside it: its instructions are counted."""
+"""The control plane's cost per event, counted in instructions, is independent of the cluster's size."""
 
 from __future__ import annotations
 
@@ -70,7 +70,7 @@ def callers(plane, number):
         caller.send(None)
 
 
-def test_checks_for_alerts_leave_most_of_the_time_to_events():
+def test_alert_checks_use_bounded_share_of_time():
     """Each looks at every sandbox, and the loss of a node is an event for each of its sandboxes."""
 
     async def work():
@@ -89,7 +89,7 @@ def test_checks_for_alerts_leave_most_of_the_time_to_events():
     run(work())
 
 
-def test_the_more_sandboxes_there_are_the_fewer_events_carry_them_all(monkeypatch):
+def test_full_snapshots_get_rarer_with_more_sandboxes(monkeypatch):
     monkeypatch.setattr(snapshot_publisher, "FULL_EVERY", 10)
 
     async def work():
@@ -113,7 +113,7 @@ def count(monkeypatch):
     return importlib.import_module("instructions").Count
 
 
-def test_a_node_decides_how_many_hosts_stand_by_without_a_look_at_every_sandbox(count):
+def test_spare_count_does_not_scan_sandboxes(count):
     def counted(number):
         agent = NodeAgent()
         agent.instances = {(f"s-{n}", 1): None for n in range(number)}
@@ -129,7 +129,7 @@ def test_a_node_decides_how_many_hosts_stand_by_without_a_look_at_every_sandbox(
 
 
 @pytest.mark.parametrize("beside", [sandboxes, groups, members, draining, alerts, callers])
-def test_an_event_costs_the_same_beside_ten_times_as_much(beside, count):
+def test_event_cost_is_independent_of_cluster_size(beside, count):
     async def counted(number):
         plane = Plane()
         beside(plane, number)

@@ -335,7 +335,7 @@ def cases():
 @pytest.mark.slow
 @pytest.mark.timeout(180)
 @pytest.mark.parametrize(("row", "note"), list(cases()))
-def test_the_table_says_what_happens(row, note, request, caplog):
+def test_table_matches_behaviour(row, note, request, caplog):
     warnings.simplefilter("error", sl.DurabilityWarning)
     with ExitStack() as stack:
         scene = Scene(request, stack, note)

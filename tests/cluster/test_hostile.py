@@ -1,4 +1,4 @@
-"""Hostile sandboxes on a real cluster: neighbours answer, the story names the cause, and the node stays clean."""
+"""Misbehaving sandboxes on a real cluster: neighbours keep working, events name the cause, and nothing leaks."""
 
 from __future__ import annotations
 
@@ -77,7 +77,7 @@ DEATHS = {
 
 
 @pytest.mark.parametrize("abuse", DEATHS)
-def test_the_story_of_a_death_names_its_cause(cluster, fresh, neighbour, abuse):
+def test_exit_event_names_its_cause(cluster, fresh, neighbour, abuse):
     function, options, reason = DEATHS[abuse]
     sandbox = cluster.create_sandbox(
         fresh, app(), node="beta", checkpoint=sl.Checkpoint(every=None), **options
@@ -96,7 +96,7 @@ def test_the_story_of_a_death_names_its_cause(cluster, fresh, neighbour, abuse):
     sandbox.stop()
 
 
-def test_an_unresponsive_sandbox_is_seen_as_such_and_can_still_be_restarted(cluster, fresh, neighbour):
+def test_unresponsive_sandbox_is_detected_and_restartable(cluster, fresh, neighbour):
     sandbox = cluster.create_sandbox(fresh, app(), node="beta", unresponsive_after=0.5, shutdown=0.5)
     with awaiting(cluster, "sandbox_unresponsive", sandbox=fresh) as silent:
         os.kill(sandbox.info().pid, signal.SIGSTOP)

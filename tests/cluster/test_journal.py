@@ -1,4 +1,4 @@
-"""A journal that cannot be written costs nothing but the journal."""
+"""An unwritable or damaged journal does not affect the cluster."""
 
 from __future__ import annotations
 
@@ -100,7 +100,7 @@ def test_on_a_full_disk_events_stay_in_memory_and_are_written_later(small_disk):
     assert numbers(small_disk / "journal.sqlite") == published
 
 
-def test_a_file_that_was_removed_is_made_anew_with_what_is_still_known(tmp_path):
+def test_deleted_file_is_recreated_from_memory(tmp_path):
     path = tmp_path / "journal.sqlite"
 
     async def main():
@@ -121,7 +121,7 @@ def test_a_file_that_was_removed_is_made_anew_with_what_is_still_known(tmp_path)
     assert numbers(path) == [4, 5, 6, 7]
 
 
-def test_a_journal_that_cannot_be_opened_does_not_keep_the_cluster_from_starting(tmp_path):
+def test_unopenable_journal_does_not_block_start(tmp_path):
     path = tmp_path / "folder" / "journal.sqlite"
 
     async def main():
@@ -195,7 +195,7 @@ def test_two_histories_are_never_mixed(tmp_path):
     assert numbers(path) == [1]
 
 
-def test_the_next_cluster_counts_on(tmp_path):
+def test_next_cluster_continues_numbering(tmp_path):
     path = str(tmp_path / "journal.sqlite")
 
     async def main():
@@ -209,7 +209,7 @@ def test_the_next_cluster_counts_on(tmp_path):
 
 
 @pytest.mark.slow
-def test_a_cluster_goes_on_while_its_journal_cannot_be_written(small_disk, monkeypatch):
+def test_cluster_runs_with_unwritable_journal(small_disk, monkeypatch):
     monkeypatch.setenv("SUPERLEARNER_STATE_DIR", str(small_disk))
     try:
         with sl.connect(nodes=1) as cluster:

@@ -1,4 +1,4 @@
-"""In a real kernel: an interrupt gives the prompt back at once, and what a notebook defines travels."""
+"""In a real kernel: interrupts return immediately, and notebook definitions reach the cluster."""
 
 from __future__ import annotations
 
@@ -95,7 +95,7 @@ INTERRUPTS = [
 
 @pytest.mark.slow
 @pytest.mark.filterwarnings("ignore")
-def test_an_interrupt_gives_the_prompt_back_and_the_cluster_stays_usable(tmp_path):
+def test_cluster_stays_usable_after_interrupt(tmp_path):
     run(interrupt_everything(tmp_path))
 
 
@@ -178,7 +178,7 @@ second.call("server", 1)
 
 @pytest.mark.slow
 @pytest.mark.filterwarnings("ignore")
-def test_what_a_notebook_defines_and_what_lies_beside_it_simply_work(tmp_path):
+def test_notebook_definitions_and_local_modules_work(tmp_path):
     for name, text in MODULES.items():
         path = tmp_path / name
         path.parent.mkdir(parents=True, exist_ok=True)

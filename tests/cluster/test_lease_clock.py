@@ -1,4 +1,4 @@
-"""A node's side of its lease, against a clock that the test turns."""
+"""A node's side of its lease, with a manual clock."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ async def turn(loop, to):
         await asyncio.sleep(0)
 
 
-def test_it_is_asked_for_four_times_within_its_length_and_counts_from_the_asking():
+def test_lease_renews_four_times_per_period_and_counts_from_request():
     async def work(loop):
         node = Node(4.0)
         node.lease.begin()
@@ -63,7 +63,7 @@ def test_it_is_asked_for_four_times_within_its_length_and_counts_from_the_asking
     on_a_clock(work)
 
 
-def test_without_a_grant_it_runs_out_once():
+def test_lease_expires_once_without_grant():
     async def work(loop):
         node = Node(4.0)
         node.lease.begin()
@@ -82,7 +82,7 @@ def test_without_a_grant_it_runs_out_once():
     on_a_clock(work)
 
 
-def test_a_grant_that_lay_unread_while_the_node_was_held_up_counts():
+def test_grant_received_during_stall_counts():
     async def work(loop):
         node = Node(4.0)
         node.lease.begin()
@@ -97,7 +97,7 @@ def test_a_grant_that_lay_unread_while_the_node_was_held_up_counts():
     on_a_clock(work)
 
 
-def test_a_grant_that_comes_too_late_extends_nothing():
+def test_late_grant_does_not_extend_lease():
     async def work(loop):
         node = Node(4.0)
         node.lease.begin()
@@ -110,7 +110,7 @@ def test_a_grant_that_comes_too_late_extends_nothing():
     on_a_clock(work)
 
 
-def test_without_a_length_it_never_runs_out():
+def test_lease_without_length_never_expires():
     async def work():
         node = Node(None)
         node.lease.begin()

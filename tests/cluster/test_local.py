@@ -1,4 +1,4 @@
-"""ConnectionInfo files, names, the journal and the settings."""
+"""Connection files, names, the journal and the settings."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ from superlearner.errors import ClusterNotFound, InvalidSpec, SuperlearnerError
 
 
 @pytest.mark.parametrize("nodes", [0, 25, True, "alpha", [], ["a", "a"], ["a/b"], None, 1.5])
-def test_node_names_that_cannot_be_are_refused(nodes):
+def test_invalid_node_names_are_rejected(nodes):
     with pytest.raises(InvalidSpec):
         node_names(nodes)
 
@@ -50,25 +50,25 @@ def test_a_connection_file_survives_a_round_trip_and_is_private(tmp_path):
     assert "secret" not in repr(connection)
 
 
-def test_a_pid_that_belongs_to_another_process_by_now_is_not_a_running_cluster(own_folders):
+def test_reused_pid_is_not_a_running_cluster(own_folders):
     ConnectionInfo("tls://x", os.getpid(), 0.0, ("alpha",), {}).save(connection_path())
     assert find_connection() is None
 
 
-def test_a_cluster_is_known_by_what_no_step_of_the_clock_changes(own_folders):
+def test_cluster_identity_survives_clock_steps(own_folders):
     cluster = ConnectionInfo("tls://x", os.getpid(), 0.0, ("alpha",), {}, identity=identity(os.getpid()))
     cluster.save(connection_path())
     assert find_connection() == cluster
 
 
-def test_what_another_container_has_written_is_left_alone(own_folders):
+def test_files_of_another_container_are_left_alone(own_folders):
     before = identity(os.getpid()).replace("pid:", "pid:9")
     ConnectionInfo("tls://x", os.getpid(), 0.0, ("alpha",), {}, identity=before).save(connection_path())
     assert find_connection() is None
     assert connection_path().exists()
 
 
-def test_stopping_a_cluster_that_has_ended_harms_none_that_came_after_it(own_folders):
+def test_stopping_dead_cluster_spares_its_successor(own_folders):
     """As when another terminal stops the cluster of `superlearner lab`, and a notebook then starts the next."""
     path, state = connection_path(), state_path()
     kept = state / "sandboxes" / "shop"
@@ -97,7 +97,7 @@ def test_stopping_a_cluster_that_has_ended_harms_none_that_came_after_it(own_fol
     assert not kept.exists()
 
 
-def test_a_stop_that_cannot_delete_the_sandboxes_says_that_the_cluster_is_stopped(tmp_path):
+def test_stop_reports_success_even_if_deletion_fails(tmp_path):
     (tmp_path / STARTING).mkdir()  # what stands there cannot be written
     ended = ConnectionInfo("tls://x", 1, 0.0, ("alpha",), {}, state=str(tmp_path / "cluster"))
     with pytest.raises(
@@ -106,7 +106,7 @@ def test_a_stop_that_cannot_delete_the_sandboxes_says_that_the_cluster_is_stoppe
         stop_daemon(ended)
 
 
-def test_a_daemon_that_has_ended_is_not_waited_for_until_its_parent_takes_notice():
+def test_stop_does_not_wait_for_zombie_daemon():
     program = (
         "import subprocess, sys; print(subprocess.Popen(['sleep', '60']).pid, flush=True); sys.stdin.read()"
     )
@@ -129,7 +129,7 @@ def test_an_unreadable_connection_file_is_named():
         connection_path().unlink()
 
 
-def test_a_port_of_the_dashboard_that_cannot_be_had_is_named():
+def test_unavailable_dashboard_port_is_reported():
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
         with pytest.raises(SystemExit, match=f"port {port}: Address already in use. Nothing was started."):
@@ -138,7 +138,7 @@ def test_a_port_of_the_dashboard_that_cannot_be_had_is_named():
         assert pages.getsockname() == ("127.0.0.1", port)
 
 
-def test_a_port_that_belongs_to_the_cluster_with_the_same_state_is_not_to_blame(tmp_path):
+def test_port_of_cluster_with_same_state_is_not_blamed(tmp_path):
     journal = tmp_path / "journal.sqlite"
     with (
         socket.create_server(("127.0.0.1", 0)) as taken,
@@ -148,7 +148,7 @@ def test_a_port_that_belongs_to_the_cluster_with_the_same_state_is_not_to_blame(
         listen_for_pages(taken.getsockname()[1], str(journal))
 
 
-def test_the_scheduler_can_be_told_from_the_other_processes(cluster):
+def test_scheduler_process_is_identifiable(cluster):
     guardian = psutil.Process(cluster._session.connection_info.pid)
     named = [process.name() for process in guardian.children(recursive=True)]
     assert named.count(PROCESS_NAME.decode()) == 1
@@ -170,7 +170,7 @@ def test_a_journal_is_private_and_can_be_read_after_its_writer_has_gone(tmp_path
     again.close()
 
 
-def test_a_missing_journal_is_said_in_a_sentence(tmp_path):
+def test_missing_journal_is_reported(tmp_path):
     with pytest.raises(SuperlearnerError, match="no cluster has run"):
         list(read_journal(tmp_path / "journal.sqlite"))
 
@@ -194,13 +194,13 @@ def test_the_schema_describes_every_setting_and_no_other():
     json.dumps(defaults)
 
 
-def test_a_setting_can_be_changed_as_any_of_dask(monkeypatch):
+def test_settings_use_dask_config(monkeypatch):
     assert config.get("nodes") == 3
     with dask.config.set({"superlearner.nodes": 5}):
         assert config.get("nodes") == 5
 
 
-def test_a_directory_of_keys_is_closed_to_others(tmp_path, monkeypatch):
+def test_key_directory_is_private(tmp_path, monkeypatch):
     wide = tmp_path / "run"
     wide.mkdir(mode=0o755)
     wide.chmod(0o755)
@@ -220,7 +220,7 @@ GARBAGE = [
 
 
 @pytest.mark.parametrize("text", GARBAGE)
-def test_a_connection_file_that_is_none_is_named_without_a_word_of_what_stands_in_it(text):
+def test_invalid_connection_file_is_reported_without_contents(text):
     connection_path().write_text(text)
     try:
         with pytest.raises(ClusterNotFound, match=r"truncated, or was not written by.*remove it") as caught:
@@ -232,7 +232,7 @@ def test_a_connection_file_that_is_none_is_named_without_a_word_of_what_stands_i
 
 
 @pytest.mark.skipif(os.getuid() != 0, reason="needs the right to give a file away")
-def test_a_connection_file_of_another_user_is_not_believed():
+def test_connection_file_of_another_user_is_rejected():
     ConnectionInfo("tls://x", os.getpid(), 0.0, ("alpha",), {}).save(connection_path())
     os.chown(connection_path(), 12345, -1)
     try:
@@ -260,7 +260,7 @@ def test_a_file_system_without_locks_is_named(tmp_path, monkeypatch):
     ("number", "advice"),
     [(errno.EROFS, "Make sure that {} is writable, or set SUPERLEARNER_STATE_DIR"), (errno.ENOSPC, "Free")],
 )
-def test_a_lock_that_cannot_be_written_is_named_with_the_way_out(tmp_path, monkeypatch, number, advice):
+def test_unwritable_lock_is_reported_with_advice(tmp_path, monkeypatch, number, advice):
     def refuse(*_):
         raise OSError(number, os.strerror(number))
 
@@ -272,7 +272,7 @@ def test_a_lock_that_cannot_be_written_is_named_with_the_way_out(tmp_path, monke
     assert caught.value.next_step().startswith(advice.format(tmp_path))
 
 
-def test_a_lock_names_its_holder_and_is_free_when_that_has_ended(tmp_path):
+def test_lock_names_holder_and_is_released_on_exit(tmp_path):
     held = tmp_path / "lock"
     program = f"""
 from pathlib import Path
@@ -302,9 +302,7 @@ with locked(Path({str(held)!r})):
     ("variable", "directory"),
     [("SUPERLEARNER_RUNTIME_DIR", config.runtime_dir), ("SUPERLEARNER_STATE_DIR", config.state_dir)],
 )
-def test_a_directory_that_cannot_be_made_is_named_with_the_way_out(
-    tmp_path, monkeypatch, variable, directory
-):
+def test_uncreatable_directory_is_reported_with_advice(tmp_path, monkeypatch, variable, directory):
     (tmp_path / "file").write_text("")
     monkeypatch.setenv(variable, str(tmp_path / "file" / "below"))
     with pytest.raises(

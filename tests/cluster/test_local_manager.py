@@ -1,4 +1,4 @@
-"""What is peculiar to sandboxes on one machine: what it cannot do, and what a state directory keeps."""
+"""The local manager: unsupported operations, and what its state directory keeps."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def counted(path: Path, calls: int) -> None:
             sandbox.call("counter", "increment")
 
 
-class TestWhatOneNodeCannotDo:
+class TestUnsupported:
     @pytest.mark.parametrize(
         ("ask", "why"),
         [
@@ -52,7 +52,7 @@ class TestWhatOneNodeCannotDo:
             (lambda manager: manager._session.ask("conquer"), "does not support 'conquer'"),
         ],
     )
-    def test_is_refused_in_a_sentence(self, shared_manager, ask, why):
+    def test_cluster_only_operation_is_rejected(self, shared_manager, ask, why):
         before = shared_manager.call("shop/counter", "increment")
         with pytest.raises(sl.SuperlearnerError, match=why) as caught:
             ask(shared_manager)
@@ -60,7 +60,7 @@ class TestWhatOneNodeCannotDo:
         assert shared_manager.call("shop/counter", "increment") == before + 1
 
 
-def test_a_sandbox_that_dies_too_often_is_given_up_and_may_be_restarted(manager):
+def test_crash_looping_sandbox_fails_and_can_be_restarted(manager):
     sandbox = manager.create_sandbox("shop", shop(), max_restarts=0, restart="transient")
     sandbox.checkpoint()
     gave_up = []
@@ -90,7 +90,7 @@ def test_every_method_can_be_awaited():
     run(work())
 
 
-def test_a_manager_that_is_not_open_yet_says_so():
+def test_unopened_manager_raises():
     async def work():
         manager = sl.LocalSandboxManager(asynchronous=True)
         with pytest.raises(sl.ClusterClosed, match="await it first"):
@@ -116,7 +116,7 @@ time.sleep(60)
 
 
 @pytest.mark.slow
-def test_a_manager_whose_program_is_killed_leaves_no_process_and_its_state(tmp_path):
+def test_killed_program_leaves_state_but_no_process(tmp_path):
     code = OWNER.format(tests=str(Path(__file__).parent), path=str(tmp_path / "state"))
     with subprocess.Popen([sys.executable, "-c", code], stdout=subprocess.PIPE, text=True) as owner:
         host = psutil.Process(int(owner.stdout.readline()))
@@ -127,8 +127,8 @@ def test_a_manager_whose_program_is_killed_leaves_no_process_and_its_state(tmp_p
         assert manager.call("shop/counter", "value", timeout=10) == 3
 
 
-class TestAStateDirectory:
-    def test_brings_the_sandboxes_back_with_their_last_state(self, tmp_path):
+class TestStateDirectory:
+    def test_restores_sandboxes_with_last_state(self, tmp_path):
         counted(tmp_path, 4)
         with sl.LocalSandboxManager(tmp_path) as manager:
             assert manager.call("shop/counter", "increment", timeout=10) == 5
@@ -151,7 +151,7 @@ class TestAStateDirectory:
         with sl.LocalSandboxManager(tmp_path) as manager:
             assert manager.call("shop/counter", "increment", timeout=10) == 4
 
-    def test_forgets_what_was_destroyed(self, tmp_path):
+    def test_forgets_destroyed_sandboxes(self, tmp_path):
         counted(tmp_path, 1)
         with sl.LocalSandboxManager(tmp_path) as manager:
             manager.destroy_sandbox("shop")
@@ -161,7 +161,7 @@ class TestAStateDirectory:
         with sl.LocalSandboxManager(tmp_path) as manager:
             assert manager.sandboxes() == []
 
-    def test_is_private_and_keeps_no_more_versions_than_the_spec_says(self, tmp_path):
+    def test_directory_is_private_and_honours_retention(self, tmp_path):
         with sl.LocalSandboxManager(tmp_path / "state") as manager:
             sandbox = manager.create_sandbox("shop", shop(), checkpoint=sl.Checkpoint(keep=2))
             for _ in range(4):
@@ -200,7 +200,7 @@ class TestAStateDirectory:
             refused = manager.events(kind="checkpoint_refused", sandbox="shop")
             assert [event.reason for event in refused] == ["its checksum is wrong"] * 2
 
-    def test_tells_of_a_sandbox_that_it_cannot_read_and_brings_back_the_others(self, tmp_path):
+    def test_reports_unreadable_sandbox_and_restores_others(self, tmp_path):
         counted(tmp_path, 1)
         broken = tmp_path / "sandboxes" / "broken"
         broken.mkdir()
@@ -282,7 +282,7 @@ class TestAStateDirectory:
         with sl.LocalSandboxManager(tmp_path / "state") as manager:
             assert manager.call("shop/counter", "increment", timeout=20) == 2
 
-    def test_that_cannot_be_written_refuses_the_creation(self, tmp_path, monkeypatch):
+    def test_unwritable_directory_fails_creation(self, tmp_path, monkeypatch):
         with sl.LocalSandboxManager(tmp_path) as manager:
 
             def full(self, kept):
@@ -294,7 +294,7 @@ class TestAStateDirectory:
             monkeypatch.undo()
             manager.create_sandbox("shop", Counter)
 
-    def test_keeps_groups_with_their_order_and_whether_they_had_given_up(self, tmp_path):
+    def test_keeps_group_order_and_failure_status(self, tmp_path):
         with sl.LocalSandboxManager(tmp_path) as manager:
             manager.create_group("site", strategy="one_for_all", max_restarts=0)
             for id in ("web", "db"):
@@ -315,7 +315,7 @@ class TestAStateDirectory:
             manager.destroy_group("site")
         assert not [*(tmp_path / "groups").iterdir(), *(tmp_path / "sandboxes").iterdir()]
 
-    def test_tells_of_a_group_that_it_cannot_read_and_runs_its_sandboxes_alone(self, tmp_path):
+    def test_reports_unreadable_group_and_runs_its_sandboxes_alone(self, tmp_path):
         with sl.LocalSandboxManager(tmp_path) as manager:
             manager.create_group("site")
             manager.create_sandbox("web", shop(), group="site")
@@ -329,7 +329,7 @@ class TestAStateDirectory:
             assert "damaged" in told.reason
         assert [path.name for path in (tmp_path / "groups").iterdir()] == ["site"]
 
-    def test_tells_of_a_group_that_cannot_be_written_and_makes_it_all_the_same(self, tmp_path, monkeypatch):
+    def test_reports_unwritable_group_and_still_creates_it(self, tmp_path, monkeypatch):
         def full(self, kept):
             raise OSError(28, "No space left on device")
 
@@ -339,7 +339,7 @@ class TestAStateDirectory:
             (told,) = manager.events(kind="group_not_kept")
             assert (told.detail, "No space left" in told.reason) == ({"group": "site"}, True)
 
-    def test_writes_what_it_could_not_write_once_there_is_room(self, tmp_path, monkeypatch):
+    def test_retries_writes_when_space_is_available(self, tmp_path, monkeypatch):
         def full(self, kept):
             raise OSError(28, "No space left on device")
 

@@ -1,4 +1,4 @@
-"""One contract for every manager: what a person may rely on, whichever of them runs the sandboxes."""
+"""The contract that every manager fulfils."""
 
 from __future__ import annotations
 
@@ -31,8 +31,8 @@ def manager(subject, cluster):
         yield opened
 
 
-class TestWhatIsSent:
-    def test_calls_are_answered_in_order_by_a_process_of_its_own(self, manager, fresh):
+class TestMessages:
+    def test_calls_run_in_order_in_separate_process(self, manager, fresh):
         sandbox = manager.create_sandbox(fresh, shop())
         assert [sandbox.call("counter", "increment") for _ in range(3)] == [1, 2, 3]
         assert sandbox.call("counter", "os_pid") == sandbox.info().pid
@@ -60,8 +60,8 @@ class TestWhatIsSent:
         assert sandbox.call(sandbox.tree().children[0].pid, "increment") == 1
 
 
-class TestWhatIsSeen:
-    def test_a_sandbox_is_listed_with_where_it_lives(self, manager, fresh):
+class TestInspection:
+    def test_sandbox_is_listed_with_its_location(self, manager, fresh):
         manager.create_sandbox(fresh, shop())
         (info,) = [info for info in manager.sandboxes() if info.id == fresh]
         assert (info.status, info.epoch, info.restarts) == ("running", 1, 0)
@@ -95,7 +95,7 @@ class TestWhatIsSeen:
         assert {process.name for process in sandbox.processes()} >= {"counter", "other"}
         assert sandbox.process("counter").pid == tree.children[0].pid
 
-    def test_events_tell_its_story_in_growing_numbers(self, manager, fresh):
+    def test_events_are_numbered_in_order(self, manager, fresh):
         sandbox = manager.create_sandbox(fresh, shop())
         kinds = [event.kind for event in sandbox.events()]
         assert kinds[0] == "sandbox_created"
@@ -106,7 +106,7 @@ class TestWhatIsSeen:
         assert [event.seq for event in later] == sorted({event.seq for event in later})
         assert created not in later
 
-    def test_what_is_wrong_is_an_alert_that_somebody_may_know_of(self, manager, fresh):
+    def test_alerts_can_be_acknowledged(self, manager, fresh):
         manager.create_sandbox(fresh, Counter, restart="temporary")
         with awaiting(manager, "alert_firing", sandbox=fresh) as fired:
             manager.chaos.kill_sandbox(fresh)
@@ -118,7 +118,7 @@ class TestWhatIsSeen:
             manager.destroy_sandbox(fresh)
             assert resolved().detail["id"] == alert
 
-    def test_a_subscriber_is_told_until_it_has_enough(self, manager, fresh):
+    def test_subscriber_gets_events_until_unsubscribed(self, manager, fresh):
         seen = []
         stop = manager.subscribe(seen.append, "sandbox_created")
         with awaiting(manager, "sandbox_started", sandbox=fresh) as started:
@@ -128,7 +128,7 @@ class TestWhatIsSeen:
         manager.create_sandbox(f"{fresh}-b", Counter)
         assert [event.sandbox for event in seen] == [fresh]
 
-    def test_what_it_prints_can_be_read(self, manager, fresh):
+    def test_output_can_be_read(self, manager, fresh):
         sandbox = manager.create_sandbox(fresh, listening())
         sandbox.send("listener", "the sea")
         sandbox.call("listener", "all")
@@ -140,8 +140,8 @@ class TestWhatIsSeen:
         assert sandbox.trace(duration=0.05) is not None
 
 
-class TestWhatIsRefused:
-    def test_an_id_in_use(self, manager, fresh):
+class TestErrors:
+    def test_duplicate_id(self, manager, fresh):
         manager.create_sandbox(fresh, Counter)
         with pytest.raises(sl.SandboxExists, match="nothing was created"):
             manager.create_sandbox(fresh, Counter)
@@ -154,20 +154,20 @@ class TestWhatIsRefused:
         with pytest.raises(sl.InvalidSpec, match="Did you mean 'resources'"):
             manager.create_sandbox(fresh, Counter, resource=1)
 
-    def test_what_is_no_application(self, manager, fresh):
+    def test_invalid_application(self, manager, fresh):
         with pytest.raises(sl.InvalidSpec):
             manager.create_sandbox(fresh, 42)
 
-    def test_an_init_that_raises_and_nothing_is_left(self, manager, fresh):
+    def test_failing_init_leaks_nothing(self, manager, fresh):
         with pytest.raises(sl.StartFailed, match="no init today"):
             manager.create_sandbox(fresh, Refuses)
         assert fresh not in {info.id for info in manager.sandboxes()}
 
-    def test_an_import_path_that_leads_nowhere(self, manager, fresh):
+    def test_invalid_import_path(self, manager, fresh):
         with pytest.raises(sl.StartFailed):
             manager.create_sandbox(fresh, "no_such_module:app")
 
-    def test_who_is_not_there(self, manager, fresh):
+    def test_missing_target(self, manager, fresh):
         sandbox = manager.create_sandbox(fresh, shop())
         with pytest.raises(sl.NoProcess):
             sandbox.call("nobody", "value")
@@ -190,7 +190,7 @@ class TestWhatIsRefused:
             sandbox.call("counter", threading.Lock())
         assert caught.value.code == "not_serializable"
 
-    def test_a_late_answer(self, manager, fresh):
+    def test_late_reply(self, manager, fresh):
         sandbox = manager.create_sandbox(fresh, shop())
         with pytest.raises(sl.CallTimeout) as caught:
             sandbox.call("counter", "never", timeout=0.1)
@@ -204,7 +204,7 @@ class TestWhatIsRefused:
         assert sandbox.call("counter", "value") == 0
 
 
-class TestWhenThingsDie:
+class TestFailures:
     def test_a_killed_process_is_restarted_by_its_supervisor_with_a_fresh_state(self, manager, fresh):
         sandbox = manager.create_sandbox(fresh, shop())
         sandbox.call("counter", "increment")
@@ -216,7 +216,7 @@ class TestWhenThingsDie:
         assert sandbox.call("counter", "value") == 0
         assert sandbox.call("other", "value") == 100
 
-    def test_a_killed_host_comes_back_with_its_checkpoint(self, manager, fresh):
+    def test_killed_host_restores_checkpoint(self, manager, fresh):
         sandbox = manager.create_sandbox(fresh, shop())
         for _ in range(5):
             sandbox.call("counter", "increment")
@@ -233,7 +233,7 @@ class TestWhenThingsDie:
         assert (after.node, after.epoch, after.restarts) == (before.node, before.epoch, 1)
         assert not psutil.pid_exists(before.pid)
 
-    def test_only_a_host_that_has_handled_messages_loses_something_without_a_checkpoint(self, manager, fresh):
+    def test_only_handled_messages_are_lost_without_checkpoint(self, manager, fresh):
         sandbox = manager.create_sandbox(fresh, shop(), checkpoint=sl.Checkpoint(every=None))
         for calls, unused in ((0, True), (2, False)):
             for _ in range(calls):
@@ -243,7 +243,7 @@ class TestWhenThingsDie:
                 detail = restarted().detail
             assert (detail["restored"], detail.get("unused", False)) == (None, unused)
 
-    def test_a_call_in_flight_learns_of_the_end_of_its_host(self, subject, cluster, fresh):
+    def test_call_in_flight_fails_when_host_dies(self, subject, cluster, fresh):
         async def work():
             async with awaitable_manager(subject, cluster) as manager:
                 sandbox = await manager.create_sandbox(fresh, shop())
@@ -257,7 +257,7 @@ class TestWhenThingsDie:
 
         run(work())
 
-    def test_a_temporary_one_stays_down_until_it_is_restarted(self, manager, fresh):
+    def test_temporary_sandbox_stays_down_until_restarted(self, manager, fresh):
         sandbox = manager.create_sandbox(fresh, shop(), restart="temporary")
         sandbox.call("counter", "increment")
         sandbox.checkpoint()
@@ -277,8 +277,8 @@ class TestWhenThingsDie:
         assert sandbox.call("counter", "value") == 1
 
 
-class TestWhatIsPromised:
-    def test_a_durable_answer_survives_its_host_at_any_instant(self, manager, fresh):
+class TestGuarantees:
+    def test_durable_reply_survives_host_death(self, manager, fresh):
         sandbox = manager.create_sandbox(fresh, shop(), checkpoint=DURABLE)
         for number in range(1, 4):
             assert sandbox.call("counter", "increment", timeout=20) == number
@@ -310,7 +310,7 @@ class TestWhatIsPromised:
         assert sandbox.call("counter", "increment", 20, request_id="order-1") == 1
         assert sandbox.call("counter", "increment", request_id="order-2") == 2
 
-    def test_one_that_was_lost_with_its_host_is_sent_again(self, subject, cluster, fresh):
+    def test_request_lost_with_host_is_retried(self, subject, cluster, fresh):
         async def work():
             async with awaitable_manager(subject, cluster) as manager:
                 sandbox = await manager.create_sandbox(fresh, shop(), checkpoint=DURABLE)
@@ -326,7 +326,7 @@ class TestWhatIsPromised:
 
         run(work())
 
-    def test_an_id_of_another_request_is_refused(self, manager, fresh):
+    def test_reused_request_id_is_rejected(self, manager, fresh):
         sandbox = manager.create_sandbox(fresh, shop())
         sandbox.call("counter", "increment", request_id="order-1")
         for target, request in (("counter", "value"), ("other", "increment")):
@@ -339,8 +339,8 @@ class TestWhatIsPromised:
         assert sandbox.call("counter", "value") == 1
 
 
-class TestWhatIsChanged:
-    def test_a_state_is_read_and_replaced_and_a_process_suspended(self, manager, fresh):
+class TestChanges:
+    def test_get_state_replace_state_and_suspend(self, manager, fresh):
         sandbox = manager.create_sandbox(fresh, shop())
         sandbox.replace_state("counter", 41)
         assert sandbox.call("counter", "increment") == sandbox.get_state("counter") == 42
@@ -350,7 +350,7 @@ class TestWhatIsChanged:
         sandbox.resume("counter")
         assert sandbox.call("counter", "value") == 42
 
-    def test_a_new_version_takes_the_state_over_and_outlives_its_host(self, manager, fresh):
+    def test_reload_keeps_state_and_survives_host_death(self, manager, fresh):
         sandbox = manager.create_sandbox(fresh, shop())
         sandbox.call("counter", "increment")
         sandbox.reload(shop(Doubler))
@@ -359,7 +359,7 @@ class TestWhatIsChanged:
         manager.chaos.kill_sandbox(fresh)
         assert sandbox.call("counter", "increment", timeout=10) == 6
 
-    def test_children_come_and_go(self, manager, fresh):
+    def test_dynamic_children_start_and_stop(self, manager, fresh):
         app = supervisor([], id="jobs", name="jobs", kind="dynamic", max_children=1)
         sandbox = manager.create_sandbox(fresh, supervisor([app]))
         pid = sandbox.start_child("jobs", child(Counter, 7, id="job"))
@@ -397,7 +397,7 @@ class TestWhatIsChanged:
         info = sandbox.process("top")
         assert (info.strategy, info.max_restarts, info.paused) == ("one_for_all", 9, False)
 
-    def test_a_trace_is_begun_read_and_ended(self, manager, fresh):
+    def test_trace_start_read_and_stop(self, manager, fresh):
         sandbox = manager.create_sandbox(fresh, shop())
         id = sandbox.start_trace(only=["counter"])
         sandbox.call("counter", "increment")
@@ -405,8 +405,8 @@ class TestWhatIsChanged:
         assert sandbox.stop_trace(id).total == 4
 
 
-class TestTheEnd:
-    def test_a_destroyed_sandbox_leaves_nothing(self, manager, fresh):
+class TestCleanup:
+    def test_destroyed_sandbox_leaks_nothing(self, manager, fresh):
         sandbox = manager.create_sandbox(fresh, shop())
         sandbox.call("counter", "increment")
         sandbox.checkpoint()
@@ -420,7 +420,7 @@ class TestTheEnd:
         assert again.call("counter", "value") == 0, "it must not find the old state"
         assert again.info().epoch > 1
 
-    def test_a_handle_outlives_nothing_but_knows_its_manager(self, manager, fresh):
+    def test_handle_knows_its_manager(self, manager, fresh):
         sandbox = manager.create_sandbox(fresh, Counter)
         assert sandbox == manager.sandbox(fresh)
         assert type(sandbox.cluster) is type(manager)
@@ -431,7 +431,7 @@ class TestTheEnd:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("subject", SUBJECTS[:-1])
-def test_a_closed_manager_leaves_nothing(subject, cluster):
+def test_closed_manager_leaks_nothing(subject, cluster):
     known = set(psutil.Process().children())
     with sl.Cluster(nodes=1) if subject == "cluster" else open_manager(subject, cluster) as opened:
         sandbox = opened.create_sandbox("last", shop())

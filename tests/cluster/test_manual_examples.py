@@ -9,7 +9,7 @@ from manual_kit import PAGES, name_of, needs_cluster, run_examples
 
 
 @pytest.mark.parametrize("page", [page for page in PAGES if needs_cluster(page)], ids=name_of)
-def test_the_examples_answer_as_they_say(page: Path, cluster):
+def test_examples_produce_documented_output(page: Path, cluster):
     failed, tried = run_examples(page, cluster=cluster)
     for sandbox in cluster.sandboxes():
         cluster.destroy_sandbox(sandbox.id)

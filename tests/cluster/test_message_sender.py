@@ -1,4 +1,4 @@
-"""Couriers and inboxes in one loop: what is refused comes again in order, what may have happened does not."""
+"""Senders and inboxes in one event loop: refused messages are resent in order, possibly delivered ones are not."""
 
 from __future__ import annotations
 
@@ -163,7 +163,7 @@ async def _in_order(world):
     assert world.sender.idle
 
 
-def test_what_waits_for_the_first_look_up_leaves_in_order():
+def test_messages_queued_for_first_lookup_stay_in_order():
     _in_order()
 
 
@@ -183,7 +183,7 @@ async def _moved(world):
     assert world.reached[1][0] == ("there", 1), "the place that refused is not asked for again"
 
 
-def test_what_a_moved_sandbox_refused_comes_again_in_order_and_before_what_is_newer():
+def test_messages_refused_after_migration_are_resent_in_order():
     _moved()
 
 
@@ -201,7 +201,7 @@ async def _rolled_back(world):
     assert [body for _, body in world.box.got] == ["before", "1", "2"]
 
 
-def test_nothing_overtakes_what_was_refused_by_a_move_that_was_rolled_back():
+def test_order_survives_rolled_back_migration():
     _rolled_back()
 
 
@@ -222,7 +222,7 @@ async def _lost(world):
     assert [body for verb, body in world.box.got if verb == "ask"] == ["first", "again"]
 
 
-def test_what_was_sent_on_a_lost_connection_fails_and_is_not_sent_again():
+def test_message_on_lost_connection_fails_without_resend():
     _lost()
 
 
@@ -342,7 +342,7 @@ async def _nowhere(world):
     assert world.sender.idle
 
 
-def test_a_sandbox_that_cannot_be_found_is_told_to_who_waits():
+def test_failed_lookup_is_reported_to_waiters():
     _nowhere()
 
 
@@ -356,7 +356,7 @@ async def _in_doubt(world):
     assert world.answers == {1: [2, ["no_connection", False, "its node is gone"]]}
 
 
-def test_a_call_that_may_have_happened_is_not_said_not_to_have_when_its_sandbox_is_not_found_again():
+def test_failed_lookup_keeps_unknown_outcome_unknown():
     _in_doubt()
 
 
@@ -385,7 +385,7 @@ async def _dropped(world):
     assert world.sender.idle
 
 
-def test_what_nobody_waits_for_any_more_is_not_sent_and_a_watch_is_ended():
+def test_abandoned_request_is_not_sent_and_monitor_is_removed():
     _dropped()
 
 
@@ -407,7 +407,7 @@ async def _host_died(world):
     assert not world.answers
 
 
-def test_what_a_dead_host_has_sent_still_leaves_and_its_calls_do_not():
+def test_dead_hosts_messages_are_sent_but_not_its_calls():
     _host_died()
 
 
@@ -420,7 +420,7 @@ async def _watches_of_a_lost_node(world):
     assert world.box.got[1:] == [("unwatch", key)]
 
 
-def test_an_inbox_ends_the_watches_of_a_node_that_is_gone():
+def test_inbox_removes_monitors_of_lost_node():
     _watches_of_a_lost_node()
 
 
@@ -432,7 +432,7 @@ async def _patience(world):
     assert 7.5 < patience <= 8
 
 
-def test_the_look_up_leaves_time_to_tell_of_a_missing_quorum():
+def test_lookup_leaves_time_to_report_missing_quorum():
     _patience()
 
 
@@ -446,7 +446,7 @@ async def _too_many(world):
     world.sender.stop()
 
 
-def test_what_waits_for_the_way_is_bounded():
+def test_queue_length_is_bounded():
     _too_many()
 
 
@@ -473,7 +473,7 @@ async def _follows(world):
     assert happened[3:] == ["after the loss of the third"]
 
 
-def test_what_follows_a_message_waits_until_that_has_arrived_or_is_lost():
+def test_follow_up_waits_for_delivery_or_loss():
     _follows()
 
 
@@ -487,7 +487,7 @@ async def _too_large(world):
     world.sender.stop()
 
 
-def test_the_bytes_that_wait_for_the_way_are_bounded():
+def test_queued_bytes_are_bounded():
     _too_large()
 
 
@@ -511,12 +511,12 @@ async def _pressed(world):
     assert world.sender.posted_bytes == 0
 
 
-def test_a_host_that_sends_faster_than_it_arrives_waits_until_there_is_room():
+def test_fast_sender_gets_backpressure():
     _pressed()
 
 
 @pytest.mark.parametrize("happens", ["move", "cut"])
-def test_a_host_does_not_wait_for_a_sandbox_that_has_to_be_found(happens):
+def test_host_does_not_block_on_lookup(happens):
     @in_a_world
     async def body(world):
         went_on = await flood(world)
@@ -546,7 +546,7 @@ async def _outlet(world):
     outgoing.close()
 
 
-def test_an_outlet_holds_its_host_up_and_lets_it_go_on():
+def test_outlet_pauses_and_resumes_its_host():
     _outlet()
 
 
@@ -607,5 +607,5 @@ async def _at_random(world, seed, cuts):
 
 @pytest.mark.parametrize("cuts", [False, True], ids=["moves", "moves and lost connections"])
 @pytest.mark.parametrize("seed", range(50))
-def test_whatever_happens_on_the_way_nothing_is_overtaken_or_comes_twice(seed, cuts):
+def test_no_fault_reorders_or_duplicates_messages(seed, cuts):
     _at_random(seed=seed, cuts=cuts)

@@ -1,7 +1,6 @@
-"""Real networks: a Dask cluster in network namespaces, whose links the kernel cuts, behaves as it does over the
-transport that is broken on purpose.
+"""A Dask cluster in network namespaces, whose links the kernel cuts, behaves as on the fault-injecting transport.
 
-It needs root, `ip`, and a kernel with network namespaces, veth and bridges, and is never part of another run::
+It needs root, `ip`, and a kernel with network namespaces, veth and bridges, and runs only on request::
 
     pytest -m network tests/cluster/test_networks.py
 """
@@ -84,7 +83,7 @@ def counter(place):
 
 
 @pytest.mark.parametrize("how", ["silence", "unplug"])
-def test_a_node_that_is_cut_off_is_replaced_after_its_lease_and_fences_itself(place, counter, how):
+def test_partitioned_node_is_replaced_and_fences_itself(place, counter, how):
     network, ann, bob, _ = place
     epoch = ann(EPOCH)
     ann("mark()")
@@ -110,7 +109,7 @@ def test_a_node_that_is_cut_off_is_replaced_after_its_lease_and_fences_itself(pl
     assert ann(VALUE) == 4
 
 
-def test_without_a_majority_nothing_is_decided_and_everything_resumes_when_the_links_are_back(place, counter):
+def test_decisions_pause_without_quorum_and_resume_after_healing(place, counter):
     network, ann, *_ = place
     ann("cluster.create_sandbox('bank', shop(), node='beta').id")
     ann("cluster.sandbox('bank').replace_state('counter', 7)")
@@ -135,7 +134,7 @@ def test_without_a_majority_nothing_is_decided_and_everything_resumes_when_the_l
     ann("cluster.destroy_sandbox('bank')")
 
 
-def test_a_link_that_is_cut_holds_up_only_those_who_use_it(place, counter):
+def test_cut_link_blocks_only_its_users(place, counter):
     network, ann, bob, _ = place
     epoch = ann(EPOCH)
     network.cut("ann", "alpha")
@@ -150,7 +149,7 @@ def test_a_link_that_is_cut_holds_up_only_those_who_use_it(place, counter):
 
 
 @pytest.mark.timeout(300)
-def test_a_node_that_was_cut_off_until_every_connection_broke_has_ended_and_may_be_started_again(tmp_path):
+def test_node_exits_after_long_partition_and_can_be_restarted(tmp_path):
     # TCP gives up after 12 s here (in Dask: after 30 s). A Dask worker that has lost its scheduler ends, with its
     # nanny: whoever looks after its machine starts the next one.
     with cluster(tmp_path, DASK_DISTRIBUTED__COMM__TIMEOUTS__TCP="12s") as place:

@@ -1,4 +1,4 @@
-"""Large states on a real cluster: they cost no node its lease, and outlive their node."""
+"""Large states on a real cluster do not make leases expire, and survive the loss of their node."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class Large(GenServer):
 
 @pytest.mark.parametrize(("kind", "size"), [("bytes", 300), ("objects", 10**6)])
 @pytest.mark.full_after(1)
-def test_a_large_state_costs_no_lease_and_outlives_its_node(cluster, fresh, kind, size):
+def test_large_state_keeps_lease_and_survives_its_node(cluster, fresh, kind, size):
     shop = cluster.create_sandbox(fresh, child(Large, kind, size, name="shop"), start_timeout=120)
     calls, before = itertools.count(1), cluster.events()[-1].seq
     while not cluster.events(kind="checkpoint_stored", sandbox=fresh):
@@ -50,7 +50,7 @@ def test_a_large_state_costs_no_lease_and_outlives_its_node(cluster, fresh, kind
     assert shop.call("shop", "sum", timeout=60, idempotent=True) == content
 
 
-def test_a_cluster_that_is_stopped_to_be_started_again_waits_for_large_states(monkeypatch, tmp_path):
+def test_stop_for_restart_waits_for_large_states(monkeypatch, tmp_path):
     monkeypatch.setenv("SUPERLEARNER_STATE_DIR", str(tmp_path / "state"))
     monkeypatch.setenv("SUPERLEARNER_RUNTIME_DIR", str(tmp_path))
     cluster = sl.connect(nodes=2)

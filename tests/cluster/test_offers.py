@@ -1,4 +1,4 @@
-"""What processes do for each other through a cluster: offered by name, asked for, gone with whoever offers it."""
+"""Functions that a client offers by name to other clients, for as long as it is connected."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def listed(cluster, known=None):
     return cluster.run(cluster.offers.listed(known))
 
 
-def test_what_is_offered_is_carried_out_for_others_until_it_is_withdrawn(cluster, other):
+def test_offer_is_served_until_withdrawn(cluster, other):
     before, none = listed(other)
     assert none == []
     add(cluster, SHOUT)
@@ -55,7 +55,7 @@ def test_what_is_offered_is_carried_out_for_others_until_it_is_withdrawn(cluster
         ask(other, SHOUT)
 
 
-def test_one_that_is_offered_anew_does_not_answer_for_the_earlier_one(cluster, other):
+def test_renewed_offer_does_not_reply_for_earlier_one(cluster, other):
     add(cluster, SHOUT)
     anew = Offer("speak", "GET /speak", b"{}", mark="second")
     add(cluster, anew, whisper)
@@ -65,7 +65,7 @@ def test_one_that_is_offered_anew_does_not_answer_for_the_earlier_one(cluster, o
     cluster.run(cluster.offers.withdraw("speak"))
 
 
-def test_a_name_and_a_place_belong_to_one_client_which_may_be_followed_by_another(cluster, other):
+def test_offer_has_one_owner_at_a_time(cluster, other):
     add(cluster, SHOUT)
     mine = Offer("speak", "GET /elsewhere", b"{}", mark="third")
     with pytest.raises(OfferTaken, match="replace=True"):
@@ -82,7 +82,7 @@ def test_a_name_and_a_place_belong_to_one_client_which_may_be_followed_by_anothe
         assert (removed().name, listed(cluster)[1]) == ("speak", [])
 
 
-def test_who_waits_for_a_client_that_goes_away_is_told(cluster, other):
+def test_waiter_is_notified_when_provider_disconnects(cluster, other):
     async def leave(body: bytes) -> bytes:
         await other.awaited().close()
         return b"never"
@@ -94,7 +94,7 @@ def test_who_waits_for_a_client_that_goes_away_is_told(cluster, other):
 
 
 @pytest.mark.slow
-def test_it_is_offered_again_to_a_scheduler_that_was_killed_and_came_back():
+def test_offer_is_renewed_after_scheduler_restart():
     with sl.Cluster(nodes=1) as cluster, sl.connect(cluster.address, security=cluster.security) as other:
         add(cluster, SHOUT)
         with awaiting(other, "operation_registered", 60) as again:
@@ -103,7 +103,7 @@ def test_it_is_offered_again_to_a_scheduler_that_was_killed_and_came_back():
         assert ask(other, SHOUT) == b"HELLO"
 
 
-def test_without_a_cluster_there_is_nobody_who_could_ask():
+def test_offer_without_cluster_has_no_callers():
     with sl.LocalSandboxManager() as manager:
         add(manager, SHOUT)
         assert listed(manager)[1] == []

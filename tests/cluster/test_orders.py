@@ -1,4 +1,4 @@
-"""What the control plane does about an order to an instance when a connection breaks, without a cluster."""
+"""How the control plane handles a broken connection while it sends an order to an instance."""
 
 from __future__ import annotations
 
@@ -72,7 +72,7 @@ def at_once(monkeypatch):
     monkeypatch.setattr(effects, "RETRY_DELAY", 0.0)
 
 
-def test_a_connection_that_breaks_does_not_mean_that_an_instance_has_stopped():
+def test_broken_connection_does_not_imply_stopped_instance():
     async def work():
         plane = Plane(ConnectionError("broken"), TimeoutError(), {"reason": "shutdown", "turned_away": 4})
         await plane._stop(StopInstance(*WHO, cause="c1"))
@@ -82,7 +82,7 @@ def test_a_connection_that_breaks_does_not_mean_that_an_instance_has_stopped():
     run(work())
 
 
-def test_an_instance_that_is_not_there_is_stopped():
+def test_missing_instance_counts_as_stopped():
     async def work():
         plane = Plane(InstanceGone("shop"))
         await plane._stop(StopInstance(*WHO, cause="c1"))
@@ -91,7 +91,7 @@ def test_an_instance_that_is_not_there_is_stopped():
     run(work())
 
 
-def test_a_restart_whose_connection_broke_is_asked_for_again():
+def test_restart_is_retried_after_broken_connection():
     async def work():
         plane = Plane(ConnectionError("broken"), {"pid": 7, "restored": [3, 1], "restored_at": 2.0})
         await plane._restart(RestartInstance(*WHO, "asked for", "c1"))
@@ -100,7 +100,7 @@ def test_a_restart_whose_connection_broke_is_asked_for_again():
     run(work())
 
 
-def test_a_rest_whose_connection_broke_is_given_up_and_not_asked_for_again():
+def test_quiesce_is_not_retried_after_broken_connection():
     async def work():
         plane = Plane(ConnectionError("broken"))
         await plane._quiesce(QuiesceInstance(*WHO, "c1"))
@@ -111,7 +111,7 @@ def test_a_rest_whose_connection_broke_is_given_up_and_not_asked_for_again():
 
 
 @pytest.mark.parametrize("prepared", [None, ConnectionError("gone"), asyncio.Event().wait])
-def test_a_move_begins_once_its_target_is_prepared_or_cannot_be(monkeypatch, prepared):
+def test_migration_starts_after_target_preparation_settles(monkeypatch, prepared):
     monkeypatch.setattr(effects, "PREPARE_TIMEOUT", 0.01)
 
     async def work():
@@ -151,7 +151,7 @@ def test_a_move_begins_once_its_target_is_prepared_or_cannot_be(monkeypatch, pre
     run(work())
 
 
-def test_an_order_that_a_later_one_has_overtaken_is_not_repeated():
+def test_superseded_order_is_not_retried():
     async def work():
         later = QuiesceInstance(*WHO, "c2")
 
@@ -166,7 +166,7 @@ def test_an_order_that_a_later_one_has_overtaken_is_not_repeated():
     run(work())
 
 
-def test_an_order_to_start_that_an_earlier_life_of_the_node_was_given_is_left_alone():
+def test_start_order_for_earlier_incarnation_is_ignored():
     async def work():
         started = []
 

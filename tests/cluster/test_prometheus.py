@@ -1,4 +1,4 @@
-"""The page that Prometheus reads from Dask's scheduler tells of nodes and sandboxes, too."""
+"""The Prometheus endpoint of Dask's scheduler includes nodes and sandboxes."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from superlearner.errors import NoProcess
 pytest.importorskip("prometheus_client")
 
 
-def test_the_schedulers_own_page_has_nodes_and_sandboxes(cluster, fresh):
+def test_scheduler_metrics_include_nodes_and_sandboxes(cluster, fresh):
     from prometheus_client.parser import text_string_to_metric_families
 
     cluster.create_sandbox(fresh, "superlearner.views.controls.sample_app:Counter", node="beta")
@@ -52,7 +52,7 @@ def test_the_schedulers_own_page_has_nodes_and_sandboxes(cluster, fresh):
     assert "dask_scheduler_workers" in families
 
 
-def test_alerts_have_a_series_for_each_rule_also_while_nothing_fires():
+def test_each_alert_rule_always_has_a_series():
     def firing(*alerts):
         snapshot = ClusterSnapshot().changed(Rows(alerts=alerts), 1)
         family = next(
@@ -66,7 +66,7 @@ def test_alerts_have_a_series_for_each_rule_also_while_nothing_fires():
     assert firing(failure) == quiet | {("node_failure", "critical"): 1}
 
 
-def test_other_users_of_the_machine_read_no_logs_and_tasks(cluster):
+def test_other_users_cannot_read_logs_and_tasks(cluster):
     with Client(cluster.address, security=cluster.security, set_as_default=False) as client:
         port = client.scheduler_info()["services"]["dashboard"]
     for page in ("info/main/workers.html", "json/counts.json"):

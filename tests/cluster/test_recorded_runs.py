@@ -1,4 +1,4 @@
-"""A recorded run shows any of its moments, also after the cluster has ended."""
+"""A recorded run can be inspected at any point in time, even after the cluster has stopped."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def test_shows_the_cluster_at_each_moment(ended):
     assert history.at(lost.at).real
 
 
-def test_gives_the_same_picture_as_the_control_plane_had(ended):
+def test_matches_live_snapshot(ended):
     history, own = ended
     shown = next(picture for event, picture in history.snapshots() if event.seq == own.seq)
     assert [(node.name, node.status) for node in shown.nodes()] == [(n.name, n.status) for n in own.nodes()]
@@ -61,7 +61,7 @@ def test_gives_the_same_picture_as_the_control_plane_had(ended):
     assert [process.pid for process in shown.tree("shop").walk()] == [p.pid for p in own.tree("shop").walk()]
 
 
-def test_says_that_a_cluster_has_ended(ended):
+def test_shows_stopped_cluster(ended):
     history, _ = ended
     last = history.at(history.events()[-1].at + 1.0)
     assert last.ended
@@ -69,24 +69,24 @@ def test_says_that_a_cluster_has_ended(ended):
     assert {node.status for node in last.nodes()} <= {"down"}
 
 
-def test_has_the_samples_of_its_nodes(ended):
+def test_includes_node_samples(ended):
     history, _ = ended
     metrics = history.metrics()
     assert set(metrics) == {"alpha", "beta"}
     assert all(sample["memory"] > 0 and sample["delay"] >= 0 for sample in metrics["alpha"])
 
 
-def test_has_nothing_before_the_beginning(ended):
+def test_is_empty_before_first_event(ended):
     with pytest.raises(sl.SuperlearnerError, match="no events before that time"):
         ended[0].at(1.0)
 
 
-def test_there_must_be_a_journal(tmp_path):
+def test_journal_is_required(tmp_path):
     with pytest.raises(sl.SuperlearnerError, match=r"There is no journal at .*journal\.sqlite"):
         sl.open_history(tmp_path)
 
 
-def test_a_journal_of_the_first_release_shows_what_its_events_tell(tmp_path):
+def test_first_release_journal_is_readable(tmp_path):
     history = sl.open_history(shutil.copytree(RELEASED / "0.1.0" / "state", tmp_path / "state"))
     last = history.events()[-1]
     shown = history.at(last.at + 1.0)
@@ -95,7 +95,7 @@ def test_a_journal_of_the_first_release_shows_what_its_events_tell(tmp_path):
     assert journal_path() != history.path
 
 
-def test_does_not_show_a_run_that_was_killed_as_running_until_the_next_one(tmp_path):
+def test_killed_run_is_not_shown_as_running(tmp_path):
     journal = Journal(tmp_path / "journal.sqlite")
     for seq, (at, run) in enumerate([(10.0, 10.0), (50.0, 50.0)], start=1):
         rows = Rows(at=at, complete=True, cluster=ClusterRow(run=run))
@@ -105,6 +105,6 @@ def test_does_not_show_a_run_that_was_killed_as_running_until_the_next_one(tmp_p
     assert planes == ["running", "lost", "running"]
 
 
-def test_a_moment_is_a_number(ended):
+def test_time_must_be_a_number(ended):
     with pytest.raises(sl.InvalidSpec, match="pass Unix time in seconds"):
         ended[0].at("18:06")

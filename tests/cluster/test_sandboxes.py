@@ -1,4 +1,4 @@
-"""What a person does with a cluster on this machine, beyond the contract that it shares with the other managers."""
+"""Features of a local cluster beyond the contract that it shares with the other managers."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ def test_nodes_share_the_libraries_that_dask_loads_in_each_worker(cluster):
         assert loaded(process) == loaded(process.parent())
 
 
-def test_nodes_report_measured_figures(cluster):
+def test_nodes_report_metrics(cluster):
     nodes = cluster.nodes()
     assert len({node.pid for node in nodes}) == 3
     for node in nodes:
@@ -76,7 +76,7 @@ def test_nodes_report_measured_figures(cluster):
         assert node.memory is None or node.memory > 1_000_000
 
 
-def test_a_sandbox_answers_calls_in_order_and_is_an_own_process(cluster, fresh):
+def test_sandbox_replies_in_order_from_its_own_process(cluster, fresh):
     shop_ = cluster.create_sandbox(fresh, shop())
     assert [shop_.call("counter", "increment") for _ in range(3)] == [1, 2, 3]
     info = shop_.info()
@@ -99,7 +99,7 @@ def test_a_cast_is_handled_before_a_later_call_of_the_same_caller(cluster, fresh
     assert cluster.call(f"{fresh}/counter", "increment") == 42
 
 
-def test_a_named_node_is_taken(cluster, fresh):
+def test_requested_node_is_used(cluster, fresh):
     assert cluster.create_sandbox(fresh, Counter, node="beta").info().node == "beta"
 
 
@@ -110,7 +110,7 @@ def test_placement_can_be_explained(cluster):
     assert all(row.reason for row in rows)
 
 
-def test_where_a_process_lives_can_be_asked(cluster, fresh):
+def test_process_location_can_be_queried(cluster, fresh):
     cluster.create_sandbox(fresh, shop(), node="gamma")
     where = cluster.whereis(f"{fresh}/counter")
     assert (where.node, where.epoch) == ("gamma", 1)
@@ -119,8 +119,8 @@ def test_where_a_process_lives_can_be_asked(cluster, fresh):
     assert cluster.whereis("nowhere") is None
 
 
-class TestWhatIsRefused:
-    def test_an_unknown_node_with_the_names_there_are(self, cluster, fresh):
+class TestErrors:
+    def test_unknown_node_lists_known_ones(self, cluster, fresh):
         with pytest.raises(sl.UnknownNode, match="alpha, beta, gamma"):
             cluster.create_sandbox(fresh, Counter, node="delta")
 
@@ -129,8 +129,8 @@ class TestWhatIsRefused:
             cluster.call("shop", "value")
 
 
-class TestWhenThingsDie:
-    def test_a_killed_node_loses_no_state_and_comes_back(self, cluster, fresh):
+class TestFailures:
+    def test_killed_node_loses_no_state_and_restarts(self, cluster, fresh):
         sandbox = cluster.create_sandbox(fresh, shop(), node="alpha")
         for _ in range(7):
             sandbox.call("counter", "increment")
@@ -177,7 +177,7 @@ class TestWhenThingsDie:
         assert errors[0].definite is False
 
 
-def test_a_move_keeps_the_state_and_raises_the_epoch(cluster, fresh):
+def test_migration_keeps_state_and_increments_epoch(cluster, fresh):
     sandbox = cluster.create_sandbox(fresh, shop(), node="alpha")
     for _ in range(3):
         sandbox.call("counter", "increment")
@@ -196,7 +196,7 @@ def test_a_move_keeps_the_state_and_raises_the_epoch(cluster, fresh):
     assert sandbox.info().node == "gamma"
 
 
-def test_a_new_version_takes_the_state_over_and_survives_the_loss_of_its_node(cluster, fresh):
+def test_reload_keeps_state_and_survives_node_loss(cluster, fresh):
     sandbox = cluster.create_sandbox(fresh, shop(), node="gamma")
     for _ in range(3):
         sandbox.call("counter", "increment")
@@ -209,7 +209,7 @@ def test_a_new_version_takes_the_state_over_and_survives_the_loss_of_its_node(cl
         joined()
 
 
-def test_a_converted_state_is_not_given_to_the_version_before(cluster, fresh):
+def test_converted_state_is_not_given_to_previous_version(cluster, fresh):
     sandbox = cluster.create_sandbox(fresh, shop())
     sandbox.call("counter", "increment")
     sandbox.reload(shop(Doubler))
@@ -254,7 +254,7 @@ def test_a_handler_given_to_subscribe_must_not_block(cluster, fresh):
     assert "queue" in errors[0]
 
 
-def test_the_cluster_tells_what_it_holds_of_sandboxes_and_that_nothing_is_left(cluster, fresh):
+def test_cluster_reports_sandbox_resources_and_their_release(cluster, fresh):
     def held():
         told = cluster._session.ask("inventory")
         assert set(told) == {"scheduler", "alpha", "beta", "gamma"}
@@ -282,7 +282,7 @@ def test_the_cluster_tells_what_it_holds_of_sandboxes_and_that_nothing_is_left(c
     assert str(pid) not in cluster._session.ask("inventory")["beta"]["hosts"]
 
 
-def test_dask_is_given_an_actor_for_each_sandbox_when_nothing_is_being_started(cluster, fresh):
+def test_dask_actors_are_registered_when_starts_are_idle(cluster, fresh):
     key = (fresh, 1)
 
     async def held(dask_scheduler):
@@ -304,7 +304,7 @@ def test_dask_is_given_an_actor_for_each_sandbox_when_nothing_is_being_started(c
         assert client.run_on_scheduler(left) == []
 
 
-def test_an_order_that_a_node_cannot_read_is_a_start_that_failed(cluster, fresh):
+def test_unreadable_order_is_a_failed_start(cluster, fresh):
     async def order(dask_scheduler):
         plane = dask_scheduler.plugins["superlearner"]
         (address,) = (facts["address"] for name, facts in plane.node_facts.items() if name == "beta")
@@ -329,7 +329,7 @@ def test_an_order_that_a_node_cannot_read_is_a_start_that_failed(cluster, fresh)
     assert reason.startswith("UnpicklingError")
 
 
-def test_rows_that_have_not_changed_are_read_once_and_each_list_is_its_callers_own(cluster, fresh):
+def test_unchanged_rows_are_parsed_once_and_lists_are_not_shared(cluster, fresh):
     cluster.create_sandbox(fresh, shop())
 
     def read_once() -> bool:

@@ -1,4 +1,4 @@
-"""The scheduler is killed, or the whole machine's processes are: what was acknowledged as stored comes back."""
+"""Stored state is recovered after the scheduler, or every process of the machine, is killed."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def family(connection):
     return [guardian, *guardian.children(recursive=True)]
 
 
-def test_a_scheduler_that_is_killed_comes_back_with_every_sandbox_and_its_history():
+def test_killed_scheduler_restores_sandboxes_and_history():
     with sl.Cluster(nodes=3) as cluster:
         boxes = [cluster.create_sandbox(f"shop-{n}", shop()) for n in range(6)]
         for n, box in enumerate(boxes):
@@ -97,7 +97,7 @@ def grouped(cluster, group, *ids, **options):
     return [cluster.sandbox(id) for id in ids]
 
 
-def test_groups_come_back_with_their_scheduler_and_go_on_as_before():
+def test_groups_recover_with_scheduler():
     ids = ("web", "db", "cache")  # in another order than that of their names
     with sl.Cluster(nodes=2) as cluster:
         boxes = grouped(cluster, "shop", *ids, strategy="rest_for_one", max_restarts=2, max_seconds=50.0)
@@ -142,7 +142,7 @@ def kill_everybody(cluster):
     psutil.wait_procs(everybody, timeout=10)
 
 
-def test_groups_survive_the_end_of_every_process_of_the_machine():
+def test_groups_survive_death_of_all_processes():
     with sl.connect(nodes=2) as cluster:
         grouped(cluster, "shop", "web", "db", strategy="one_for_all", max_restarts=1)
         grouped(cluster, "hopeless", "bad", max_restarts=0)
@@ -166,7 +166,7 @@ def test_groups_survive_the_end_of_every_process_of_the_machine():
     assert not Path(state_path() / "groups").exists(), "a cluster that is stopped ends its groups"
 
 
-def test_what_was_stored_survives_the_end_of_every_process_of_the_machine():
+def test_stored_state_survives_death_of_all_processes():
     with sl.connect(nodes=2) as cluster:
         sandbox = cluster.create_sandbox("shop", shop())
         sandbox.replace_state("counter", 41)
@@ -182,7 +182,7 @@ def test_what_was_stored_survives_the_end_of_every_process_of_the_machine():
     assert not Path(state_path() / "sandboxes").exists(), "a cluster that is stopped ends its sandboxes"
 
 
-def test_a_cluster_that_keeps_dying_is_given_up_and_says_so():
+def test_crash_looping_cluster_gives_up_and_reports_it():
     with sl.Cluster(nodes=1) as cluster:
         connection = cluster._session.connection_info
         guardian = psutil.Process(connection.pid)

@@ -1,4 +1,4 @@
-"""What holds of every manager and of the simulated cluster alike: what the simulation finds would be so for real."""
+"""The contract that real managers share with the simulator, which makes its findings apply to them."""
 
 from __future__ import annotations
 
@@ -65,7 +65,7 @@ def test_calls_are_answered_in_order(manager, fresh):
     assert info(manager, fresh).node == made.node
 
 
-def test_what_cannot_be_is_refused_and_nothing_changes(manager, fresh):
+def test_invalid_request_changes_nothing(manager, fresh):
     create(manager, fresh)
     with pytest.raises(sl.SandboxExists):
         create(manager, fresh)
@@ -79,7 +79,7 @@ def test_what_cannot_be_is_refused_and_nothing_changes(manager, fresh):
     assert increment(manager, fresh) == 1
 
 
-def test_nobody_is_there(manager):
+def test_missing_target(manager):
     for ask in (
         lambda: increment(manager, "nowhere"),
         lambda: manager.destroy_sandbox("nowhere"),
@@ -89,7 +89,7 @@ def test_nobody_is_there(manager):
             ask()
 
 
-def test_a_killed_host_comes_back_where_it_was_with_all_that_was_answered(manager, fresh):
+def test_killed_host_restarts_in_place_with_acknowledged_state(manager, fresh):
     made = create(manager, fresh)
     for number in range(1, 4):
         assert increment(manager, fresh) == number
@@ -99,7 +99,7 @@ def test_a_killed_host_comes_back_where_it_was_with_all_that_was_answered(manage
     assert (after.node, after.epoch, after.status) == (made.node, 1, "running")
 
 
-def test_a_temporary_one_stays_down_until_it_is_restarted(manager, fresh):
+def test_temporary_sandbox_stays_down_until_restarted(manager, fresh):
     create(manager, fresh, restart="temporary")
     assert increment(manager, fresh) == 1
     wait_until_failed(manager, fresh)
@@ -126,7 +126,7 @@ def test_a_request_with_an_id_takes_effect_once(manager, fresh):
     assert increment(manager, fresh, request_id="order-2") == 2
 
 
-def test_one_that_was_destroyed_is_gone_and_its_id_is_free(manager, fresh):
+def test_destroyed_sandbox_frees_its_id(manager, fresh):
     create(manager, fresh)
     assert increment(manager, fresh) == 1
     manager.destroy_sandbox(fresh)
@@ -138,7 +138,7 @@ def test_one_that_was_destroyed_is_gone_and_its_id_is_free(manager, fresh):
 
 
 @spread(*SPREAD)
-def test_a_move_takes_the_state_along_under_the_next_epoch(manager, fresh):
+def test_migration_keeps_state_and_increments_epoch(manager, fresh):
     create(manager, fresh, node="alpha")
     assert increment(manager, fresh, request_id="order-1") == 1
     moved = manager.migrate_sandbox(fresh, "beta")
@@ -153,7 +153,7 @@ def test_a_move_takes_the_state_along_under_the_next_epoch(manager, fresh):
 
 
 @spread("cluster", "simulated", "virtual")
-def test_a_killed_node_loses_nothing_that_was_answered(manager, fresh):
+def test_killed_node_loses_no_acknowledged_state(manager, fresh):
     create(manager, fresh, node="gamma")
     assert [increment(manager, fresh, request_id=f"order-{n}") for n in (1, 2)] == [1, 2]
     manager.chaos.kill_node("gamma")

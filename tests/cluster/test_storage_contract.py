@@ -158,7 +158,7 @@ def test_the_next_run_finds_sandboxes_groups_and_the_cluster_id(place):
     assert (second.unreadable, second.without_state) == ([], [])
 
 
-def test_it_has_one_user_at_a_time(place):
+def test_storage_has_one_owner_at_a_time(place):
     place.registry()
     with pytest.raises(InvalidSpec, match="is in use by another"):
         place.registry()

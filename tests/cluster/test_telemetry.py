@@ -14,27 +14,27 @@ from superlearner.cluster.node.loop_delay import TICK, LoopDelay
 from superlearner.cluster.node.telemetry import NodeMeter, container_memory
 
 
-def test_a_container_counts_what_it_cannot_give_back(tmp_path):
+def test_container_memory_excludes_reclaimable_pages(tmp_path):
     (tmp_path / "memory.current").write_text("5000\n")
     (tmp_path / "memory.stat").write_text("anon 3000\ninactive_file 1500\n")
     assert container_memory(tmp_path) == 3500
     assert container_memory(tmp_path / "none") is None
 
 
-def test_a_node_with_a_limit_of_its_own_is_measured_against_it_and_its_machine_is_not():
+def test_node_with_memory_limit_is_measured_against_it():
     sample = NodeMeter(1_000_000).sample([os.getpid()], {})
     assert (sample["memory_used"], sample["memory_total"]) == (sample["memory"], 1_000_000)
     assert sample["own_limit"] == 1_000_000 < sample["memory"]
     assert 0 < sample["machine"] < 1
 
 
-def test_any_other_is_measured_against_its_machine():
+def test_node_without_limit_is_measured_against_machine():
     sample = NodeMeter(MEMORY_LIMIT).sample([], {})
     assert (sample["memory_total"], sample["own_limit"]) == (MEMORY_LIMIT, None)
     assert sample["machine"] == sample["memory_used"] / MEMORY_LIMIT
 
 
-def test_the_delay_of_the_event_loop_is_as_long_as_what_blocks_it():
+def test_event_loop_lag_matches_blocking_time():
     async def block() -> tuple[float, float]:
         delay = LoopDelay()
         time.sleep(0.3)  # noqa: ASYNC251 - this is what is to be noticed
@@ -48,7 +48,7 @@ def test_the_delay_of_the_event_loop_is_as_long_as_what_blocks_it():
     assert afterwards == 0.0
 
 
-def test_calls_are_counted_with_the_time_that_they_took():
+def test_calls_are_counted_with_latency():
     with dask.config.set({"superlearner.telemetry.interval": 0.1}), sl.LocalSandboxManager() as manager:
         shop = manager.create_sandbox("shop", "superlearner.views.controls.sample_app:Counter")
         busy: list[dict] = []

@@ -1,4 +1,4 @@
-"""TLS connections: their keys, and that the end of one is not taken for that of another."""
+"""TLS connections: their keys, and that one connection's error is not attributed to another."""
 
 from __future__ import annotations
 

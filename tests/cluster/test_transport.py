@@ -20,7 +20,7 @@ from superlearner.sandbox.pickling import payload
 HELLO = {"address": "tcp://127.0.0.1:1", "protocol": __protocol_version__}
 
 
-def test_a_connection_that_breaks_while_missed_events_are_fetched_is_made_again_and_none_is_missed():
+def test_reconnect_during_catch_up_misses_no_event():
     async def work():
         comms = []
         breaks = 2
@@ -61,9 +61,7 @@ def test_a_connection_that_breaks_while_missed_events_are_fetched_is_made_again_
 
 
 @pytest.mark.parametrize("connects", [True, False])
-def test_a_scheduler_that_lacks_a_control_plane_is_asked_for_nothing_until_somebody_connects(
-    connects, caplog
-):
+def test_scheduler_without_control_plane_gets_no_requests_until_connect(connects, caplog):
     async def work():
         comms, asked = [], []
 
@@ -101,7 +99,7 @@ def test_a_scheduler_that_lacks_a_control_plane_is_asked_for_nothing_until_someb
 
 
 @pytest.mark.parametrize("at_last", ["refused", "asked"])
-def test_a_request_that_may_have_happened_is_never_said_not_to_have_happened(at_last):
+def test_possibly_executed_request_is_never_reported_as_not_executed(at_last):
     """The first time its connection breaks; made again, it is refused, or there is no quorum to find its sandbox."""
 
     class Breaks:
@@ -143,7 +141,7 @@ def test_a_request_that_may_have_happened_is_never_said_not_to_have_happened(at_
     ],
     ids=["nothing", "node", "cluster"],
 )
-def test_a_request_whose_connection_breaks_says_what_is_known_of_the_loss(event, says):
+def test_broken_connection_reports_what_is_known(event, says):
     class Breaks:
         async def request(self, *_, **__):
             raise ChannelClosed
@@ -173,7 +171,7 @@ def test_a_request_whose_connection_breaks_says_what_is_known_of_the_loss(event,
         ),
     ],
 )
-def test_a_message_that_cannot_leave_in_time_says_why_and_was_not_sent(status, error, says):
+def test_send_timeout_reports_cause_and_not_sent(status, error, says):
     class Stuck(ClusterTransport):
         async def connect_to_sandbox(self, *_):
             await asyncio.Event().wait()

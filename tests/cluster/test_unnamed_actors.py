@@ -1,4 +1,4 @@
-"""Actors without a name end with the client that wants them, also when it cannot say so."""
+"""Unnamed actors are destroyed with the client that owns them, even if it dies."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from cluster_kit import run
 from superlearner.cluster.control.unnamed_actors import UnnamedActors
 
 
-def test_what_no_client_asks_for_any_more_is_destroyed():
+def test_unclaimed_actors_are_destroyed():
     async def watch():
         destroyed = asyncio.Queue()
         checks = []
@@ -29,7 +29,7 @@ def test_what_no_client_asks_for_any_more_is_destroyed():
     run(watch())
 
 
-def test_actors_of_a_client_that_has_disconnected_end_sooner_unless_it_comes_back():
+def test_disconnect_shortens_actor_lifetime_unless_client_returns():
     async def watch():
         destroyed = asyncio.Queue()
         checks = []

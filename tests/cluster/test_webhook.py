@@ -1,4 +1,4 @@
-"""Alerts that are posted to a URL: each once and in order, and what could not be is told."""
+"""Alerts are posted to a URL once and in order, and failed posts are reported."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def posted() -> Iterator[tuple[str, queue.SimpleQueue]]:
         thread.join()
 
 
-def test_an_alert_is_posted_when_it_fires_when_it_is_known_and_when_it_ends(posted):
+def test_alert_is_posted_on_fire_acknowledge_and_resolve(posted):
     url, taken = posted
     with dask.config.set({"superlearner.alerts.webhook": url}), sl.LocalSandboxManager() as manager:
         manager.create_sandbox("shop", COUNTER, restart="temporary")
@@ -58,7 +58,7 @@ def test_an_alert_is_posted_when_it_fires_when_it_is_known_and_when_it_ends(post
     assert {one["alert"]["acknowledged"]["by"] for one in told} == {"ann"}
 
 
-def test_what_nobody_takes_is_told_and_hurts_nothing(unused_port):
+def test_failed_post_is_reported_and_harmless(unused_port):
     url = f"http://127.0.0.1:{unused_port}/"
     with dask.config.set({"superlearner.alerts.webhook": url}), sl.LocalSandboxManager() as manager:
         sandbox = manager.create_sandbox("shop", COUNTER, restart="temporary")
@@ -71,7 +71,7 @@ def test_what_nobody_takes_is_told_and_hurts_nothing(unused_port):
         sandbox.stop()
 
 
-def test_more_than_can_wait_are_told_to_be_lost(unused_port):
+def test_queue_overflow_is_reported(unused_port):
     alert, lost = Alert("flapping-1", "flapping", "warning", "firing", "It is.", since=0.0), []
 
     async def work():

@@ -1,4 +1,4 @@
-"""Dask's messages, written and read by the shorter way: over real sockets, against what Dask itself does."""
+"""The fast path for Dask's wire format, over real sockets and compared with Dask's own code."""
 
 from __future__ import annotations
 
@@ -73,25 +73,25 @@ async def come_back(data: bytes, count: int, cuts=()):
 
 
 @given(PLAIN)
-def test_a_plain_message_is_written_byte_for_byte_as_dask_writes_it(message):
+def test_plain_message_encoding_matches_dask(message):
     assert b"".join(encode(message)) == as_dask_writes(message)
 
 
 @given(st.lists(PLAIN, min_size=1, max_size=5), st.data())
-def test_messages_come_back_whatever_the_pieces_in_which_they_arrive(messages, data):
+def test_messages_survive_any_fragmentation(messages, data):
     sent = written(messages)
     cuts = sorted(data.draw(st.sets(st.integers(1, len(sent) - 1), max_size=6)))
     assert run(come_back(sent, len(messages), cuts)) == messages
 
 
 @pytest.mark.parametrize("size", [0, 1, 16_350, 16_357, 16_358, 16_365, 16_400, 65_536, 3_000_000])
-def test_a_message_of_any_length_comes_back_between_small_ones(size):
+def test_message_of_any_length_round_trips_between_small_ones(size):
     messages = [("before",), b"x" * size, ("after",)]
     assert run(come_back(written(messages), 3)) == messages
 
 
 @pytest.mark.parametrize("length", [1, 10, 2_000, 1_000_000])
-def test_arrays_come_back_in_memory_of_their_own(length):
+def test_arrays_own_their_memory(length):
     async def work():
         async with two_ends() as (here, there):
             arrays = [np.arange(length) + n for n in range(3)]
@@ -120,7 +120,7 @@ async def two_ends():
             there.abort()
 
 
-def test_dask_itself_understands_what_is_written_and_is_understood():
+def test_wire_format_interoperates_with_dask():
     async def work():
         accepted: asyncio.Queue = asyncio.Queue()
         async with listen("faulty://127.0.0.1:0", accepted.put) as listener:
@@ -162,7 +162,7 @@ def test_one_of_dasks_own_connections_can_switch_to_the_fast_path_with_messages_
     run(work())
 
 
-def test_what_is_no_plain_message_is_refused_and_the_connection_goes_on():
+def test_non_plain_message_is_rejected_and_connection_stays_open():
     async def work():
         async with two_ends() as (here, there):
             for wrong in (2**70, {1, 2}, Serialize(1), object()):
@@ -174,7 +174,7 @@ def test_what_is_no_plain_message_is_refused_and_the_connection_goes_on():
     run(work())
 
 
-def test_the_end_of_a_stream_within_a_message_is_its_end():
+def test_truncated_message_closes_the_stream():
     async def work():
         async with streams() as (here, there):
             await here.write(written([b"x" * 100])[:50])
@@ -185,7 +185,7 @@ def test_the_end_of_a_stream_within_a_message_is_its_end():
     run(work())
 
 
-def test_a_connection_that_has_ended_takes_and_gives_nothing():
+def test_closed_connection_rejects_reads_and_writes():
     async def work():
         async with two_ends() as (here, there):
             there.abort()
@@ -199,7 +199,7 @@ def test_a_connection_that_has_ended_takes_and_gives_nothing():
     run(work())
 
 
-def test_who_is_cancelled_while_it_reads_leaves_a_closed_connection():
+def test_cancelled_read_closes_the_connection():
     async def work():
         async with two_ends() as (here, there):
             reading = asyncio.create_task(there.read())

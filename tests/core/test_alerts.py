@@ -1,4 +1,4 @@
-"""Alerts: their rules as a table, their life against a model, and the scores beside them."""
+"""Alert rules, the life cycle of alerts against a model, and health scores."""
 
 from __future__ import annotations
 
@@ -72,20 +72,20 @@ LIMITS = Thresholds(processes=10, memory=100)
         ),
     ],
 )
-def test_each_thing_that_is_wrong_is_one_condition(facts, rule, severity, says):
+def test_each_problem_is_one_condition(facts, rule, severity, says):
     nodes, boxes = ([facts], []) if isinstance(facts, NodeFacts) else ([], [facts])
     (found,) = conditions(nodes, boxes, thresholds=LIMITS)
     assert (found.subject.rule, found.severity) == (rule, severity)
     assert says in found.summary
 
 
-def test_what_is_at_its_limit_or_was_not_measured_is_not_wrong():
+def test_value_at_limit_or_unmeasured_is_no_condition():
     nodes = [NodeFacts("a"), NodeFacts("b", processes=10, memory=100, machine=0.95)]
     boxes = [SandboxFacts("s", "running"), SandboxFacts("t", "migrating", memory=0.9, responsive=True)]
     assert conditions(nodes, boxes, thresholds=LIMITS) == []
 
 
-def test_a_silent_node_that_is_lost_has_failed_once():
+def test_silent_then_lost_node_counts_as_one_failure():
     flaps = FlapDetector(most=1, window=60.0)
     for at, kind in enumerate(["node_suspected", "node_lost"]):
         assert flaps.note(Event(kind, at=float(at), node="a"))
@@ -95,7 +95,7 @@ def test_a_silent_node_that_is_lost_has_failed_once():
     assert [found.subject for found in flaps.conditions(5.0)] == [Subject("flapping", "a")]
 
 
-def test_flapping_counts_failures_and_nothing_that_was_asked_for():
+def test_flapping_counts_only_unplanned_failures():
     flaps = FlapDetector(most=2, window=10.0)
     for at in (0.0, 1.0):
         flaps.note(Event("sandbox_restarting", at=at, sandbox="s", reason="its node was lost"))
@@ -121,7 +121,7 @@ def test_flapping_counts_failures_and_nothing_that_was_asked_for():
 
 
 @given(st.lists(st.floats(0, 50), max_size=30), st.integers(1, 4), st.floats(1, 20))
-def test_flapping_is_more_than_so_many_failures_within_the_window(times, most, window):
+def test_flapping_needs_threshold_exceeded_within_window(times, most, window):
     flaps, times = FlapDetector(most, window), sorted(times)
     for index, at in enumerate(times):
         flaps.note(Event("node_lost", at=at, node="a"))
@@ -129,7 +129,7 @@ def test_flapping_is_more_than_so_many_failures_within_the_window(times, most, w
         assert bool(flaps.conditions(at)) == (recent > most)
 
 
-def test_workers_that_are_closed_as_planned_are_no_failures():
+def test_planned_worker_close_is_not_a_failure():
     flaps, ends = FlapDetector(most=1, window=600.0), PlannedShutdowns()
 
     def happens(kind, cause, **fields):
@@ -154,7 +154,7 @@ def test_workers_that_are_closed_as_planned_are_no_failures():
     assert happens("sandbox_restarting", "crash", sandbox="moves", reason="node 'a' was lost")
 
 
-def test_a_planned_end_alarms_only_if_nothing_replaces_the_worker():
+def test_planned_exit_alerts_only_without_replacement():
     nodes = [NodeFacts("a", reachable=False, planned=True)]
     found = conditions(nodes, [SandboxFacts("s", "lost", planned=True)])
     book = AlertManager()
@@ -163,7 +163,7 @@ def test_a_planned_end_alarms_only_if_nothing_replaces_the_worker():
     assert node_score(nodes[0], [], LIMITS).score is None
 
 
-def test_a_worker_that_is_known_to_be_closed_has_not_failed_however_it_ends():
+def test_closing_worker_never_counts_as_failed():
     flaps, ends = FlapDetector(most=0, window=600.0), PlannedShutdowns()
 
     def happens(kind, **fields):
@@ -185,7 +185,7 @@ def test_a_worker_that_is_known_to_be_closed_has_not_failed_however_it_ends():
     assert happens("sandbox_unresponsive", node="b", sandbox="s")
 
 
-def test_what_follows_from_a_plan_alarms_only_if_it_takes_too_long():
+def test_planned_change_alerts_only_when_overdue():
     silent = NodeFacts("a", suspected=True, planned=True)
     busy = SandboxFacts("s", "running", node="a", responsive=False, planned=True)
     assert [found.wait for found in conditions([silent], [busy])] == [REPLACED_WITHIN] * 2
@@ -199,7 +199,7 @@ def test_what_follows_from_a_plan_alarms_only_if_it_takes_too_long():
         (DiskFacts("/state", ROOM, "read-only"), "critical", "written (read-only): new changes are lost", 0),
     ],
 )
-def test_a_disk_without_room_is_a_condition_and_the_score_shows_it(disk, severity, says, score):
+def test_full_disk_is_a_condition_and_lowers_score(disk, severity, says, score):
     (found,) = conditions([], [], disk=disk)
     assert (found.severity, "/state" in found.summary, says in found.summary) == (severity, True, True)
     scored = cluster_score([Score("a", 100)], [], quorum=True, disk=disk)
@@ -215,7 +215,7 @@ def wrong(node="a", severity="warning", says="It is.", rule="resource_exhaustion
     return Condition(Subject(rule, node, resource="memory"), severity, says)
 
 
-def test_a_state_that_is_in_no_checkpoint_is_a_condition_until_it_is():
+def test_unsaved_state_is_a_condition_until_saved():
     states = UnsavedStates()
 
     def told(kind, **detail):
@@ -295,7 +295,7 @@ def test_a_worker_that_cannot_join_is_critical():
     )
 
 
-def test_an_alert_waits_fires_and_is_resolved():
+def test_alert_goes_from_pending_to_firing_to_resolved():
     book = AlertManager({"resource_exhaustion": 10.0}, prefix="local-")
     assert book.evaluate([wrong()], 0.0) == ((), (), 10.0)
     assert [alert.state for alert in book.active] == ["pending"]
@@ -329,14 +329,14 @@ def test_an_alert_that_becomes_critical_fires_again_as_the_same_alert():
     assert other.active == [worse]
 
 
-def test_one_that_was_only_pending_is_forgotten():
+def test_pending_alert_is_dropped_when_condition_clears():
     book = AlertManager({"resource_exhaustion": 10.0})
     book.evaluate([wrong()], 0.0)
     assert book.evaluate([], 5.0) == ((), (), None)
     assert (book.active, book.resolved) == ([], [])
 
 
-def test_who_acknowledges_an_alert_does_not_acknowledge_the_next_one():
+def test_acknowledgement_does_not_carry_over():
     book = AlertManager()
     (fired,) = book.evaluate([wrong()], 0.0).fired
     known = book.acknowledge(fired.id, "ann", 1.0, "I am on it.")
@@ -354,7 +354,7 @@ def test_who_acknowledges_an_alert_does_not_acknowledge_the_next_one():
     assert caught.value.active == (again.id,)
 
 
-def test_an_event_of_a_sandbox_says_where_it_is():
+def test_sandbox_event_includes_its_location():
     book = AlertManager()
     (fired,) = book.evaluate(
         [Condition(Subject("sandbox_failure", sandbox="s"), "critical", "No.", "beta")], 0.0
@@ -364,7 +364,7 @@ def test_an_event_of_a_sandbox_says_where_it_is():
     assert "resource" not in event.detail
 
 
-def test_another_book_goes_on_from_the_events_of_the_first():
+def test_alerts_are_rebuilt_from_events():
     """But for what was only pending, which no event tells: such a one is forgotten, also when it is acknowledged."""
     book, events = AlertManager({"flapping": 10.0}), [Event("node_lost", node="a")]
 
@@ -393,7 +393,7 @@ steps = st.lists(st.tuples(st.floats(0.1, 9.0), st.sets(st.sampled_from("abc")))
 
 
 @given(steps, st.floats(0.0, 10.0), st.integers(1, 5))
-def test_an_alert_fires_when_its_condition_has_held_without_a_gap_for_the_wait(steps, wait, kept):
+def test_alert_fires_after_condition_holds_continuously(steps, wait, kept):
     book, now = AlertManager({"resource_exhaustion": wait}, kept), 0.0
     began: dict[str, float] = {}
     firing: set[str] = set()
@@ -425,12 +425,12 @@ def test_a_cluster_with_a_critical_alert_is_not_healthy(severity, health):
 
 
 @given(st.floats(0, 10), st.floats(0, 10), st.floats(0.1, 5), st.floats(0.1, 5))
-def test_more_of_it_never_scores_higher(one, other, limit, above):
+def test_score_is_monotonic_in_load(one, other, limit, above):
     less, more = sorted((one, other))
     assert 100 >= points(less, limit, limit + above) >= points(more, limit, limit + above) >= 0
 
 
-def test_too_few_samples_are_no_figure():
+def test_too_few_samples_give_no_score():
     few = [{"cpu": 90.0}] * (SAMPLES - 1)
     assert steady(few, "cpu") is None
     assert node_score(NodeFacts("a"), few, LIMITS).score is None
@@ -441,13 +441,13 @@ def test_too_few_samples_are_no_figure():
     )
 
 
-def test_a_node_above_its_own_limit_is_not_well_though_its_machine_is():
+def test_node_above_own_limit_scores_low_on_healthy_machine():
     score = node_score(NodeFacts("a", limit=1.5, machine=0.1), [], LIMITS)
     assert (score.score, len(score.advice)) == (25, 1)
     assert "has reached its memory limit" in score.advice[0]
 
 
-def test_a_node_is_as_well_as_its_worst_figure():
+def test_node_score_is_its_worst_metric():
     score = node_score(NodeFacts("a", memory=10, processes=1, machine=0.1, suspected=True), [], LIMITS)
     assert score.score == 50
     assert [one.score for one in score.checks] == [100, 100, 100, None, 50]
@@ -467,7 +467,7 @@ def test_a_sandbox_is_scored(facts, score):
     assert sandbox_score(facts, [], LIMITS).score == score
 
 
-def test_the_cluster_is_as_well_as_its_nodes_or_its_sandboxes():
+def test_cluster_score_is_worse_of_nodes_and_sandboxes():
     well, down = Score("a", 100), Score("b", 0, advice=("Mend b.",))
     assert cluster_score([well, down], [well], quorum=True).score == 50
     assert cluster_score([well], [well, down, Score("c", None)], quorum=True).why.endswith(

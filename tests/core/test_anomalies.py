@@ -1,4 +1,4 @@
-"""Jumps, drifts and bottlenecks: found where they are, and nowhere else."""
+"""Detection of spikes, drift and bottlenecks, without false positives."""
 
 from __future__ import annotations
 
@@ -26,17 +26,17 @@ def noise(seed: int, count: int = 100, center: float = 50.0):
 
 
 @given(st.lists(st.floats(-1e6, 1e6), max_size=NEEDED - 1))
-def test_too_few_samples_have_no_answer(drawn):
+def test_too_few_samples_give_no_result(drawn):
     assert anomalies(series(drawn), least=1.0) is None
 
 
 @given(st.floats(-1e6, 1e6), st.integers(NEEDED, 100), st.floats(0.1, 100.0))
-def test_what_never_changes_is_like_before(value, count, least):
+def test_constant_series_has_no_anomaly(value, count, least):
     assert anomalies(series([value] * count), least) == []
 
 
 @given(values, st.floats(0.1, 1e3))
-def test_no_change_below_the_least_is_told_and_each_is_above_its_limit(drawn, least):
+def test_reported_changes_exceed_their_thresholds(drawn, least):
     found = anomalies(series(drawn), least)
     assert found is not None
     for one in found:
@@ -45,14 +45,14 @@ def test_no_change_below_the_least_is_told_and_each_is_above_its_limit(drawn, le
 
 
 @given(values, st.floats(-1e5, 1e5))
-def test_where_the_zero_is_makes_no_difference(drawn, shift):
+def test_detection_is_invariant_under_offset(drawn, shift):
     rounded = [float(round(value)) for value in drawn]
     moved = [value + round(shift) for value in rounded]
     kinds = [one.kind for one in anomalies(series(rounded), 1.0)]
     assert [one.kind for one in anomalies(series(moved), 1.0)] == kinds
 
 
-def test_a_jump_is_found_while_it_is_new():
+def test_recent_spike_is_detected():
     steady = noise(1)
     for age in range(RECENT + 2):
         shown = [*steady, 90.0, *noise(2, age)]
@@ -61,14 +61,14 @@ def test_a_jump_is_found_while_it_is_new():
         assert found is None or (found.at, found.value) == (100.0, 90.0)
 
 
-def test_a_jump_among_outliers_is_still_one():
+def test_spike_is_detected_among_outliers():
     """They would inflate a standard deviation, so that nothing stood out any more."""
     steady = noise(3)
     steady[10] = steady[40] = 900.0
     assert jump(series([*steady, 90.0]), least=10.0) is not None
 
 
-def test_a_small_change_that_lasts_is_a_drift_and_no_jump():
+def test_small_lasting_change_is_drift():
     shown = series([*noise(4, 50), *noise(5, 50, center=52.0)])
     assert jump(shown, least=1.0) is None
     found = drift(shown, least=1.0)
@@ -77,7 +77,7 @@ def test_a_small_change_that_lasts_is_a_drift_and_no_jump():
     assert 51.0 < found.value < 53.0
 
 
-def test_noise_alone_is_hardly_ever_anything():
+def test_noise_is_rarely_reported():
     """3 sigma and 3.5 are crossed by chance in a few of a thousand."""
     told = sum(bool(anomalies(series(noise(seed)), least=0.1)) for seed in range(200))
     assert told <= 10
@@ -86,7 +86,7 @@ def test_noise_alone_is_hardly_ever_anything():
 # -- Bottlenecks
 
 
-def test_what_was_not_measured_often_enough_is_not_judged():
+def test_undersampled_metric_is_skipped():
     few = [{"cpu": 99.0, "network": 1.0, "machine": 0.9, "mailbox": 5}] * (SAMPLES - 1)
     resources = of_node(NodeFacts("a"), few, full_network=10.0) + of_sandbox(
         SandboxFacts("s", "running"), few
@@ -94,7 +94,7 @@ def test_what_was_not_measured_often_enough_is_not_judged():
     assert bottlenecks(resources, Thresholds()) == Bottlenecks((), 0, 6)
 
 
-def test_what_is_in_use_or_waited_for_is_told_the_worst_first():
+def test_bottlenecks_are_sorted_worst_first():
     node = [{"cpu": 71.0, "network": 9.0, "memory": 90, "own_limit": 100, "machine": 0.5}] * SAMPLES
     box = [{"cpu": 0.99, "mailbox": count} for count in (9, 3, 4, 8, 7)]
     resources = of_node(NodeFacts("a"), node, full_network=10.0)
@@ -110,12 +110,12 @@ def test_what_is_in_use_or_waited_for_is_told_the_worst_first():
     assert (found.judged, found.unjudged) == (7, 0)
 
 
-def test_a_mailbox_that_was_empty_once_is_no_queue():
+def test_mailbox_that_emptied_once_is_no_bottleneck():
     (_, _, mail) = of_sandbox(SandboxFacts("s", "running"), [{"mailbox": n} for n in (9, 9, 0, 9, 9)])
     assert mail == Resource("s", "sandbox", "mailboxes", None, 0)
     assert bottlenecks([mail], Thresholds()).found == ()
 
 
-def test_what_is_not_there_has_no_resources():
+def test_missing_subject_has_no_resources():
     assert of_node(NodeFacts("a", reachable=False), [], 1.0) == []
     assert of_sandbox(SandboxFacts("s", "migrating"), []) == []

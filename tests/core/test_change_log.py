@@ -22,7 +22,7 @@ STEPS = st.lists(st.tuples(CHANGES, st.sampled_from(["go on"] * 6 + ["restore", 
 
 
 @given(STEPS)
-def test_every_checkpoint_restores_the_records_of_its_moment(steps):
+def test_every_checkpoint_restores_its_own_records(steps):
     expected = {number: (number, bytes(40)) for number in range(60)}
     log, store = ChangeLog(), {}
     for number, record in expected.items():

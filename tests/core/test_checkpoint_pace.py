@@ -1,4 +1,4 @@
-"""Large checkpoints take a small part of the time, whatever each of them takes."""
+"""Large checkpoints take a bounded share of the time, however long each one takes."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from superlearner.core.durability.checkpoint_pace import DELAY_FACTOR, MAX_DELAY
 
 
 @given(st.lists(st.tuples(st.integers(0, 100), st.booleans()), max_size=20), st.integers(1, 20))
-def test_a_host_rests_in_proportion_to_what_its_last_checkpoint_took(takes, tick):
+def test_pause_is_proportional_to_checkpoint_duration(takes, tick):
     pace, now, taken = CheckpointPace(), 0, []
     for seconds, confirmed in takes:
         while not pace.allows(now):
@@ -27,7 +27,7 @@ def test_a_host_rests_in_proportion_to_what_its_last_checkpoint_took(takes, tick
             pace.end(now)
 
 
-def test_what_is_confirmed_twice_counts_once():
+def test_duplicate_confirmation_counts_once():
     pace = CheckpointPace()
     pace.begin(0.0)
     pace.end(1.0)

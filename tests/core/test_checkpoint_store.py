@@ -1,4 +1,4 @@
-"""Versions, and the store that refuses what is stale or spoilt."""
+"""The checkpoint store keeps the newest versions and rejects stale or corrupt ones."""
 
 from dataclasses import replace
 
@@ -22,7 +22,7 @@ def test_the_newest_versions_are_kept_newest_first():
     assert (len(store.newest("shop")), store.sandboxes(), store.epoch("shop")) == (3, ["shop"], 2)
 
 
-def test_an_epoch_below_the_highest_is_refused():
+def test_stale_epoch_is_rejected():
     store = CheckpointStore()
     store.put(version(3, 1))
     with pytest.raises(StaleEpoch) as caught:
@@ -30,7 +30,7 @@ def test_an_epoch_below_the_highest_is_refused():
     assert (caught.value.epoch, caught.value.current) == (2, 3)
 
 
-def test_a_late_version_of_the_same_epoch_takes_its_place_behind_the_newer_ones():
+def test_late_version_is_sorted_behind_newer_ones():
     store = CheckpointStore()
     store.put(version(1, 5))
     store.put(version(1, 4))
@@ -45,17 +45,17 @@ def test_storing_a_version_twice_changes_nothing():
 
 
 @pytest.mark.parametrize("spoil", [{"payload": b"other"}, {"size": 4}, {"checksum": 0}])
-def test_a_spoilt_version_is_refused(spoil):
+def test_corrupt_version_is_rejected(spoil):
     with pytest.raises(CheckpointFailed, match="does not match its checksum"):
         CheckpointStore().put(replace(version(1, 1), **spoil))
 
 
-def test_keeping_nothing_is_refused():
+def test_zero_retention_is_rejected():
     with pytest.raises(InvalidSpec, match="keep=0"):
         CheckpointStore().put(version(1, 1), keep=0)
 
 
-def test_a_late_write_does_not_bring_a_dropped_sandbox_back():
+def test_late_write_does_not_revive_dropped_sandbox():
     store = CheckpointStore()
     store.put(version(2, 1))
     assert store.drop("shop") == 1
@@ -82,13 +82,13 @@ def test_a_drop_fences_epochs_that_this_store_has_not_seen():
         store.put(version(4, 1))
 
 
-def test_dropping_what_is_unknown_leaves_no_trace():
+def test_dropping_unknown_sandbox_leaves_no_trace():
     store = CheckpointStore()
     assert store.drop("shop") == 0
     store.put(version(1, 1))
 
 
-def test_only_so_many_dropped_sandboxes_are_remembered():
+def test_tombstones_are_bounded():
     store = CheckpointStore(fences=1)
     for sandbox in ("a", "b"):
         store.put(version(5, 1, sandbox=sandbox))
@@ -96,7 +96,7 @@ def test_only_so_many_dropped_sandboxes_are_remembered():
     assert (store.epoch("a"), store.epoch("b")) == (0, 6)
 
 
-def test_to_forget_a_sandbox_forgets_its_epochs_too():
+def test_forget_removes_epochs():
     store = CheckpointStore()
     store.put(version(5, 1))
     store.forget("shop")
@@ -118,7 +118,7 @@ def test_the_payload_is_not_shown():
     puts=st.lists(st.tuples(st.integers(1, 4), st.integers(1, 5)), max_size=25),
     keep=st.integers(1, 3),
 )
-def test_the_store_holds_the_newest_of_what_it_accepted_within_its_bound(puts, keep):
+def test_store_keeps_newest_accepted_versions(puts, keep):
     store, accepted = CheckpointStore(), set()
     for epoch, seq in puts:
         try:

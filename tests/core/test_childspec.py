@@ -12,7 +12,7 @@ def spec(**options):
     return ChildSpec(**({"id": "a", "start": int} | options))
 
 
-def test_the_defaults_are_those_of_elixir():
+def test_defaults_match_elixir():
     child, sup = spec(), SupervisorSpec()
     assert (child.restart, child.shutdown, child.significant, child.type) == (
         "permanent",
@@ -54,7 +54,7 @@ def test_the_defaults_are_those_of_elixir():
         ({"significant": True}, "restart='transient'"),
     ],
 )
-def test_a_child_that_cannot_be_is_refused(options, message):
+def test_invalid_child_is_rejected(options, message):
     with pytest.raises(InvalidSpec) as error:
         spec(**options)
     assert message in str(error.value)
@@ -87,13 +87,13 @@ def test_a_child_that_cannot_be_is_refused(options, message):
         ({"kind": "partition", "children": [spec()]}, "partitions=None"),
     ],
 )
-def test_a_supervisor_that_cannot_be_is_refused(options, message):
+def test_invalid_supervisor_is_rejected(options, message):
     with pytest.raises(InvalidSpec) as error:
         SupervisorSpec(**options)
     assert message in str(error.value)
 
 
-def test_what_is_right_is_taken():
+def test_valid_specs_are_accepted():
     nested = SupervisorSpec([spec(id=1), spec(id=2, restart="transient")], id="pool", name="pool")
     assert SupervisorSpec((nested,)).children == (nested,)
     assert SupervisorSpec(kind="dynamic").max_children is None
@@ -102,7 +102,7 @@ def test_what_is_right_is_taken():
     SupervisorSpec([spec(restart="temporary", significant=True)], auto_shutdown="all_significant")
 
 
-def test_an_unknown_option_is_named_with_the_nearest_right_one():
+def test_unknown_option_gets_a_suggestion():
     refuse_unknown("child", {}, ["id"])
     with pytest.raises(InvalidSpec, match="has no option 'nmae': did you mean 'name'"):
         refuse_unknown("child", {"nmae": 1}, ["id", "name"])

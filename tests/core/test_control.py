@@ -1,4 +1,4 @@
-"""What the control machine answers, event by event."""
+"""The instructions that the control machine returns for each event."""
 
 from dataclasses import replace
 
@@ -99,7 +99,7 @@ def effects(out):
 # -- Creating ---------------------------------------------------------------------------------------
 
 
-def test_a_created_sandbox_is_answered_when_it_runs():
+def test_create_replies_when_sandbox_runs():
     sim = cluster("alpha", "beta", "gamma")
     cause = sim.create("shop")
     assert shop(sim).status == "starting"
@@ -108,7 +108,7 @@ def test_a_created_sandbox_is_answered_when_it_runs():
     assert (shop(sim).status, shop(sim).epoch, sim.values[cause]) == ("running", 1, shop(sim))
 
 
-def test_what_has_changed_is_named_once():
+def test_changes_are_reported_once():
     sim = running("alpha", "beta")
     assert sim.state.take_changes() == ({"alpha", "beta"}, {"shop"}, set())
     assert sim.state.take_changes() == (set(), set(), set())
@@ -140,7 +140,7 @@ def test_a_start_carries_epoch_sources_peers_and_serials():
         (("alpha",), {"node": "alpha", "resources": Resources(memory=2000)}, NoPlacement),
     ],
 )
-def test_a_creation_that_no_node_can_take_is_refused_and_leaves_nothing(nodes, options, error):
+def test_unplaceable_creation_is_refused_and_leaks_nothing(nodes, options, error):
     sim = Sim()
     for name in nodes:
         sim.tell(NodeJoined(name, f"tcp://{name}", memory=1000, **WHY))
@@ -166,7 +166,7 @@ def test_a_creation_whose_start_fails_is_refused_and_forgotten():
     assert shop(sim).epoch == 2, "epochs go on where they were"
 
 
-def test_a_sandbox_created_from_a_checkpoint_has_it_stored_before_each_start_until_it_serves():
+def test_initial_checkpoint_is_stored_before_each_start_until_serving():
     sim = cluster("alpha", "beta")
     from_elsewhere = CheckpointVersion.of("shop", 7, 3, b"state", next_serial=9)
     event = CreateRequested(
@@ -184,7 +184,7 @@ def test_a_sandbox_created_from_a_checkpoint_has_it_stored_before_each_start_unt
     assert kinds(stale) == ["stale_checkpoint"], "once it serves, only its own epoch counts"
 
 
-def test_a_checkpoint_from_elsewhere_gets_an_epoch_that_no_store_here_takes_for_over():
+def test_imported_checkpoint_gets_an_unfenced_epoch():
     sim = running("alpha")
     sim.destroy("shop")
     sim.rest()
@@ -209,7 +209,7 @@ def test_a_sandbox_of_an_earlier_run_starts_again_above_its_last_epoch():
     assert sim.tell(remembered(12)) == [], "it is there"
 
 
-def test_a_sandbox_of_an_earlier_run_that_no_node_can_take_or_start_is_not_forgotten():
+def test_recovered_sandbox_is_kept_if_it_cannot_start():
     sim = cluster()
     assert kinds(sim.tell(remembered(3))) == ["sandbox_lost"]
     (start, *_) = effects(sim.tell(NodeJoined("alpha", "tcp://a", **WHY)))
@@ -228,7 +228,7 @@ def test_a_restart_that_fails_is_counted_as_a_restart():
 
 
 @pytest.mark.parametrize("down", ["stopped", "failed"])
-def test_a_sandbox_that_was_down_in_an_earlier_run_stays_so_until_it_is_restarted(down):
+def test_stopped_sandbox_stays_down_in_next_run(down):
     sim = cluster("alpha")
     assert kinds(sim.tell(remembered(3, down=down, reason="enough"))) == [f"sandbox_{down}"]
     record = sim.state.sandboxes["shop"]
@@ -238,7 +238,7 @@ def test_a_sandbox_that_was_down_in_an_earlier_run_stays_so_until_it_is_restarte
     assert (sim.state.sandboxes["shop"].status, sim.state.sandboxes["shop"].epoch) == ("running", 4)
 
 
-def test_a_creation_whose_node_is_lost_is_made_elsewhere_else_refused():
+def test_creation_on_lost_node_moves_or_fails():
     sim = cluster("alpha")
     cause = sim.create("shop", node="alpha")
     sim.join("beta")
@@ -249,7 +249,7 @@ def test_a_creation_whose_node_is_lost_is_made_elsewhere_else_refused():
     assert not sim.state.sandboxes
 
 
-def test_what_overtakes_the_report_of_a_start_waits_for_it():
+def test_early_events_wait_for_start_report():
     sim = cluster("alpha")
     cause = sim.create("shop", restart="temporary")
     exited = InstanceExited("shop", 1, "normal", **WHY)
@@ -265,7 +265,7 @@ def test_what_overtakes_the_report_of_a_start_waits_for_it():
 # -- Nodes ------------------------------------------------------------------------------------------
 
 
-def test_the_sandboxes_of_a_lost_node_start_elsewhere_from_the_newest_surviving_copy():
+def test_lost_nodes_sandboxes_restore_from_newest_replica():
     sim = running("alpha", "beta", "gamma", "delta")
     nodes = ("alpha", "beta", "gamma")
     sim.tell(CheckpointStored("shop", 1, 1, 10, nodes, **WHY))
@@ -281,7 +281,7 @@ def test_the_sandboxes_of_a_lost_node_start_elsewhere_from_the_newest_surviving_
     assert (shop(sim).status, shop(sim).restarts) == ("running", 1)
 
 
-def test_a_further_copy_of_a_known_checkpoint_is_noted_but_not_told_again():
+def test_additional_replica_is_recorded_without_event():
     sim = running("alpha", "beta", "gamma")
     assert kinds(sim.tell(CheckpointStored("shop", 1, 1, 10, ("alpha",), **WHY))) == ["checkpoint_stored"]
     assert kinds(sim.tell(CheckpointStored("shop", 1, 1, 10, ("alpha", "gamma"), **WHY))) == []
@@ -311,7 +311,7 @@ def test_without_a_node_a_sandbox_is_lost_until_one_joins():
     assert (shop(sim).status, shop(sim).node) == ("running", "beta")
 
 
-def test_a_pinned_sandbox_fails_over_to_any_node_and_the_event_says_so():
+def test_pinned_sandbox_failover_is_reported():
     sim = running("alpha", "beta", node="alpha")
     sim.lose("alpha")
     assert shop(sim).node == "beta"
@@ -352,14 +352,14 @@ def test_a_known_name_with_a_new_address_is_lost_and_joined():
     assert sim.tell(NodeLost("alpha", "tcp://old", **WHY)) == [], "late news of the former one"
 
 
-def test_a_node_that_joins_again_under_its_address_is_only_brought_up_to_date():
+def test_rejoin_at_same_address_only_updates_node():
     sim = running("alpha")
     assert sim.tell(NodeJoined("alpha", sim.nodes["alpha"], 77, 3.0, {"a": "b"}, **WHY)) == []
     node = sim.state.nodes["alpha"]
     assert (node.load.memory_limit, node.load.cpus, node.labels) == (77, 3.0, {"a": "b"})
 
 
-def test_measurements_reach_placement_and_those_of_strangers_nobody():
+def test_samples_of_unknown_nodes_do_not_affect_placement():
     sim = running("alpha")
     assert sim.tell(NodeSampled("alpha", 5, 10, 0.1, 0.2, **WHY)) == []
     load = sim.state.nodes["alpha"].load
@@ -367,7 +367,7 @@ def test_measurements_reach_placement_and_those_of_strangers_nobody():
     assert sim.tell(NodeSampled("nowhere", 5, **WHY)) == []
 
 
-def test_a_lost_sandbox_is_taken_up_when_another_frees_its_memory():
+def test_lost_sandbox_starts_when_memory_is_freed():
     sim = Sim()
     for name in ("alpha", "beta"):
         sim.tell(NodeJoined(name, f"tcp://{name}", memory=1000, **WHY))
@@ -395,14 +395,14 @@ def test_a_sandbox_that_still_fits_nowhere_stays_lost():
 # -- Peers ------------------------------------------------------------------------------------------
 
 
-def test_a_node_that_joins_becomes_a_peer_only_of_those_that_have_too_few():
+def test_new_node_becomes_peer_only_where_replicas_are_missing():
     sim = running("alpha", checkpoint=ONE_COPY)
     out = sim.tell(NodeJoined("beta", "b", **WHY))
     assert effects(out) == [SetPeers("shop", "alpha", sim.nodes["alpha"], 1, (("beta", "b"),))]
     assert effects(sim.tell(NodeJoined("gamma", "g", **WHY))) == []
 
 
-def test_the_loss_of_a_peer_concerns_only_those_that_had_it():
+def test_peer_loss_affects_only_its_sandboxes():
     sim = running("alpha", "beta", "gamma", checkpoint=ONE_COPY)
     (peer, _), *_ = sim.instances["shop", 1].peers
     other = next(name for name in ("beta", "gamma") if name != peer)
@@ -449,7 +449,7 @@ def test_a_starting_instance_learns_of_new_peers_when_it_runs():
 # -- Ends and restarts ------------------------------------------------------------------------------
 
 
-def test_a_root_that_ends_starts_again_in_place_with_the_next_epoch():
+def test_root_exit_restarts_in_place_with_next_epoch():
     sim = running("alpha", "beta")
     out = sim.tell(InstanceExited("shop", 1, "normal", **WHY))
     assert effects(out) == [
@@ -458,7 +458,7 @@ def test_a_root_that_ends_starts_again_in_place_with_the_next_epoch():
     ]
 
 
-def test_an_instance_that_gave_up_starts_on_another_node_and_alone_on_its_own():
+def test_failed_instance_prefers_another_node():
     sim = running("alpha", "beta")
     sim.tell(InstanceExited("shop", 1, "killed", gave_up=True, **WHY))
     assert shop(sim).node == "beta"
@@ -481,7 +481,7 @@ def test_each_node_is_tried_once_before_one_is_tried_again():
     assert tried[3] in tried[:3], "where it failed is better than nowhere"
 
 
-def test_what_spoke_against_a_node_is_over_when_the_sandbox_has_been_well_for_long():
+def test_node_failures_are_forgotten_after_stable_period():
     sim = running("alpha", "beta")
     sim.tell(InstanceExited("shop", 1, "killed", gave_up=True, **WHY))
     sim.rest()
@@ -501,13 +501,13 @@ def test_what_spoke_against_a_node_is_over_when_the_sandbox_has_been_well_for_lo
         ("permanent", "normal", "restarting"),
     ],
 )
-def test_the_restart_type_decides_what_becomes_of_an_ended_sandbox(restart, reason, status):
+def test_restart_type_decides_after_sandbox_exit(restart, reason, status):
     sim = running("alpha", restart=restart)
     sim.tell(InstanceExited("shop", 1, reason, **WHY))
     assert shop(sim).status == status
 
 
-def test_the_next_restarts_wait_longer_until_the_sandbox_is_given_up():
+def test_restarts_back_off_until_sandbox_fails():
     policy = ControlPolicy(max_restarts=2, backoff=Backoff(first=1.0))
     sim = running("alpha", policy=policy)
     sim.tell(InstanceExited("shop", 1, "crash", **WHY))
@@ -541,7 +541,7 @@ def drain_one_failure(sim):
     sim.deliver(0)
 
 
-def test_a_failed_sandbox_starts_anew_from_its_checkpoint_when_asked():
+def test_failed_sandbox_restarts_from_checkpoint_on_request():
     sim = running("alpha", restart="temporary")
     sim.tell(CheckpointStored("shop", 1, 3, 10, ("alpha",), **WHY))
     sim.tell(InstanceExited("shop", 1, "crash", **WHY))
@@ -559,21 +559,21 @@ def test_a_running_sandbox_restarts_in_place_with_its_epoch():
     assert (shop(sim).epoch, shop(sim).restarts, sim.values["again"].status) == (1, 1, "running")
 
 
-def test_a_restart_in_place_that_fails_is_made_elsewhere():
+def test_failed_restart_in_place_moves_elsewhere():
     sim = running("alpha", "beta")
     sim.restart("shop")
     sim.tell(InstanceStartFailed("shop", "alpha", 1, "no", **WHY))
     assert (shop(sim).node, shop(sim).epoch) == ("beta", 2)
 
 
-def test_a_restart_that_no_node_can_take_is_refused():
+def test_unplaceable_restart_is_refused():
     sim = running("alpha")
     sim.lose("alpha")
     assert errors(sim.tell(RestartRequested("shop", **WHY))) == [NoPlacement]
     assert shop(sim).status == "lost"
 
 
-def test_a_restart_that_is_told_twice_counts_once():
+def test_duplicate_restart_report_counts_once():
     sim = running("alpha")
     told = InstanceRestarted("shop", 1, 4711, "killed", **WHY)
     assert kinds(sim.tell(told)) == ["sandbox_restarted"]
@@ -581,7 +581,7 @@ def test_a_restart_that_is_told_twice_counts_once():
     assert shop(sim).restarts == 1
 
 
-def test_an_instance_that_somebody_else_stopped_comes_back_by_its_restart_type():
+def test_externally_stopped_instance_follows_restart_type():
     sim = running("alpha")
     assert StartInstance.match(epoch=2) in sim.tell(InstanceStopped("shop", 1, **WHY))
 
@@ -589,7 +589,7 @@ def test_an_instance_that_somebody_else_stopped_comes_back_by_its_restart_type()
 # -- Destroying -------------------------------------------------------------------------------------
 
 
-def test_a_destroyed_sandbox_is_answered_when_nothing_is_left():
+def test_destroy_replies_after_cleanup():
     sim = running("alpha", "beta")
     sim.destroy("shop")
     sim.destroy("shop")
@@ -602,13 +602,13 @@ def test_a_destroyed_sandbox_is_answered_when_nothing_is_left():
 
 
 @pytest.mark.parametrize("request_", ["destroy", "restart", "move"])
-def test_nothing_can_be_done_to_what_is_not_there(request_):
+def test_commands_on_unknown_sandbox_are_refused(request_):
     sim = cluster("alpha")
     getattr(sim, request_)("shop")
     assert isinstance(sim.values[sim.asked[0]], NoSandbox)
 
 
-def test_whoever_waits_for_a_starting_sandbox_learns_of_its_destruction():
+def test_destroy_notifies_callers_waiting_for_start():
     sim = cluster("alpha")
     created = sim.create("shop")
     sim.restart("shop")
@@ -622,7 +622,7 @@ def test_whoever_waits_for_a_starting_sandbox_learns_of_its_destruction():
     assert not sim.state.sandboxes
 
 
-def test_a_lost_sandbox_and_one_whose_node_goes_are_destroyed_too():
+def test_destroy_works_on_lost_sandbox_and_during_node_loss():
     sim = running("alpha")
     sim.destroy("shop")
     sim.lose("alpha")
@@ -633,7 +633,7 @@ def test_a_lost_sandbox_and_one_whose_node_goes_are_destroyed_too():
     assert not sim.state.sandboxes
 
 
-def test_epochs_go_on_after_destruction_even_when_its_tombstone_is_forgotten():
+def test_epochs_increase_after_tombstone_eviction():
     sim = running("alpha", policy=ControlPolicy(tombstones=0))
     sim.tell(InstanceExited("shop", 1, "crash", **WHY))
     sim.rest()
@@ -656,7 +656,7 @@ def moving(*nodes, until="start", **options):
     return sim
 
 
-def test_a_move_rests_starts_flips_and_stops_the_old_instance():
+def test_migration_quiesces_starts_switches_and_stops():
     sim = moving(until="rest")
     assert shop(sim).status == "migrating"
     assert sim.orders == [QuiesceInstance.match(node="alpha", epoch=1)]
@@ -677,7 +677,7 @@ def test_a_move_rests_starts_flips_and_stops_the_old_instance():
     assert shop(sim).moved == sim.values["move"]
 
 
-def test_the_target_of_a_move_is_known_before_it_begins():
+def test_migration_target_is_known_in_advance():
     sim = running("alpha", "beta")
     assert (
         sim.state.migration_target("shop", "auto")
@@ -689,7 +689,7 @@ def test_the_target_of_a_move_is_known_before_it_begins():
     assert sim.state.migration_target("bank", "auto") is None
 
 
-def test_a_move_is_complete_when_nothing_is_left_of_the_old_instance():
+def test_migration_completes_when_old_instance_is_gone():
     sim = moving(until="rest")
     sim.tell(Quiesced("shop", 1, 4, 77, cause="move", at=101.0))
     sim.tell(InstanceStarted("shop", "beta", 2, 9, (1, 4), cause="move", at=103.5))
@@ -701,7 +701,7 @@ def test_a_move_is_complete_when_nothing_is_left_of_the_old_instance():
     assert shop(sim).moved.buffered == 3
 
 
-def test_a_sandbox_that_was_started_again_since_its_move_does_not_tell_that_it_is_complete():
+def test_restart_after_migration_suppresses_completion_event():
     sim = moving(until="rest")
     sim.tell(Quiesced("shop", 1, 4, 77, cause="move", at=101.0))
     sim.tell(InstanceStarted("shop", "beta", 2, 9, (1, 4), cause="move", at=103.5))
@@ -710,7 +710,7 @@ def test_a_sandbox_that_was_started_again_since_its_move_does_not_tell_that_it_i
     assert not [i.event for i in out if isinstance(i, RecordEvent) and i.event.kind == "move_completed"]
 
 
-def test_how_far_a_move_is_can_be_seen_while_it_is_under_way():
+def test_migration_progress_is_visible():
     sim = moving(until="rest")
     assert sim.state.migration_of("shop") == MoveInfo("alpha", "beta", "quiesce", since=100.0)
     out = sim.tell(Quiesced("shop", 1, 4, 77, cause="move", at=101.0))
@@ -725,14 +725,14 @@ def test_how_far_a_move_is_can_be_seen_while_it_is_under_way():
 @pytest.mark.parametrize(
     ("node", "error"), [("alpha", MoveFailed), ("nowhere", UnknownNode), ("auto", NoPlacement)]
 )
-def test_a_move_that_cannot_begin_is_refused_and_changes_nothing(node, error):
+def test_impossible_migration_is_refused_and_changes_nothing(node, error):
     sim = running("alpha")
     sim.move("shop", node)
     assert type(sim.values[sim.asked[-1]]) is error
     assert shop(sim).status == "running"
 
 
-def test_a_node_that_is_down_is_told_from_one_that_never_was():
+def test_down_node_differs_from_unknown_node():
     sim = running("alpha", "beta", "gamma")
     sim.lose("beta")
     sim.move("shop", "beta")
@@ -743,7 +743,7 @@ def test_a_node_that_is_down_is_told_from_one_that_never_was():
     )
 
 
-def test_only_an_instance_that_is_started_for_a_move_is_on_trial_and_the_owner_is_told_that_it_is():
+def test_only_migration_target_is_on_trial_until_confirmed():
     sim = moving()
     sim.lose("alpha")
     sim.perform(0)
@@ -753,7 +753,7 @@ def test_only_an_instance_that_is_started_for_a_move_is_on_trial_and_the_owner_i
     assert not next(order for order in sim.orders if isinstance(order, StartInstance)).tentative
 
 
-def test_a_move_under_way_refuses_another():
+def test_concurrent_migration_is_refused():
     sim = moving()
     sim.move("shop", "beta")
     assert isinstance(sim.values[sim.asked[-1]], MoveFailed)
@@ -766,7 +766,7 @@ def test_a_move_under_way_refuses_another():
         ("start", InstanceStartFailed("shop", "beta", 2, "no", cause="move", at=101.0)),
     ],
 )
-def test_a_move_that_fails_is_rolled_back_and_the_old_instance_serves_on(until, failure):
+def test_failed_migration_rolls_back_to_old_instance(until, failure):
     sim = moving(until=until)
     out = sim.tell(failure)
     assert effects(out) == [ResumeInstance.match(node="alpha", epoch=1), Refuse.match(cause="move")]
@@ -777,14 +777,14 @@ def test_a_move_that_fails_is_rolled_back_and_the_old_instance_serves_on(until, 
 
 
 @pytest.mark.parametrize("until", ["rest", "start"])
-def test_a_move_whose_target_is_lost_is_rolled_back(until):
+def test_migration_rolls_back_if_target_is_lost(until):
     sim = moving(until=until)
     sim.lose("beta")
     assert (shop(sim).status, shop(sim).node) == ("running", "alpha")
     assert isinstance(sim.values["move"], MoveFailed)
 
 
-def test_a_move_whose_source_is_lost_at_rest_becomes_a_fail_over():
+def test_losing_quiescing_source_causes_failover():
     sim = moving(until="rest")
     sim.lose("alpha")
     assert isinstance(sim.values["move"], MoveFailed)
@@ -794,7 +794,7 @@ def test_a_move_whose_source_is_lost_at_rest_becomes_a_fail_over():
     assert (shop(sim).status, shop(sim).node) == ("running", "beta")
 
 
-def test_a_move_whose_source_is_lost_during_the_start_goes_on():
+def test_migration_continues_if_source_is_lost_during_start():
     sim = moving()
     sim.lose("alpha")
     assert (shop(sim).status, shop(sim).node, shop(sim).epoch) == ("restarting", "beta", 2)
@@ -803,7 +803,7 @@ def test_a_move_whose_source_is_lost_during_the_start_goes_on():
 
 
 @pytest.mark.parametrize("end", ["fail", "lose", "destroy"])
-def test_a_move_that_goes_on_without_its_source_may_fail_in_the_end(end):
+def test_migration_without_source_can_still_fail(end):
     sim = moving("alpha", "beta", "gamma")
     sim.lose("alpha")
     if end == "fail":
@@ -824,20 +824,20 @@ def test_a_move_that_goes_on_without_its_source_may_fail_in_the_end(end):
         ("start", "transient", "stopped"),
     ],
 )
-def test_a_source_that_ends_during_a_move_is_treated_by_its_restart_type(until, restart, status):
+def test_source_exit_during_migration_follows_restart_type(until, restart, status):
     sim = moving(until=until, restart=restart)
     sim.tell(InstanceExited("shop", 1, "normal", **WHY))
     assert shop(sim).status == status
     sim.settle()
 
 
-def test_an_answer_to_an_earlier_move_is_late():
+def test_reply_to_earlier_migration_is_stale():
     sim = moving(until="rest")
     assert sim.tell(Quiesced("shop", 1, 1, cause="earlier", at=101.0)) == []
     assert sim.tell(QuiesceFailed("shop", 1, "no", cause="earlier", at=101.0)) == []
 
 
-def test_a_restart_asked_for_during_a_move_is_done_by_it_or_after_its_roll_back():
+def test_restart_during_migration_is_merged_or_deferred():
     sim = moving()
     sim.tell(RestartRequested("shop", cause="again", at=100.0))
     sim.rest()
@@ -849,7 +849,7 @@ def test_a_restart_asked_for_during_a_move_is_done_by_it_or_after_its_roll_back(
     assert sim.values["again"].node == "alpha"
 
 
-def test_a_destroyed_move_stops_both_instances():
+def test_destroy_during_migration_stops_both_instances():
     sim = moving()
     sim.destroy("shop")
     assert [type(o) for o in sim.orders] == [StartInstance, StopInstance, StopInstance]
@@ -860,7 +860,7 @@ def test_a_destroyed_move_stops_both_instances():
 # -- Late news --------------------------------------------------------------------------------------
 
 
-def test_an_instance_of_an_epoch_that_is_over_is_stopped():
+def test_instance_with_stale_epoch_is_stopped():
     sim = running("alpha", "beta")
     sim.tell(InstanceExited("shop", 1, "crash", **WHY))
     sim.rest()
@@ -875,7 +875,7 @@ def test_an_instance_of_an_epoch_that_is_over_is_stopped():
     assert shop(sim).epoch == 2
 
 
-def test_the_report_of_a_running_instance_told_twice_changes_nothing():
+def test_duplicate_running_report_changes_nothing():
     sim = running("alpha")
     assert sim.tell(InstanceStarted("shop", "alpha", 1, **WHY)) == []
 
@@ -896,20 +896,20 @@ def test_the_report_of_a_running_instance_told_twice_changes_nothing():
         NodeLost("nowhere", "x", **WHY),
     ],
 )
-def test_late_news_changes_nothing(late):
+def test_stale_reports_change_nothing(late):
     sim = running("alpha")
     before = shop(sim)
     assert sim.tell(late) == []
     assert shop(sim) == before
 
 
-def test_a_checkpoint_of_an_epoch_that_is_over_is_ignored_with_a_record():
+def test_stale_checkpoint_is_ignored_and_logged():
     sim = running("alpha")
     assert kinds(sim.tell(CheckpointStored("shop", 0, 9, 1, ("alpha",), **WHY))) == ["stale_checkpoint"]
     assert shop(sim).checkpoint is None
 
 
-def test_only_so_many_early_reports_are_kept():
+def test_early_reports_are_bounded():
     sim = cluster("alpha")
     sim.create("shop")
     for pid in range(50):
@@ -920,18 +920,18 @@ def test_only_so_many_early_reports_are_kept():
 # -- The machine's own bugs -------------------------------------------------------------------------
 
 
-def test_an_unknown_event_is_a_bug_and_says_so():
+def test_unknown_event_raises():
     with pytest.raises(InvalidTransition, match="no handler"):
         ControlState().handle(ControlEvent(**WHY))
 
 
-def test_an_epoch_that_would_go_down_is_a_bug():
+def test_decreasing_epoch_raises():
     sim = running("alpha")
     with pytest.raises(InvalidTransition, match="would go down to 0"):
         sim.state._registry.set(sim.state._registry.entries["shop"], epoch=0)
 
 
-def test_the_story_tells_what_concerns_one_sandbox():
+def test_story_is_filtered_by_sandbox():
     sim = running("alpha")
     sim.create("bank")
     story = sim.state.story("shop")
@@ -1006,7 +1006,7 @@ def test_each_broken_invariant_is_found_with_its_story(spoil, says):
         sim.state.validate()
 
 
-def test_a_new_version_of_an_application_is_what_later_instances_start_with():
+def test_later_instances_use_new_application_version():
     sim = running("alpha", "beta")
     epoch = sim.state.sandboxes["shop"].epoch
     sim.state.handle(ApplicationReplaced("shop", epoch, b"new", **WHY))
@@ -1017,7 +1017,7 @@ def test_a_new_version_of_an_application_is_what_later_instances_start_with():
 
 
 @pytest.mark.parametrize(("sandbox", "epoch"), [("shop", 99), ("nowhere", 1)])
-def test_a_late_word_of_a_new_application_changes_nothing(sandbox, epoch):
+def test_stale_application_update_changes_nothing(sandbox, epoch):
     sim = running("alpha")
     assert sim.state.handle(ApplicationReplaced(sandbox, epoch, b"new", **WHY)) == []
     assert sim.state.sandboxes["shop"].spec.application == b""

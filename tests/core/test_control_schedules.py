@@ -14,7 +14,7 @@ BATCHES = pytest.mark.parametrize("batch", range(settings().max_examples // 20))
 
 
 @BATCHES
-def test_whatever_happens_in_whatever_order_the_cluster_is_whole_once_faults_end(batch):
+def test_cluster_converges_after_any_fault_schedule(batch):
     for seed in range(batch * 25, batch * 25 + 25):
         sim = Sim()
         try:
@@ -26,7 +26,7 @@ def test_whatever_happens_in_whatever_order_the_cluster_is_whole_once_faults_end
         assert not sim.instances
 
 
-def test_the_same_seed_tells_the_same_story():
+def test_same_seed_gives_same_events():
     stories = []
     for _ in range(2):
         rng, sim = random.Random(7), Sim()
@@ -150,7 +150,7 @@ TestSchedules = Schedules.TestCase
 
 
 @BATCHES
-def test_whatever_happens_to_groups_their_members_start_in_order_and_run_in_the_end(batch):
+def test_group_members_start_in_order_and_converge_under_faults(batch):
     for seed in range(batch * 40, batch * 40 + 40):
         sim = Sim()
         try:

@@ -28,7 +28,7 @@ def blocks():
 
 
 @pytest.mark.parametrize("block", [*blocks()])
-def test_every_decision_is_as_it_was(block):
+def test_decisions_match_recorded_traces(block):
     changed = [f"{kind} {number}" for kind, number, _ in traces.differing([block], [traces.played(block)])]
     assert not changed, "`python tests/core/traces.py check` shows the first step that differs"
 
@@ -56,7 +56,7 @@ class Late(ControlState):
         ]
 
 
-def test_a_slightly_different_decision_is_found_with_its_step():
+def test_changed_decision_is_reported_with_its_step():
     before, now = traces.steps("simulated", 0), traces.steps("simulated", 0, Late)
     assert traces.digest(before) != traces.digest(now)
     number = next(n for n, step in enumerate(before, start=1) if "#5'" in step)
@@ -69,7 +69,7 @@ def test_a_slightly_different_decision_is_found_with_its_step():
     assert was.removeprefix("  before: ") != is_now.removeprefix("  now:    ")
 
 
-def test_runs_that_end_earlier_or_not_at_all_differ():
+def test_runs_of_different_length_differ():
     assert traces.first_difference(["one", "two"], ["one", "two"]) is None
     assert (
         traces.first_difference(["one", "two"], ["one"])
@@ -87,7 +87,7 @@ class Point:
     x: int = 1
 
 
-def test_the_text_of_a_value_depends_on_what_it_says_alone():
+def test_value_rendering_is_canonical():
     assert traces.text({"b": {2, 1}, "a": [None, True]}) == "{'a': [None, True], 'b': {1, 2}}"
     assert traces.text((1.5, "é", b"\0", Colour.RED)) == r"[1.5, '\xe9', b'\x00', 'red']"
     assert traces.text([Point(2), Point(y=2, x=3)]) == "[(y=2), (x=3, y=2)]", "defaults are left out"
@@ -98,7 +98,7 @@ def test_the_text_of_a_value_depends_on_what_it_says_alone():
     )
 
 
-def test_a_value_whose_text_might_differ_from_run_to_run_is_refused():
+def test_nondeterministic_rendering_is_rejected():
     with pytest.raises(TypeError, match="has no text yet"):
         traces.text(object())
 

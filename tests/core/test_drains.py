@@ -1,4 +1,4 @@
-"""Nodes that are emptied before they are retired, and plans that even them out."""
+"""Draining nodes, and rebalancing plans."""
 
 from __future__ import annotations
 
@@ -28,12 +28,12 @@ def at(sim, node):
     return sorted(id for id, record in sim.state.sandboxes.items() if record.node == node)
 
 
-def test_an_empty_node_is_drained_at_once():
+def test_empty_node_drains_immediately():
     sim = cluster("alpha", "beta")
     assert sim.values[sim.drain("alpha")] == ()
 
 
-def test_everything_moves_off_a_few_at_a_time():
+def test_drain_migrates_in_small_batches():
     sim = cluster("alpha", "beta", "gamma", sandboxes=10)
     cause = sim.drain("alpha")
     assert sum(isinstance(order, QuiesceInstance) for order in sim.orders) == MAX_CONCURRENT
@@ -46,7 +46,7 @@ def test_everything_moves_off_a_few_at_a_time():
     assert [event.kind for event in sim.records if event.node == "alpha"][-1] == "node_drained"
 
 
-def test_a_node_that_is_drained_gets_nothing_new():
+def test_draining_node_gets_no_new_sandboxes():
     sim = cluster("alpha", "beta", sandboxes=1)
     sim.drain("alpha")
     refused = sim.values[sim.create("new", node="alpha")]
@@ -56,7 +56,7 @@ def test_a_node_that_is_drained_gets_nothing_new():
     assert at(sim, "alpha") == []
 
 
-def test_what_is_starting_there_is_waited_for_and_moved():
+def test_drain_waits_for_starting_sandboxes():
     sim = cluster("alpha", "beta")
     sim.create("shop", node="alpha")
     cause = sim.drain("alpha")
@@ -66,7 +66,7 @@ def test_what_is_starting_there_is_waited_for_and_moved():
     assert sim.values[cause] == ("shop",)
 
 
-def test_a_sandbox_that_fits_nowhere_ends_the_drain_and_the_node_serves_on():
+def test_unplaceable_sandbox_aborts_drain():
     sim = cluster("alpha", sandboxes=1)
     cause = sim.drain("alpha")
     assert isinstance(sim.values[cause], DrainFailed)
@@ -77,7 +77,7 @@ def test_a_sandbox_that_fits_nowhere_ends_the_drain_and_the_node_serves_on():
     assert at(sim, "alpha") == ["new", "s0"]
 
 
-def test_a_move_that_fails_is_tried_again_before_the_drain_is_given_up():
+def test_failed_migration_is_retried_before_drain_aborts():
     sim = cluster("alpha", "beta", sandboxes=1)
     cause = sim.drain("alpha")
     for _ in range(MAX_ATTEMPTS):
@@ -93,7 +93,7 @@ def test_a_move_that_fails_is_tried_again_before_the_drain_is_given_up():
     assert at(sim, "alpha") == ["s0"]
 
 
-def test_a_node_that_is_lost_meanwhile_ends_the_drain():
+def test_node_loss_aborts_drain():
     sim = cluster("alpha", "beta", sandboxes=2)
     cause = sim.drain("alpha")
     sim.lose("alpha")
@@ -105,7 +105,7 @@ def test_a_node_that_is_lost_meanwhile_ends_the_drain():
     assert at(sim, "beta") == ["s0", "s1"]
 
 
-def test_what_cannot_be_drained_is_refused():
+def test_invalid_drain_is_refused():
     sim = cluster("alpha", "beta", sandboxes=1)
     assert type(sim.values[sim.drain("delta")]) is UnknownNode
     sim.drain("alpha")
@@ -132,7 +132,7 @@ def loads(records, *nodes):
     return list(made.values())
 
 
-def test_a_plan_evens_out_the_nodes_and_stops():
+def test_rebalance_plan_evens_load_and_terminates():
     here = records("alpha", *"abcdef")
     moves = plan(here, loads(here, "alpha", "beta", "gamma"))
     assert [move.source for move in moves] == ["alpha"] * 4
@@ -146,7 +146,7 @@ def test_balanced_nodes_stay_as_they_are():
     assert plan([], []) == []
 
 
-def test_only_what_runs_is_moved_and_only_where_it_fits():
+def test_plan_moves_only_running_sandboxes_that_fit():
     resting = records("alpha", "a", "b", status="restarting")
     assert plan(resting, loads(resting, "alpha", "beta")) == []
     large = records("alpha", "a", "b", resources=Resources(memory=400))
@@ -154,12 +154,12 @@ def test_only_what_runs_is_moved_and_only_where_it_fits():
     assert plan(large, [*loads(large, "alpha"), small]) == []
 
 
-def test_the_fuller_of_memory_and_cores_counts():
+def test_load_is_max_of_memory_and_cpu():
     assert pressure(NodeLoad("alpha", memory_total=100, reserved_memory=50, reserved_cpu=0.1)) == 0.5
     assert pressure(NodeLoad("alpha", reserved_cpu=0.1)) == 0.1
 
 
-def test_a_plan_keeps_apart_what_its_labels_keep_apart():
+def test_plan_respects_anti_affinity():
     db = {"labels": {"app": "db"}, "anti_affinity": {"app": "db"}}
     here = [
         SandboxRecord("one", SandboxSpec("one", **db), "running", "alpha", "tcp://alpha", 1),

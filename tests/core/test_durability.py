@@ -1,4 +1,4 @@
-"""Which answers may leave, and when the next checkpoint is to be taken."""
+"""Which replies may be sent, and when the next checkpoint is due."""
 
 from __future__ import annotations
 
@@ -117,7 +117,7 @@ def test_a_read_shares_the_fate_of_the_write_before_it():
     assert (gate.follow("read"), gate.due()) == (True, ["read"])
 
 
-def test_what_is_cleared_never_leaves():
+def test_cleared_replies_are_never_sent():
     gate = ReplyGate()
     gate.hold("one")
     mark = gate.mark()
@@ -129,7 +129,7 @@ def test_what_is_cleared_never_leaves():
 
 
 @given(st.lists(st.sampled_from(("answer", "turn", "stored")), max_size=60))
-def test_no_answer_is_left_without_a_checkpoint_and_no_two_are_under_way(steps):
+def test_pending_replies_have_exactly_one_checkpoint_in_flight(steps):
     commit = GroupCommit()
     asked = under_way = False
     waiting = 0
@@ -186,7 +186,7 @@ NODES = st.sets(st.sampled_from("abcd"))
         max_size=20,
     )
 )
-def test_whichever_node_the_next_instance_starts_from_it_has_what_was_answered(checkpoints):
+def test_acknowledged_state_is_on_every_failover_target(checkpoints):
     holders = Holders()
     newest = dict.fromkeys("abcd", 0)
     seq = known = answered = 0
@@ -204,13 +204,13 @@ def test_whichever_node_the_next_instance_starts_from_it_has_what_was_answered(c
         assert all(has >= answered for has in newest.values() if has >= known)
 
 
-def test_the_durability_is_one_of_two():
+def test_invalid_durability_is_rejected():
     assert Checkpoint().durability == "interval"
     with pytest.raises(InvalidSpec, match=r"durability='always' must be \"interval\" .* or \"reply\""):
         Checkpoint(durability="always")
 
 
-def test_a_silent_peer_gets_no_checkpoints_until_it_is_heard_of():
+def test_silent_peer_gets_no_checkpoints_until_it_responds():
     silent, peers = SilentPeers(), (("beta", "tcp://b"), ("gamma", "tcp://c"))
     silent.add("tcp://b")
     assert silent.choose(peers, needed=True) == peers[1:]

@@ -1,4 +1,4 @@
-"""The picture of journals whose events carry no rows: it shows what the events themselves tell."""
+"""Snapshots built from older journals, whose events carry no rows."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ def test_follows_a_sandbox_from_a_lost_node_to_another():
     assert (shop.status, shop.node, shop.epoch, shop.restarts, shop.reason) == ("running", "beta", 2, 1, None)
 
 
-def test_forgets_what_is_gone_and_ends_with_the_cluster():
+def test_drops_destroyed_sandboxes_and_shows_cluster_stop():
     gone = [Event("sandbox_destroyed", sandbox="shop"), Event("node_drained", node="alpha")]
     picture = picture_of(*STARTED, *gone, Event("alert_fired"), Event("call_failed", sandbox="shop"))
     assert (picture.sandboxes(), picture.tree("shop")) == ([], None)

@@ -1,4 +1,4 @@
-"""The kinds of events are all known, since an unknown one is refused."""
+"""Every event kind is registered, because unknown kinds are rejected."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def made_kinds(file: Path):
                 yield node.args[0].value
 
 
-def test_each_kind_that_is_made_is_known():
+def test_every_emitted_kind_is_registered():
     made = {
         kind
         for folder in ("cluster", "core", "sandbox")
@@ -35,7 +35,7 @@ def test_each_kind_that_is_made_is_known():
     assert {"node_lost", "sandbox_created"} <= made <= KINDS
 
 
-def test_each_kind_that_happens_is_known():
+def test_every_observed_kind_is_registered():
     with VirtualCluster(nodes=2, seed=1) as cluster:
         cluster.create_sandbox("shop", "superlearner.examples.hall:Hall", node="alpha")
         cluster.migrate_sandbox("shop")
@@ -57,7 +57,7 @@ def test_each_kind_that_happens_is_known():
         (["node_lost"], "Pass one name"),
     ],
 )
-def test_an_unknown_kind_is_told_what_to_write(kind, says):
+def test_unknown_kind_gets_a_suggestion(kind, says):
     with pytest.raises(InvalidSpec) as caught:
         validate_filter(0, kind)
     assert says in str(caught.value)

@@ -42,12 +42,12 @@ def side_of(links: tuple[tuple[str, str], ...], end: str) -> set[str]:
         ([["scheduler"], ["alpha", "beta", "gamma"]], {"scheduler", "client"}),
     ],
 )
-def test_the_scheduler_and_the_clients_are_on_the_larger_side_unless_they_are_named(groups, with_scheduler):
+def test_scheduler_and_clients_default_to_larger_side(groups, with_scheduler):
     assert side_of(partition_links(groups, NODES), "scheduler") == with_scheduler
 
 
 @pytest.mark.parametrize("groups", [[], [["alpha", "beta", "gamma"]], [["alpha"], ["alpha", "beta"]]])
-def test_what_is_no_partition_is_refused(groups):
+def test_invalid_partition_is_rejected(groups):
     with pytest.raises(InvalidSpec, match="no fault was injected"):
         partition_links(groups, NODES)
 
@@ -89,13 +89,13 @@ def test_a_partition_cuts():
         ("cut", {"b": "alpha"}, "to itself"),
     ],
 )
-def test_what_cannot_be_is_refused_with_its_name(kind, detail, word):
+def test_invalid_fault_is_rejected_by_name(kind, detail, word):
     with pytest.raises(InvalidSpec, match=word) as refused:
         link_fault(kind, {"a": "alpha", "b": "beta", **detail}, NODES)
     assert refused.value.definite
 
 
-def test_an_unknown_end_is_refused_with_those_there_are():
+def test_unknown_endpoint_lists_known_ones():
     with pytest.raises(UnknownNode, match="alpha, beta, gamma, client, scheduler"):
         link_fault("cut", {"a": "alpha", "b": "delta"}, NODES)
 
@@ -108,13 +108,13 @@ def test_faults_on_one_link_add_up():
     assert rules == {link: LinkRule(delay=1.5, rate=10, drop=0.75)}
 
 
-def test_a_slow_link_carries_one_message_after_the_other():
+def test_slow_link_serializes_messages():
     shaper = Shaper(("alpha", "beta"), begin)
     shaper.set(LinkRule(rate=100, delay=1.0))
     assert [shaper.due(0.0, 50), shaper.due(0.0, 50), shaper.due(10.0, 50)] == [1.5, 2.0, 11.5]
 
 
-def test_the_same_seed_gives_the_same_chances_and_each_link_has_its_own():
+def test_randomness_is_seeded_per_link():
     def draws(link, seed):
         shaper = Shaper(link, begin)
         shaper.set(LinkRule(drop=0.5, jitter=1.0, seed=seed))
@@ -125,7 +125,7 @@ def test_the_same_seed_gives_the_same_chances_and_each_link_has_its_own():
     assert draws(("alpha", "beta"), 1) != draws(("beta", "alpha"), 1)
 
 
-def test_another_fault_elsewhere_does_not_begin_the_chances_anew():
+def test_unrelated_fault_does_not_reseed_link():
     rule = LinkRule(drop=0.5, seed=1)
     straight, disturbed = Shaper(("a", "b"), begin), Shaper(("a", "b"), begin)
     straight.set(rule)
@@ -138,7 +138,7 @@ def test_another_fault_elsewhere_does_not_begin_the_chances_anew():
     assert first == second
 
 
-def test_a_rule_travels_as_plain_values():
+def test_rule_round_trips_as_plain_data():
     rule = LinkRule(delay=0.5, rate=10)
     assert LinkRule(*rule.plain()) == rule
 
@@ -148,6 +148,6 @@ def test_a_link_without_a_fault_loses_nothing():
     assert not Shaper(("a", "b"), begin).lost()
 
 
-def test_before_a_rule_has_begun_its_chances_nothing_happens_by_chance():
+def test_unseeded_rule_has_no_random_effects():
     shaper = Shaper(("a", "b"), begin, LinkRule(drop=0.9))
     assert not shaper.lost()

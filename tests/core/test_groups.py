@@ -1,4 +1,4 @@
-"""Groups in the control machine: who stops and starts, in what order, and what may come between."""
+"""Groups in the control machine: the order of stops and starts, and events that interleave with them."""
 
 from dataclasses import replace
 
@@ -103,7 +103,7 @@ def test_the_others_stop_in_reverse_order_and_all_start_in_order(strategy, taken
     assert info(sim) == GroupInfo("shop", strategy, 3, 60.0, "running", IDS, restarts=1)
 
 
-def test_a_member_reports_its_end_instead_of_starting_again_by_itself():
+def test_member_reports_exit_instead_of_restarting_itself():
     sim = Sim()
     sim.join("alpha")
     sim.group("shop")
@@ -112,7 +112,7 @@ def test_a_member_reports_its_end_instead_of_starting_again_by_itself():
     assert sim.state.sandboxes["db"].spec.max_restarts == 7, "what was asked for is remembered"
 
 
-def test_members_come_back_on_their_nodes_with_the_next_epoch():
+def test_members_restart_on_their_nodes_with_next_epoch():
     sim = group("one_for_all", nodes=("alpha", "beta", "gamma"))
     before = {id: record.node for id, record in sim.state.sandboxes.items()}
     end(sim, "db")
@@ -121,7 +121,7 @@ def test_members_come_back_on_their_nodes_with_the_next_epoch():
     assert epochs(sim) == dict.fromkeys(IDS, 2)
 
 
-def test_members_start_one_after_the_other_and_those_of_one_for_one_together():
+def test_members_start_sequentially_except_under_one_for_one():
     sim = Sim()
     sim.join("alpha")
     for strategy in ("one_for_one", "rest_for_one"):
@@ -134,7 +134,7 @@ def test_members_start_one_after_the_other_and_those_of_one_for_one_together():
     assert sim.state.sandboxes["web-rest_for_one"].status == "starting"
 
 
-def test_what_happens_while_a_group_acts_waits_for_its_turn_or_is_over_by_then():
+def test_events_during_group_action_are_queued_or_dropped():
     sim = group("one_for_all")
     end(sim, "mail")
     assert statuses(sim)["web"] == "restarting"
@@ -147,7 +147,7 @@ def test_what_happens_while_a_group_acts_waits_for_its_turn_or_is_over_by_then()
 # -- Nodes ------------------------------------------------------------------------------------------
 
 
-def test_members_that_are_lost_with_one_node_start_again_once_and_take_nothing_from_the_budget():
+def test_node_loss_restarts_members_once_without_using_budget():
     on = {"db": {"node": "alpha"}, "web": {"node": "beta"}, "mail": {"node": "alpha"}}
     sim = group("one_for_all", members=on, max_restarts=0)
     sim.lose("alpha")
@@ -155,7 +155,7 @@ def test_members_that_are_lost_with_one_node_start_again_once_and_take_nothing_f
     assert epochs(sim) == dict.fromkeys(IDS, 2)
 
 
-def test_a_member_that_no_node_can_take_is_lost_until_one_can_and_the_rest_waits():
+def test_unplaceable_member_blocks_the_rest_until_placed():
     on = {id: {"node_selector": {"zone": "a"}} if id == "db" else {} for id in IDS}
     sim = Sim()
     sim.tell(NodeJoined("alpha", "a", labels={"zone": "a"}, **WHY))
@@ -177,7 +177,7 @@ def test_a_member_that_no_node_can_take_is_lost_until_one_can_and_the_rest_waits
     assert steps(sim) == [("start", id) for id in IDS]
 
 
-def test_a_lost_member_that_is_restarted_by_hand_starts_when_a_node_can_take_it():
+def test_manually_restarted_lost_member_waits_for_a_node():
     sim = Sim()
     for name in ("alpha", "beta"):
         sim.tell(NodeJoined(name, name, memory=1000, **WHY))
@@ -194,7 +194,7 @@ def test_a_lost_member_that_is_restarted_by_hand_starts_when_a_node_can_take_it(
     assert sim.values[sim.asked[-1]].status == "running"
 
 
-def test_a_start_under_way_whose_node_is_lost_goes_on_elsewhere():
+def test_start_on_lost_node_continues_elsewhere():
     sim = group("rest_for_one")
     end(sim, "db")
     while not any(isinstance(order, StartInstance) for order in sim.orders):
@@ -205,7 +205,7 @@ def test_a_start_under_way_whose_node_is_lost_goes_on_elsewhere():
     assert info(sim).restarts <= 2
 
 
-def test_a_move_whose_source_is_lost_is_given_up_as_the_group_comes_first():
+def test_group_restart_aborts_migration_with_lost_source():
     sim = group("one_for_all", members={"web": {"node": "alpha"}}, nodes=("alpha", "beta", "gamma"))
     sim.move("web", "beta")
     sim.perform(0)
@@ -218,7 +218,7 @@ def test_a_move_whose_source_is_lost_is_given_up_as_the_group_comes_first():
 
 
 @pytest.mark.parametrize("until", ["rest", "start"])
-def test_a_member_that_is_moving_when_its_group_restarts_is_called_back(until):
+def test_group_restart_rolls_back_migration(until):
     sim = group("one_for_all", ids=("db", "web"), members={"web": {"node": "alpha"}})
     sim.move("web", "beta")
     if until == "start":
@@ -230,7 +230,7 @@ def test_a_member_that_is_moving_when_its_group_restarts_is_called_back(until):
     assert set(statuses(sim).values()) == {"running"}
 
 
-def test_a_member_that_has_moved_is_the_same_member():
+def test_migrated_member_stays_in_group():
     sim = group("one_for_all", members={"web": {"node": "alpha"}})
     sim.move("web", "beta")
     sim.rest()
@@ -268,7 +268,7 @@ def test_past_its_intensity_a_group_stops_all_and_stays_down_until_it_is_restart
     assert (info(sim).status, info(sim).reason) == ("running", None)
 
 
-def test_a_restart_that_is_asked_for_while_a_group_gives_up_starts_it_again():
+def test_restart_requested_while_giving_up_restarts_group():
     sim = group("one_for_one", max_restarts=0)
     end(sim, "web")
     sim.restart_group("shop")
@@ -279,7 +279,7 @@ def test_a_restart_that_is_asked_for_while_a_group_gives_up_starts_it_again():
     assert info(sim).status == "running"
 
 
-def test_a_group_that_gives_up_takes_along_what_is_starting_and_refuses_what_is_new():
+def test_failing_group_stops_starting_members_and_refuses_new_ones():
     sim = group("one_for_one", max_restarts=1)
     end(sim, "web")
     sim.create("late", group="shop")
@@ -294,7 +294,7 @@ def test_a_group_that_gives_up_takes_along_what_is_starting_and_refuses_what_is_
     assert not sim.instances
 
 
-def test_a_group_that_runs_is_restarted_as_a_whole_when_asked():
+def test_running_group_restarts_as_a_whole():
     sim = group("one_for_one")
     sim.restart_group("shop")
     sim.restart_group("shop")
@@ -305,7 +305,7 @@ def test_a_group_that_runs_is_restarted_as_a_whole_when_asked():
     assert all(sim.answers[cause] for cause in sim.asked)
 
 
-def test_without_a_majority_a_group_that_runs_is_not_stopped_to_be_restarted():
+def test_group_restart_needs_quorum():
     sim = group(nodes=("alpha", "beta"), policy=ControlPolicy(partition="quorum"))
     sim.lose("beta")
     sim.restart_group("shop")
@@ -315,7 +315,7 @@ def test_without_a_majority_a_group_that_runs_is_not_stopped_to_be_restarted():
     assert set(statuses(sim).values()) == {"running"}
 
 
-def test_a_restart_in_which_one_cannot_start_fails_the_group_and_says_who():
+def test_failed_member_start_fails_group_and_names_member():
     sim = failed()
     sim.restart_group("shop")
     sim.perform(0)
@@ -338,7 +338,7 @@ def fail_the_start(sim):
     sim.deliver(0)
 
 
-def test_a_start_that_fails_is_tried_again_with_back_off_before_the_rest_starts():
+def test_failed_start_is_retried_with_backoff_before_later_members():
     sim = group("rest_for_one", policy=ControlPolicy(backoff=Backoff(first=1.0)))
     end(sim, "web")
     fail_the_start(sim)  # tried again at once
@@ -351,7 +351,7 @@ def test_a_start_that_fails_is_tried_again_with_back_off_before_the_rest_starts(
     assert info(sim).restarts == 3
 
 
-def test_when_the_one_that_cannot_start_is_destroyed_the_rest_starts_without_it():
+def test_destroying_failing_member_unblocks_the_rest():
     sim = group("rest_for_one")
     end(sim, "web")
     fail_the_start(sim)
@@ -362,7 +362,7 @@ def test_when_the_one_that_cannot_start_is_destroyed_the_rest_starts_without_it(
     assert info(sim).members == ("db", "mail")
 
 
-def test_in_a_group_without_order_nobody_waits_for_another_one():
+def test_unordered_group_members_do_not_wait():
     sim = group("one_for_one", nodes=("alpha",), ids=("db", "web"), max_restarts=9)
     end(sim, "db")
     end(sim, "web")
@@ -379,7 +379,7 @@ def test_in_a_group_without_order_nobody_waits_for_another_one():
     assert statuses(sim) == {"db": "lost", "web": "running"}
 
 
-def test_a_new_member_that_cannot_start_or_be_placed_is_refused_and_never_a_member():
+def test_new_member_that_cannot_start_is_refused():
     sim = group()
     sim.create("late", group="shop")
     sim.perform(0, well=False)
@@ -400,7 +400,7 @@ def test_a_new_member_that_cannot_start_or_be_placed_is_refused_and_never_a_memb
 # -- Restart types ----------------------------------------------------------------------------------
 
 
-def test_a_transient_member_that_is_done_stays_down_and_starts_with_the_others_again():
+def test_finished_transient_member_restarts_only_with_the_group():
     sim = group("one_for_all", members={"web": {"restart": "transient"}})
     end(sim, "web", "normal")
     sim.rest()
@@ -414,7 +414,7 @@ def test_a_transient_member_that_is_done_stays_down_and_starts_with_the_others_a
     assert set(statuses(sim).values()) == {"running"}
 
 
-def test_a_temporary_member_that_is_down_belongs_to_the_group_no_longer():
+def test_stopped_temporary_member_leaves_group():
     temporary = {"web": {"restart": "temporary"}}
     sim = group("one_for_all", members=temporary)
     end(sim, "web")
@@ -427,7 +427,7 @@ def test_a_temporary_member_that_is_down_belongs_to_the_group_no_longer():
     assert statuses(sim) == {"db": "running", "web": "stopped", "mail": "running"}
 
 
-def test_a_restart_by_hand_that_fails_leaves_the_member_down():
+def test_failed_manual_restart_leaves_member_down():
     sim = group("rest_for_one", members={"mail": {"restart": "transient"}})
     end(sim, "mail", "normal")
     sim.rest()
@@ -439,7 +439,7 @@ def test_a_restart_by_hand_that_fails_leaves_the_member_down():
     assert statuses(sim)["mail"] == "running"
 
 
-def test_a_restart_by_hand_that_the_group_has_done_meanwhile_is_answered_with_it():
+def test_manual_restart_is_satisfied_by_group_restart():
     sim = group("one_for_all", members={"mail": {"restart": "transient"}})
     end(sim, "mail", "normal")
     sim.rest()
@@ -462,7 +462,7 @@ def test_a_member_may_be_destroyed_while_its_group_waits_for_it():
     assert set(statuses(sim).values()) == {"running"}
 
 
-def test_a_group_is_destroyed_in_reverse_order_whatever_it_was_doing():
+def test_group_is_destroyed_in_reverse_order_in_any_phase():
     sim = group("rest_for_one")
     sim.create("late", group="shop")
     sim.destroy_group("shop")
@@ -480,7 +480,7 @@ def test_a_group_is_destroyed_in_reverse_order_whatever_it_was_doing():
     assert kinds(sim)[-1] == "group_destroyed"
 
 
-def test_a_restart_that_is_under_way_is_refused_when_the_group_is_destroyed():
+def test_destroy_fails_restart_in_flight():
     sim = group()
     sim.restart_group("shop")
     waiting = sim.asked[-1]
@@ -490,7 +490,7 @@ def test_a_restart_that_is_under_way_is_refused_when_the_group_is_destroyed():
     assert not sim.state.sandboxes
 
 
-def test_an_empty_group_is_made_restarted_and_destroyed_at_once():
+def test_empty_group_operations_complete_immediately():
     sim = Sim()
     sim.group("shop", strategy="one_for_all")
     assert sim.values[sim.asked[-1]] == GroupInfo("shop", "one_for_all", 3, 60.0, "running")
@@ -503,7 +503,7 @@ def test_an_empty_group_is_made_restarted_and_destroyed_at_once():
     assert isinstance(sim.values[sim.asked[-1]], NoGroup)
 
 
-def test_a_group_that_is_spelt_wrong_is_refused():
+def test_invalid_group_spec_is_rejected():
     with pytest.raises(InvalidSpec, match="did you mean 'one_for_all'"):
         GroupSpec("shop", strategy="one_for_al")
     with pytest.raises(InvalidSpec, match="group id"):
@@ -524,7 +524,7 @@ def test_a_group_that_is_spelt_wrong_is_refused():
         ),
     ],
 )  # fmt: skip
-def test_a_group_goes_on_in_the_next_run_with_its_order_and_its_options(strategy, taken):
+def test_group_keeps_order_and_options_across_runs(strategy, taken):
     ids = ("web", "db", "mail")
     sim = group(strategy, ids=ids, max_restarts=1, members={"db": {"max_restarts": 7}})
     sim.crash()
@@ -540,7 +540,7 @@ def test_a_group_goes_on_in_the_next_run_with_its_order_and_its_options(strategy
     assert info(sim).status == "failed"
 
 
-def test_members_of_an_earlier_run_start_one_after_the_other_and_one_that_cannot_is_tried_again():
+def test_recovered_members_start_in_order_with_retries():
     sim = group("rest_for_one")
     sim.crash()
     assert [order.spec.id for order in sim.orders] == ["db"]
@@ -553,7 +553,7 @@ def test_members_of_an_earlier_run_start_one_after_the_other_and_one_that_cannot
     assert started == list(IDS)
 
 
-def test_members_of_an_earlier_run_that_no_node_can_take_wait_for_one():
+def test_recovered_members_wait_for_a_node():
     sim = group("one_for_all")
     sim.nodes.clear()
     sim.crash()
@@ -562,7 +562,7 @@ def test_members_of_an_earlier_run_that_no_node_can_take_wait_for_one():
     assert steps(sim) == [("start", id) for id in IDS]
 
 
-def test_a_group_that_had_given_up_stays_so_in_the_next_run_until_it_is_restarted():
+def test_failed_group_stays_failed_across_runs():
     sim = group("one_for_all", max_restarts=0, members={"mail": {"restart": "transient"}})
     end(sim, "mail", "normal")
     end(sim, "web")
@@ -579,7 +579,7 @@ def test_a_group_that_had_given_up_stays_so_in_the_next_run_until_it_is_restarte
     assert info(sim).status == "running"
 
 
-def test_a_run_that_ends_while_a_group_gives_up_leaves_no_member_running_in_the_next():
+def test_shutdown_while_giving_up_leaves_no_member_running():
     sim = group(ids=())
     known = (
         SavedSandbox(SandboxSpec("db", group="back"), 3),
@@ -596,7 +596,7 @@ def test_a_run_that_ends_while_a_group_gives_up_leaves_no_member_running_in_the_
     assert info(sim).members == (), "a group that is there stays as it is"
 
 
-def test_a_member_that_had_ended_stays_down_in_the_next_run_and_is_still_a_member():
+def test_exited_member_stays_down_and_in_group_across_runs():
     sim = group("rest_for_one", members={"web": {"restart": "transient"}})
     end(sim, "web", "normal")
     sim.rest()
@@ -608,7 +608,7 @@ def test_a_member_that_had_ended_stays_down_in_the_next_run_and_is_still_a_membe
     assert statuses(sim)["web"] == "running"
 
 
-def test_a_temporary_member_ends_with_its_run():
+def test_temporary_member_does_not_survive_the_run():
     sim = group(members={"web": {"restart": "temporary"}})
     sim.crash()
     assert steps(sim) == [("start", "db"), ("start", "mail")]
@@ -617,7 +617,7 @@ def test_a_temporary_member_ends_with_its_run():
     assert (record.status, record.reason, record.spec.group) == ("failed", "the control plane ended", None)
 
 
-def test_nothing_of_a_group_that_was_destroyed_is_kept():
+def test_destroyed_group_leaks_nothing():
     sim = group()
     sim.destroy_group("shop")
     sim.rest()
@@ -627,7 +627,7 @@ def test_nothing_of_a_group_that_was_destroyed_is_kept():
 # -- Labels -----------------------------------------------------------------------------------------
 
 
-def test_labels_must_be_texts():
+def test_labels_must_be_strings():
     with pytest.raises(InvalidSpec, match="must map strings to strings"):
         SandboxSpec("shop", anti_affinity={"app": 1})
 
@@ -636,7 +636,7 @@ def apart(sim, id, **options):
     sim.create(id, labels={"app": "db"}, anti_affinity={"app": "db"}, **options)
 
 
-def test_those_that_keep_apart_are_spread_and_one_more_is_refused_with_the_reason():
+def test_anti_affinity_spreads_and_refuses_excess():
     sim = group(ids=())
     for id in ("one", "two", "three"):
         apart(sim, id)
@@ -652,7 +652,7 @@ def test_those_that_keep_apart_are_spread_and_one_more_is_refused_with_the_reaso
     assert isinstance(sim.values[sim.asked[-1]], NoPlacement)
 
 
-def test_one_that_finds_no_node_of_its_own_is_lost_until_the_other_leaves():
+def test_anti_affine_sandbox_is_lost_until_node_frees():
     sim = group(ids=())
     for id in ("one", "two"):
         apart(sim, id)
@@ -664,7 +664,7 @@ def test_one_that_finds_no_node_of_its_own_is_lost_until_the_other_leaves():
     assert statuses(sim) == {"one": "running"}
 
 
-def test_a_move_keeps_apart_too():
+def test_migration_respects_anti_affinity():
     sim = group(ids=())
     for id in ("one", "two"):
         apart(sim, id)
@@ -718,7 +718,7 @@ def test_each_broken_invariant_of_a_group_is_found(spoil, says):
         sim.state.validate()
 
 
-def test_one_that_waits_for_a_group_and_is_in_none_is_found():
+def test_waiting_for_group_without_membership_is_detected():
     sim = Sim()
     sim.join("alpha")
     sim.create("db")

@@ -1,11 +1,11 @@
-"""The event log: what is kept, and what is found again."""
+"""The event log: retention and queries."""
 
 from __future__ import annotations
 
 from superlearner.core.history import Event, EventLog
 
 
-def test_events_are_found_by_kind_sandbox_and_node_and_no_more_than_wanted():
+def test_events_are_filtered_and_limited():
     log = EventLog()
     for kind, node, sandbox in (("a", "x", None), ("b", "x", "s"), ("a", "y", "s"), ("a", "x", "t")):
         log.append(Event(kind, node=node, sandbox=sandbox))

@@ -146,7 +146,7 @@ def test_fast_copies_and_pickles_fall_back_when_fields_are_not_slots():
     assert pickle.loads(pickle.dumps(changed(WithoutSlots(7), number=2))) == WithoutSlots(7, 2)
 
 
-def test_others_may_derive_from_it_in_any_way(decorate):
+def test_subclassing_works_in_any_style(decorate):
     @decorate
     class Ticket:
         number: int

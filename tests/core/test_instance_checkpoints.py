@@ -1,4 +1,4 @@
-"""Which checkpoints of an instance are copied and reported, which answers leave, and how it moves."""
+"""An instance's rules for replicating and reporting checkpoints, releasing replies, and migrating."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def save(node, saved=None):
 # -- By the host's policy
 
 
-def test_a_checkpoint_by_the_policy_is_copied_to_all_peers_and_reported():
+def test_policy_checkpoint_is_replicated_and_reported():
     node = running()
     save(node)
     assert [copy.to for copy in node.of(to_do.ReplicateVersion)] == [PEERS]
@@ -55,7 +55,7 @@ def test_a_checkpoint_that_misses_a_state_is_kept_and_the_event_names_it():
     assert len(node.store.newest("shop")) == 1
 
 
-def test_a_copy_that_waits_for_its_turn_goes_to_the_peers_of_then():
+def test_queued_replication_uses_current_peers():
     node = running()
     copying = node.state.checkpoints.replicate(version(2, 1))
     turn = next(copying)
@@ -65,7 +65,7 @@ def test_a_copy_that_waits_for_its_turn_goes_to_the_peers_of_then():
     copying.close()
 
 
-def test_who_asks_for_a_checkpoint_learns_where_it_is_missing():
+def test_checkpoint_reply_lists_missing_replicas():
     node = running()
     node.outcomes[to_do.ReplicateVersion] = [
         Replication(("beta",), in_directory=False, trouble="the disk is full")
@@ -74,7 +74,7 @@ def test_who_asks_for_a_checkpoint_learns_where_it_is_missing():
     assert "trouble" not in node.run(node.state.checkpoint())
 
 
-def test_it_is_named_once_and_again_when_the_next_one_is_complete():
+def test_incomplete_checkpoint_is_reported_once_and_on_recovery():
     node = running()
     for saved in (MISSING, MISSING, None, None):
         save(node, saved)
@@ -95,7 +95,7 @@ def test_a_checkpoint_that_the_node_refuses_is_not_copied():
 # -- Durable answers
 
 
-def test_durable_answers_leave_when_their_checkpoint_is_stored():
+def test_durable_replies_are_sent_once_stored():
     node = running(checkpoint=DURABLE)
     save(node)
     settled = node.done.index(to_do.SettleReplies(1, None))
@@ -106,7 +106,7 @@ def test_durable_answers_leave_when_their_checkpoint_is_stored():
     assert node.done[settled + 1] == to_do.AllowCheckpoint()
 
 
-def test_the_control_plane_hears_of_durable_checkpoints_once_in_a_while():
+def test_durable_checkpoint_reports_are_throttled():
     node = running(checkpoint=DURABLE)
     save(node)
     node.done.clear()
@@ -125,7 +125,7 @@ def test_the_control_plane_hears_of_durable_checkpoints_once_in_a_while():
     assert [report.fields["seq"] for report in node.of(to_do.Report)] == [4, 5, 6]
 
 
-def test_the_control_plane_hears_first_of_what_is_newer_than_the_state_that_it_keeps():
+def test_checkpoint_newer_than_control_planes_is_reported_first():
     node = running(checkpoint=DURABLE)
     node.outcomes[to_do.ReplicateVersion] = [
         Replication(on_control_plane=True),
@@ -137,7 +137,7 @@ def test_the_control_plane_hears_first_of_what_is_newer_than_the_state_that_it_k
         assert len(node.of(to_do.FlushReports)) == reports
 
 
-def test_a_report_that_is_due_is_dropped_when_a_later_one_has_left_or_the_instance_stops():
+def test_pending_report_is_dropped_if_superseded_or_stopping():
     node = running(checkpoint=DURABLE)
     save(node)
     node.run(node.state.host_saved(HostCheckpoint(b"state"), at=3.0))
@@ -164,7 +164,7 @@ def test_a_report_that_is_due_is_dropped_when_a_later_one_has_left_or_the_instan
         ({to_do.ReplicateVersion: OSError("broken")}, "OSError: broken"),
     ],
 )
-def test_durable_answers_are_refused_when_their_checkpoint_is_not_stored(outcomes, trouble):
+def test_durable_replies_fail_if_checkpoint_is_not_stored(outcomes, trouble):
     node = running(checkpoint=DURABLE)
     node.outcomes |= outcomes
     save(node)
@@ -175,9 +175,7 @@ def test_durable_answers_are_refused_when_their_checkpoint_is_not_stored(outcome
 @pytest.mark.parametrize(
     ("stopping", "waits", "trouble"), [(False, 7, None), (True, 1, "the control plane does not answer")]
 )
-def test_durable_answers_wait_for_a_blocked_scheduler_unless_the_instance_is_stopping(
-    stopping, waits, trouble
-):
+def test_durable_replies_wait_for_blocked_scheduler_unless_stopping(stopping, waits, trouble):
     node = running(checkpoint=DURABLE)
     before, taken = len(node.of(to_do.FlushReports)), iter([False] * 6 + [True])
     node.outcomes |= {to_do.FlushReports: lambda _: next(taken), to_do.Sleep: lambda _: not stopping}
@@ -186,7 +184,7 @@ def test_durable_answers_wait_for_a_blocked_scheduler_unless_the_instance_is_sto
     assert node.of(to_do.SettleReplies) == [to_do.SettleReplies(1, trouble)]
 
 
-def test_durable_answers_are_refused_when_the_node_refuses_the_checkpoint():
+def test_durable_replies_fail_if_node_refuses_checkpoint():
     node = running(checkpoint=DURABLE)
     node.store.put(version(3, 1))
     save(node)
@@ -194,7 +192,7 @@ def test_durable_answers_are_refused_when_the_node_refuses_the_checkpoint():
     assert node.of(to_do.AllowCheckpoint) == [to_do.AllowCheckpoint()]
 
 
-def test_an_older_checkpoint_is_as_good_as_stored_when_a_newer_one_is():
+def test_newer_stored_checkpoint_covers_older_one():
     node = running(checkpoint=DURABLE)
     for _ in range(2):
         node.run(node.state.host_saved(HostCheckpoint(b"state", mark=1), at=3.0))
@@ -203,7 +201,7 @@ def test_an_older_checkpoint_is_as_good_as_stored_when_a_newer_one_is():
     assert node.of(to_do.SettleReplies) == [to_do.SettleReplies(1, None)] * 2
 
 
-def test_a_checkpoint_that_was_asked_for_lets_durable_answers_leave():
+def test_requested_checkpoint_releases_durable_replies():
     node = running(checkpoint=DURABLE)
     stored = node.run(node.state.checkpoint(first="beta"))
     assert stored["nodes"] == ["alpha", "beta", "gamma"], "answers wait for all copies"
@@ -222,7 +220,7 @@ def test_a_late_copy_of_an_older_checkpoint_changes_nothing():
 # -- On trial
 
 
-def test_an_instance_on_trial_stores_nothing_before_it_is_the_owner():
+def test_trial_instance_stores_nothing_until_confirmed():
     node = running(tentative=True, checkpoint=DURABLE)
     save(node)
     assert node.store.newest("shop") == []
@@ -256,7 +254,7 @@ def test_a_new_peer_gets_the_newest_checkpoint():
 # -- Moves
 
 
-def test_an_instance_at_rest_has_its_checkpoint_on_the_node_that_it_moves_to_first():
+def test_final_checkpoint_goes_to_migration_target_first():
     node = running()
     stored = node.run(quiescing.quiesce(node.state, "gamma"))
     assert stored["nodes"] == ["alpha", "gamma"]
@@ -281,7 +279,7 @@ def in_the_directory(copy):
 
 
 @pytest.mark.parametrize("then", ["it has moved", "it is rolled back"])
-def test_the_state_directory_gets_the_checkpoint_of_a_move_when_callers_wait_no_longer(then):
+def test_state_directory_write_is_deferred_during_migration(then):
     node = running(peers=PEERS[1:])
     node.outcomes[to_do.ReplicateVersion] = in_the_directory
     node.run(quiescing.quiesce(node.state, "gamma"))
@@ -292,14 +290,14 @@ def test_the_state_directory_gets_the_checkpoint_of_a_move_when_callers_wait_no_
 
 
 @pytest.mark.parametrize("options", [{"checkpoint": DURABLE}, {"peers": PEERS[:1]}])
-def test_it_gets_that_at_once_where_answers_or_another_node_than_the_target_rely_on_it(options):
+def test_state_directory_write_is_immediate_when_relied_on(options):
     node = running(**options)
     node.outcomes[to_do.ReplicateVersion] = in_the_directory
     node.run(quiescing.quiesce(node.state, "gamma"))
     assert all(copy.written for copy in node.of(to_do.ReplicateVersion))
 
 
-def test_a_move_that_is_rolled_back_lets_the_instance_serve_and_completes_the_copies():
+def test_rollback_resumes_instance_and_completes_replication():
     node = running()
     node.run(quiescing.quiesce(node.state, "gamma"))
     node.done.clear()
@@ -311,13 +309,13 @@ def test_a_move_that_is_rolled_back_lets_the_instance_serve_and_completes_the_co
     assert len(node.of(to_do.ReplicateVersion)) == 1, "all have it"
 
 
-def test_a_move_that_ends_before_its_checkpoint_has_nothing_to_complete():
+def test_rollback_before_checkpoint_replicates_nothing():
     node = running()
     node.run(node.state.checkpoints.complete())
     assert node.of(to_do.ReplicateVersion) == []
 
 
-def test_an_instance_that_has_lost_its_host_during_a_move_serves_when_the_next_host_runs():
+def test_host_lost_during_migration_resumes_with_next_host():
     node = running()
     node.run(quiescing.quiesce(node.state, "gamma"))
     node.run(node.state.host_exited("killed"))
@@ -329,7 +327,7 @@ def test_an_instance_that_has_lost_its_host_during_a_move_serves_when_the_next_h
     assert (node.state.status, len(node.of(to_do.ForwardRequests))) == ("running", 1)
 
 
-def test_a_host_that_is_restarted_during_a_move_gets_no_requests():
+def test_host_restarted_during_migration_gets_no_requests():
     node = running()
     node.run(quiescing.quiesce(node.state, "gamma"))
     node.run(node.state.host_exited("killed"))
@@ -338,7 +336,7 @@ def test_a_host_that_is_restarted_during_a_move_gets_no_requests():
     assert node.state.status == "migrating"
 
 
-def test_a_move_without_a_complete_checkpoint_is_refused_and_the_instance_serves():
+def test_migration_without_complete_checkpoint_is_refused():
     node = running()
     node.outcomes[to_do.SaveState] = lambda _: (MISSING, node.run(node.state.store(MISSING, at=3.0)))
     with pytest.raises(CheckpointFailed, match="the state of 'till' cannot be saved: it holds a socket"):
@@ -346,7 +344,7 @@ def test_a_move_without_a_complete_checkpoint_is_refused_and_the_instance_serves
     assert (node.state.status, node.state.migrating) == ("running", False)
 
 
-def test_a_move_that_is_given_up_while_requests_end_freezes_nothing():
+def test_migration_aborted_while_draining_freezes_nothing():
     node = running()
     node.outcomes[to_do.DrainRequests] = lambda _: node.run(quiescing.resume(node.state))
     with pytest.raises(CheckpointFailed, match="the move was given up meanwhile"):
@@ -354,7 +352,7 @@ def test_a_move_that_is_given_up_while_requests_end_freezes_nothing():
     assert node.of(to_do.FreezeReplies) == []
 
 
-def test_a_move_waits_for_long_calls_before_it_holds_answers_back():
+def test_migration_waits_for_long_calls_before_holding_replies():
     node = running()
     node.outcomes[to_do.DrainRequests] = lambda _: False
     node.run(quiescing.quiesce(node.state))
@@ -362,13 +360,13 @@ def test_a_move_waits_for_long_calls_before_it_holds_answers_back():
     assert order == [to_do.SaveState, to_do.FreezeReplies, to_do.SaveState]
 
 
-def test_only_a_running_instance_moves():
+def test_only_running_instance_migrates():
     node = Node()
     with pytest.raises(CheckpointFailed, match="the sandbox is starting"):
         node.run(quiescing.quiesce(node.state))
 
 
-def test_a_move_whose_node_has_ended_decides_nothing_more():
+def test_migration_on_stopped_node_does_nothing():
     state = running().state
     steps = quiescing.quiesce(state)
     next(steps)
@@ -377,7 +375,7 @@ def test_a_move_whose_node_has_ended_decides_nothing_more():
     assert state.status == "migrating"
 
 
-def test_an_instance_whose_node_leaves_answers_what_it_has_and_takes_a_last_checkpoint():
+def test_leaving_node_flushes_replies_and_takes_final_checkpoint():
     node = running()
     node.run(quiescing.leave(node.state, unreplicated=0))
     names = [type(decision) for decision in node.done]
@@ -401,7 +399,7 @@ def test_a_small_last_checkpoint_needs_no_copies():
     assert (len(node.of(to_do.SaveState)), node.of(to_do.ReplicateVersion)) == (1, [])
 
 
-def test_an_instance_that_does_not_run_yet_leaves_without_a_checkpoint():
+def test_starting_instance_leaves_without_checkpoint():
     node = Node()
     node.run(quiescing.leave(node.state, unreplicated=0))
     assert (len(node.of(to_do.RefuseRequests)), node.of(to_do.SaveState)) == (1, [])
@@ -419,7 +417,7 @@ class InFile:
         return 2**21
 
 
-def test_the_host_hears_when_the_copies_of_a_large_state_are_stored_and_two_versions_are_kept():
+def test_host_is_notified_when_large_state_is_replicated():
     node = running()
     save(node, HostCheckpoint(InFile()))
     assert node.of(to_do.EndCheckpoint) == [to_do.EndCheckpoint()]
@@ -427,7 +425,7 @@ def test_the_host_hears_when_the_copies_of_a_large_state_are_stored_and_two_vers
     assert (large.kept(3), large.kept(1), version(1, 1).kept(3)) == (2, 1, 3)
 
 
-def test_an_instance_that_has_ended_holds_no_state():
+def test_stopped_instance_holds_no_state():
     node = running()
     save(node, HostCheckpoint(InFile()))
     node.state.checkpoints.release()

@@ -46,13 +46,13 @@ def test_nothing_starts_from_an_older_checkpoint_than_the_expected_one():
     assert (node.state.status, node.of(to_do.StartHost)) == ("stopped", [])
 
 
-def test_a_checkpoint_of_a_destroyed_sandbox_of_the_same_id_is_left_alone():
+def test_checkpoint_of_destroyed_namesake_is_ignored():
     node = Node(above=1)
     node.store.put(version(1, 9))
     assert node.run(node.state.start())["restored"] is None
 
 
-def test_a_checkpoint_that_does_not_work_falls_back_to_the_one_before_it():
+def test_bad_checkpoint_falls_back_to_previous():
     node = Node(expects=(1, 1))
     node.store._versions["shop"] = [damaged(1, 3), version(1, 2)]
     node.everywhere = [version(1, 1)]
@@ -65,7 +65,7 @@ def test_a_checkpoint_that_does_not_work_falls_back_to_the_one_before_it():
     ]
 
 
-def test_a_durable_state_that_refuses_to_start_is_not_given_up_for_an_older_one():
+def test_durable_state_never_falls_back():
     node = Node(checkpoint=DURABLE)
     node.everywhere = [version(1, 2), version(1, 1)]
     node.outcomes[to_do.StartHost] = StartFailed("the database is starting up")
@@ -107,7 +107,7 @@ def test_an_instance_that_is_being_stopped_starts_nothing():
 # -- The end of a host
 
 
-def test_a_host_that_ends_is_started_again_and_the_registry_learns_of_it_before_clients_do():
+def test_host_restart_is_reported_to_registry_before_clients():
     node = running()
     node.run(node.state.host_exited("killed", {"os_pid": 7}))
     assert node.done[:2] == [to_do.HoldRequests(), to_do.FailRequests("killed")]
@@ -121,7 +121,7 @@ def test_a_host_that_ends_is_started_again_and_the_registry_learns_of_it_before_
     assert (node.state.status, node.state.restarts) == ("running", 1)
 
 
-def test_the_restarts_within_the_intensity_come_after_growing_waits_then_the_instance_gives_up():
+def test_restarts_back_off_until_intensity_is_exceeded():
     node = running(max_restarts=2)
     node.outcomes[to_do.StartHost] = StartFailed("no port is free")
     node.run(node.state.host_exited("killed"))
@@ -134,7 +134,7 @@ def test_the_restarts_within_the_intensity_come_after_growing_waits_then_the_ins
 
 
 @pytest.mark.parametrize(("restart", "reason"), [("temporary", "killed"), ("transient", "normal")])
-def test_a_host_is_not_started_again_against_its_restart_type(restart, reason):
+def test_host_restart_respects_restart_type(restart, reason):
     node = running(restart=restart)
     node.run(node.state.host_exited(reason))
     node.run_begun()
@@ -161,7 +161,7 @@ def test_an_instance_gives_up_when_processes_of_its_host_survive():
     assert node.of(to_do.StartHost) == []
 
 
-def test_the_end_of_a_host_that_was_ended_on_purpose_decides_nothing():
+def test_deliberate_host_exit_triggers_nothing():
     node = running()
     node.run(node.state.stop("shutdown"))
     node.done.clear()
@@ -192,13 +192,13 @@ def test_a_restart_takes_a_checkpoint_and_starts_from_it():
 @pytest.mark.parametrize(
     "outcomes", [{to_do.CheckHost: lambda _: False}, {to_do.SaveState: CheckpointFailed("shop", "full")}]
 )
-def test_a_host_that_cannot_save_its_state_is_restarted_all_the_same(outcomes):
+def test_host_restarts_even_if_state_cannot_be_saved(outcomes):
     node = running()
     node.outcomes |= outcomes
     assert node.run(node.state.restart("restart")) == {"pid": 7, "restored": None, "restored_at": None}
 
 
-def test_an_instance_that_does_not_restart_is_given_up():
+def test_failed_restart_gives_up():
     node = running()
     node.outcomes[to_do.StartHost] = StartFailed("init crashed")
     with pytest.raises(StartFailed):
@@ -219,7 +219,7 @@ def test_an_earlier_checkpoint_is_restored_and_becomes_the_newest():
     assert stored["seq"] == 4, "the state before it was stored, too"
 
 
-def test_only_a_running_instance_restores_a_checkpoint_that_there_is():
+def test_restore_needs_running_instance_and_existing_checkpoint():
     node = running()
     with pytest.raises(CheckpointFailed, match="there is no checkpoint 9 of epoch 2"):
         node.run(node.state.restore(2, 9))
@@ -236,7 +236,7 @@ def test_a_restore_that_cannot_read_the_checkpoints_changes_nothing():
     assert node.state.status == "running"
 
 
-def test_a_checkpoint_from_which_nothing_starts_leaves_the_state_as_it_was():
+def test_failed_restore_keeps_current_state():
     node = running()
     node.run(node.state.checkpoint())
     node.outcomes[to_do.StartHost] = [StartFailed("init crashed")]
@@ -286,7 +286,7 @@ def test_a_checkpoint_that_the_node_refuses_has_failed():
     assert failed.value.id == "shop"
 
 
-def test_a_rule_runs_in_a_coroutine_that_waits_for_what_takes_time():
+def test_rule_coroutine_awaits_slow_effects():
     def rule():
         at = yield to_do.ReadClock()
         try:

@@ -1,4 +1,4 @@
-"""Leases and quorum in the control machine: who is suspected, who is replaced, and when nothing may be decided."""
+"""Leases and quorum in the control machine: suspicion, failover, and the loss of quorum."""
 
 from __future__ import annotations
 
@@ -104,19 +104,19 @@ def of(kind, out):
     return [i for i in out if isinstance(i, kind)]
 
 
-def test_a_node_that_asks_gets_its_lease():
+def test_requesting_node_gets_lease():
     cluster = Cluster("alpha")
     assert cluster.hear("alpha") == [GrantLease("alpha", "tcp://alpha", 7)]
 
 
-def test_a_node_that_is_heard_of_is_never_suspected():
+def test_node_with_heartbeats_is_never_suspected():
     cluster = Cluster("alpha", "beta")
     cluster.wait(60, "alpha", "beta")
     assert set(cluster.state.nodes) == {"alpha", "beta"}
     assert "node_suspected" not in cluster.kinds()
 
 
-def test_how_a_lease_stands_can_be_seen_until_its_node_is_lost():
+def test_lease_status_is_visible_until_node_is_lost():
     cluster = Cluster("alpha", "beta", "gamma")
     cluster.wait(1.0, "alpha")
     over = LEASE * (1 + DRIFT) + MARGIN
@@ -129,7 +129,7 @@ def test_how_a_lease_stands_can_be_seen_until_its_node_is_lost():
     assert Cluster("alpha", lease=None).state.lease_of("alpha") is None
 
 
-def test_a_silent_node_is_suspected_after_half_of_its_lease_and_replaced_after_all_of_it():
+def test_silent_node_is_suspected_at_half_lease_and_replaced_at_expiry():
     cluster = Cluster("alpha", "beta", "gamma")
     cluster.run("shop", "alpha")
     assert of(StartInstance, cluster.wait(LEASE / 2 - 0.2, "beta", "gamma")) == []
@@ -145,7 +145,7 @@ def test_a_silent_node_is_suspected_after_half_of_its_lease_and_replaced_after_a
     assert lost[0].at >= LEASE * (1 + DRIFT) + MARGIN
 
 
-def test_a_suspected_node_that_speaks_in_time_has_recovered():
+def test_suspected_node_recovers_on_heartbeat():
     cluster = Cluster("alpha", "beta")
     cluster.wait(LEASE - 0.5, "beta")
     assert cluster.state.nodes["alpha"].suspected
@@ -159,7 +159,7 @@ def test_a_suspected_node_that_speaks_in_time_has_recovered():
     assert set(cluster.state.nodes) == {"alpha", "beta"}
 
 
-def test_a_node_that_was_given_up_must_join_anew():
+def test_lost_node_must_rejoin():
     cluster = Cluster("alpha", "beta", "gamma")
     given_up = of(AbandonNode, cluster.wait(LEASE + 0.2, "beta", "gamma"))
     assert given_up == [AbandonNode("alpha", "tcp://alpha")]
@@ -171,7 +171,7 @@ def test_a_node_that_was_given_up_must_join_anew():
     )
 
 
-def test_a_node_that_stopped_everything_by_itself_loses_what_it_carried():
+def test_self_fenced_node_loses_its_sandboxes():
     cluster = Cluster("alpha", "beta", "gamma")
     cluster.run("shop", "alpha")
     out = cluster.join("alpha", incarnation=2)
@@ -184,7 +184,7 @@ def process(cluster, number, incarnation=1):
     return cluster.tell(NodeJoined, "alpha", f"tcp://alpha:{number}", incarnation=incarnation, began=number)
 
 
-def test_a_late_word_of_a_process_that_was_seen_to_end_is_not_its_nodes_return():
+def test_late_heartbeat_of_dead_process_is_not_a_rejoin():
     cluster = Cluster("beta", "gamma")
     process(cluster, 1)
     cluster.tell(NodeLost, "alpha", "tcp://alpha:1")
@@ -200,7 +200,7 @@ def test_a_late_word_of_a_process_that_was_seen_to_end_is_not_its_nodes_return()
     assert cluster.state.nodes["alpha"].address == "tcp://alpha:2"
 
 
-def test_a_late_word_of_a_process_that_was_replaced_takes_nothing_from_the_living_one():
+def test_late_message_of_replaced_process_is_ignored():
     cluster = Cluster("beta", "gamma")
     process(cluster, 2)
     process(cluster, 3)
@@ -210,7 +210,7 @@ def test_a_late_word_of_a_process_that_was_replaced_takes_nothing_from_the_livin
     assert cluster.state.sandboxes["shop"].address == "tcp://alpha:3"
 
 
-def test_a_new_process_at_the_same_address_has_nothing_of_what_the_last_one_ran():
+def test_new_process_at_same_address_has_no_sandboxes():
     cluster = Cluster("beta", "gamma")
     cluster.tell(NodeJoined, "alpha", "tcp://alpha", began=1.0)
     cluster.run("shop", "alpha")
@@ -219,7 +219,7 @@ def test_a_new_process_at_the_same_address_has_nothing_of_what_the_last_one_ran(
     assert [i.epoch for i in of(StartInstance, out)] == [2]
 
 
-def test_a_process_whose_clock_was_set_back_joins_when_the_lease_of_the_last_one_is_over():
+def test_process_with_earlier_clock_joins_after_old_lease_expires():
     cluster = Cluster("beta", "gamma")
     process(cluster, 2)
     assert process(cluster, 1) == []
@@ -228,7 +228,7 @@ def test_a_process_whose_clock_was_set_back_joins_when_the_lease_of_the_last_one
     assert cluster.state.nodes["alpha"].address == "tcp://alpha:1"
 
 
-def test_a_machine_that_was_held_up_reads_before_it_judges():
+def test_stalled_control_plane_reads_heartbeats_before_expiring_leases():
     cluster = Cluster("alpha", "beta", "gamma")
     cluster.now = 20.0  # nothing ran meanwhile, neither its timers nor the news of its nodes
     for due in sorted(cluster.timers):
@@ -282,7 +282,7 @@ def test_a_lost_node_leaves_no_timer():
     assert cluster.kinds().count("node_lost") == 1
 
 
-def test_without_leases_silence_means_nothing():
+def test_silence_is_ignored_without_leases():
     cluster = Cluster("alpha", lease=None)
     assert cluster.timers == []
 
@@ -294,7 +294,7 @@ def refusals(out):
     return [i.error.code for i in of(Refuse, out)]
 
 
-def test_without_a_majority_nothing_is_created_or_moved():
+def test_no_creation_or_migration_without_quorum():
     cluster = Cluster("alpha", "beta", "gamma")
     cluster.run("shop", "alpha")
     cluster.lose("beta")
@@ -306,7 +306,7 @@ def test_without_a_majority_nothing_is_created_or_moved():
     assert cluster.state.sandboxes["shop"].status == "running", "what holds a lease goes on"
 
 
-def test_without_a_majority_nothing_fails_over_until_it_is_back():
+def test_failover_waits_for_quorum():
     cluster = Cluster("alpha", "beta", "gamma")
     cluster.run("shop", "alpha")
     cluster.lose("beta")
@@ -319,14 +319,14 @@ def test_without_a_majority_nothing_fails_over_until_it_is_back():
     assert of(Refuse, cluster.started("shop")) == []
 
 
-def test_without_any_worker_a_sandbox_says_that_it_waits_for_one():
+def test_sandbox_reports_waiting_for_a_worker():
     cluster = Cluster("alpha")
     cluster.run("shop", "alpha")
     cluster.lose("alpha")
     assert cluster.state.sandboxes["shop"].reason == "no worker is connected"
 
 
-def test_restarting_what_is_down_needs_a_majority_too():
+def test_restart_of_stopped_sandbox_needs_quorum():
     cluster = Cluster("alpha", "beta", "gamma")
     cluster.run("shop", "alpha")
     cluster.lose("beta")
@@ -334,14 +334,14 @@ def test_restarting_what_is_down_needs_a_majority_too():
     assert refusals(cluster.tell(RestartRequested, "shop")) == ["no_quorum"]
 
 
-def test_a_creation_under_way_is_refused_when_the_majority_goes():
+def test_quorum_loss_fails_creation_in_flight():
     cluster = Cluster("alpha", "beta", "gamma")
     cluster.lose("beta")
     cluster.tell(CreateRequested, SandboxSpec("shop", node="alpha"))
     assert refusals(cluster.lose("alpha")) == ["no_quorum"]
 
 
-def test_a_node_that_is_forgotten_counts_no_longer():
+def test_forgotten_node_leaves_the_quorum():
     cluster = Cluster("alpha", "beta", "gamma")
     cluster.run("shop", "gamma")
     cluster.lose("gamma")
@@ -396,7 +396,7 @@ def test_the_quorum_returns_after_hosts_are_replaced_under_new_names(at_a_time, 
 
 
 @pytest.mark.parametrize("partition", ["quorum", "availability"])
-def test_the_policy_decides_whether_the_rest_goes_on(partition):
+def test_policy_decides_whether_minority_continues(partition):
     cluster = Cluster("alpha", "beta", "gamma", partition=partition)
     cluster.run("shop", "alpha")
     out = cluster.wait(LEASE + 0.5, "gamma")
@@ -419,7 +419,7 @@ def test_a_suspected_node_gets_nothing_new():
     assert "suspected" in refused.error.what()
 
 
-def test_a_move_whose_quorum_is_lost_while_it_comes_to_rest_is_rolled_back():
+def test_quorum_loss_while_quiescing_rolls_back_migration():
     cluster = Cluster("alpha", "beta", "gamma")
     cluster.run("shop", "alpha")
     cluster.tell(MigrationRequested, "shop", "beta")
@@ -430,14 +430,14 @@ def test_a_move_whose_quorum_is_lost_while_it_comes_to_rest_is_rolled_back():
     assert cluster.state.sandboxes["shop"].status == "running"
 
 
-def test_a_start_says_for_which_life_of_its_node_it_is_meant():
+def test_start_names_node_incarnation():
     cluster = Cluster("alpha", "beta", "gamma")
     cluster.join("alpha", incarnation=2)
     (start,) = of(StartInstance, cluster.tell(CreateRequested, SandboxSpec("shop", node="alpha")))
     assert (start.node, start.incarnation) == ("alpha", 2)
 
 
-def test_a_sandbox_of_a_destroyed_ones_name_takes_none_of_its_checkpoints():
+def test_reused_name_inherits_no_checkpoints():
     cluster = Cluster("alpha", "beta", "gamma")
     cluster.run("shop", "alpha")
     cluster.tell(DestroyRequested, "shop")
@@ -454,13 +454,13 @@ def test_a_held_lease_without_a_length_takes_no_grants():
     assert not lease.granted(7, now=3.0), "it has not asked for that"
 
 
-def test_a_renewer_asks_after_the_worker_should_have_and_before_the_node_is_suspected():
+def test_renewer_fires_between_missed_renewal_and_suspicion():
     due = renewer_due(until=10.0 + LEASE, asked=0.0, length=LEASE)
     assert 10.0 + LEASE / 4 < due < 10.0 + LEASE / 2
     assert due + LEASE - 1e-5 < renewed_until(request_number(due), LEASE) <= due + LEASE
 
 
-def test_a_lease_that_has_ended_takes_no_grant_for_what_was_asked_before():
+def test_expired_lease_ignores_earlier_grant():
     lease = HeldLease(3.0)
     lease.begin(now=0.0)
     number = lease.ask(now=1.0)

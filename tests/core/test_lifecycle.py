@@ -20,7 +20,7 @@ def test_every_fact_and_every_phase_is_in_the_table_once():
     assert len(TABLE) == sum(len(phases.split()) for changes in TRANSITIONS.values() for phases in changes)
 
 
-def test_a_fact_that_cannot_be_in_this_phase_is_a_bug_whose_message_names_both():
+def test_invalid_transition_names_fact_and_phase():
     sim = Sim()
     sim.join("alpha")
     sim.create("shop")
@@ -31,7 +31,7 @@ def test_a_fact_that_cannot_be_in_this_phase_is_a_bug_whose_message_names_both()
     assert sim.state.sandboxes["shop"].status == "running"
 
 
-def test_the_message_of_a_bug_tells_what_led_to_it(monkeypatch):
+def test_invalid_transition_includes_its_story(monkeypatch):
     monkeypatch.delitem(TABLE, ("starting", facts.Started))
     sim = Sim()
     sim.join("alpha")

@@ -1,4 +1,4 @@
-"""The search for an order of concurrent operations: it accepts what is right, and names what is not."""
+"""The linearizability checker accepts valid histories and names the offending operation in invalid ones."""
 
 from __future__ import annotations
 
@@ -16,19 +16,19 @@ KINDS = st.sampled_from([REGISTER, COUNTER])
 
 
 @given(st.data(), KINDS)
-def test_what_an_object_did_one_after_the_other_is_linearizable(data: st.DataObject, kinds: tuple[str, ...]):
+def test_sequential_history_is_linearizable(data: st.DataObject, kinds: tuple[str, ...]):
     verdict = linearizable(data.draw(correct(kinds)), MODELS[kinds])
     assert verdict.holds is True, verdict
 
 
 @given(st.data(), KINDS)
-def test_the_verdict_is_that_of_trying_every_order(data: st.DataObject, kinds: tuple[str, ...]):
+def test_verdict_matches_brute_force(data: st.DataObject, kinds: tuple[str, ...]):
     history = data.draw(arbitrary(kinds))
     assert linearizable(history, MODELS[kinds]).holds is brute(history, kinds)
 
 
 @given(correct(("read", "increment"), most=12), st.integers(0, 100))
-def test_an_answer_that_was_never_possible_is_refused(history: list[Operation], which: int):
+def test_impossible_result_is_rejected(history: list[Operation], which: int):
     answered = [o for o in history if o.outcome == "ok"]
     if answered:
         history = changed(history, answered[which % len(answered)].number, value=100)
@@ -58,7 +58,7 @@ def test_a_doubled_increment_is_refused():
     )
 
 
-def test_the_operation_that_has_no_place_is_the_first_that_nothing_explains():
+def test_first_unexplained_operation_is_reported():
     right = [("write", n, None) for n in range(20)]
     history = one_after_the_other(*right, ("read", None, 3), ("read", None, 4))
     assert "read() -> 3, 40.000 s" in linearizable(history, Register()).why
@@ -70,7 +70,7 @@ def test_an_operation_that_did_not_happen_has_no_effect():
     assert linearizable([failed, read], Register()).holds is False
 
 
-def test_one_of_unknown_outcome_may_take_effect_much_later_but_once():
+def test_unknown_outcome_may_apply_late_but_once():
     late = Operation("bob", "write", 7, invoked=0.0, outcome="unknown")
     history = one_after_the_other(("write", 1, None), ("read", None, 1), ("read", None, 7))
     assert linearizable([late, *history], Register()).holds is True
@@ -88,7 +88,7 @@ def test_a_long_history_with_many_unknown_outcomes_is_judged_in_few_steps():
     assert linearizable([*doubled, *lost], Counter(), steps=100_000).holds is False
 
 
-def test_of_two_that_do_the_same_the_one_that_began_first_is_placed_first():
+def test_equal_operations_are_ordered_by_start():
     lost = [Operation("bob", "write", 7, invoked=float(n), outcome="unknown") for n in (0, 2)]
     history = one_after_the_other(
         ("read", None, 7), ("write", 1, None), ("read", None, 7), ("write", 2, None)
@@ -107,7 +107,7 @@ def test_a_search_that_takes_too_long_gives_no_verdict():
     assert linearizable(history, Register(), steps=20).holds is True
 
 
-def test_nothing_answered_is_linearizable():
+def test_history_without_replies_is_linearizable():
     assert linearizable([Operation("bob", "read", outcome="unknown")], Register()).holds is True
 
 

@@ -24,7 +24,7 @@ steps = st.builds(
 
 
 @given(st.integers(), st.lists(steps, max_size=5))
-def test_a_token_holds_its_run(seed, run):
+def test_token_round_trips(seed, run):
     assert from_token(f" {to_token(seed, run)}\n") == (seed, tuple(run))
 
 
@@ -44,7 +44,7 @@ def packed(text):
     ],
     ids=["none", "scenario", "cut", "code", "kind", "huge"],
 )
-def test_anything_else_is_refused(token):
+def test_invalid_token_is_rejected(token):
     with pytest.raises(InvalidSpec, match="not the replay token of a Network"):
         from_token(token)
 

@@ -1,4 +1,4 @@
-"""Placement: the freest, the hashed, the named one; and why not the others."""
+"""Placement strategies, and the reasons for rejecting a node."""
 
 from collections import Counter
 
@@ -108,9 +108,7 @@ def fits(asked, load, node, avoid, beside):
     st.sets(st.sampled_from(["n2", "n3"])),
     st.integers(1, 4),
 )
-def test_a_choice_from_the_first_few_is_that_of_the_whole_table(
-    cluster, placement, memory, selector, node, avoid, beside, among
-):
+def test_top_candidates_match_full_ranking(cluster, placement, memory, selector, node, avoid, beside, among):
     loads, ranking = cluster
     asked = spec(placement=placement, node_selector=selector, resources=Resources(memory=memory))
     options = {"node": node, "avoid": dict.fromkeys(avoid, "ill")}
@@ -136,7 +134,7 @@ def test_uniform_spreads_many_sandboxes():
 
 
 @pytest.mark.parametrize("seen", [True, False])
-def test_a_hundred_created_at_once_spread_over_the_nodes(seen):
+def test_concurrent_creations_are_spread(seen):
     loads = {name: NodeLoad(name, cpus=2.0) for name in ("alpha", "beta", "gamma")}
     if seen:
         loads = {name: measured(name, 0.3 + 0.02 * i, cpus=2.0) for i, name in enumerate(loads)}
@@ -147,7 +145,7 @@ def test_a_hundred_created_at_once_spread_over_the_nodes(seen):
     assert all(25 <= load.sandboxes <= 45 for load in loads.values()), loads
 
 
-def test_nodes_that_have_just_come_share_what_waits_for_them_whichever_is_measured_first():
+def test_new_nodes_share_pending_sandboxes_in_any_sample_order():
     """As after a crash of the whole machine."""
     loads = {"alpha": NodeLoad("alpha", memory_total=1000, memory_used=40, cpus=2.0)}
     loads |= {name: NodeLoad(name, cpus=2.0) for name in ("beta", "gamma")}
@@ -158,14 +156,14 @@ def test_nodes_that_have_just_come_share_what_waits_for_them_whichever_is_measur
     assert [load.sandboxes for load in loads.values()] == [3, 3, 3]
 
 
-def test_what_was_not_measured_counts_as_free_and_says_so():
+def test_unmeasured_node_counts_as_free_and_is_flagged():
     choice = place(spec(), Ranking([NodeLoad("alpha")]))
     (row,) = choice.rows
     assert (row.memory, row.cpu, row.network, row.total) == (1, 1, 1, 1)
     assert row.reason == "the freest; not measured, so counted as free: memory, cpu, network"
 
 
-def test_a_node_whose_memory_is_reserved_is_refused_with_the_figures():
+def test_fully_reserved_node_is_refused_with_amounts():
     asked = spec(resources=Resources(memory=600))
     full = NodeLoad("alpha", memory_total=1000).reserve(asked)
     choice = place(asked, Ranking([full, NodeLoad("beta")]))
@@ -181,7 +179,7 @@ def test_a_limit_below_the_machines_memory_holds_after_a_measurement():
     assert place(spec(), Ranking([load])).rows[0].memory == pytest.approx(0.4 - 10 / 50_000)
 
 
-def test_only_the_named_node_will_do_and_what_is_avoided_will_not():
+def test_pinned_and_avoided_nodes_are_respected():
     loads = Ranking(map(NodeLoad, ("alpha", "beta", "gamma")))
     named = place(spec(), loads, node="beta")
     assert (named.node, named.rows[0].reason.split(";")[0]) == ("beta", "it was asked for")
@@ -191,7 +189,7 @@ def test_only_the_named_node_will_do_and_what_is_avoided_will_not():
     assert place(spec(), loads, node="beta", avoid={"beta": "it runs there now"}).node is None
 
 
-def test_a_reservation_is_given_back_whole():
+def test_reservation_is_fully_released():
     asked = spec(resources=Resources(memory=10, cpu=0.1))
     empty = NodeLoad("alpha", memory_total=1000)
     assert empty.reserve(asked).reserve(asked).release(asked, fresh=True).release(asked, fresh=True) == empty
@@ -200,7 +198,7 @@ def test_a_reservation_is_given_back_whole():
     assert older.release(asked, fresh=False).fresh_memory == 10
 
 
-def test_peers_are_other_nodes_as_many_as_wished_or_there_are():
+def test_peers_are_other_nodes_up_to_requested_count():
     assert "alpha" not in peers_for("shop", "alpha", ["alpha", "beta", "gamma"], 2)
     assert len(peers_for("shop", "alpha", ["alpha", "beta", "gamma"], 9)) == 2
     assert peers_for("shop", "alpha", ["alpha", "beta"], 0) == ()

@@ -1,4 +1,4 @@
-"""Requests with ids: each has its effect once, and the memory of that goes with the state."""
+"""Requests with ids take effect once, and the reply cache is saved with the state."""
 
 from __future__ import annotations
 
@@ -98,14 +98,14 @@ def answered(memory, *ids, now=0.0):
         memory.complete(id, 0, b"", now)
 
 
-def test_the_oldest_are_forgotten_first():
+def test_oldest_ids_are_evicted_first():
     memory = RequestMemory(limit=2, age=60.0)
     answered(memory, "a", "b", "c")
     assert (list(memory.snapshot(0.0)[1]), len(memory)) == (["b", "c"], 2)
     assert memory.classify("a", b"", 0.0) == "new"
 
 
-def test_none_is_remembered_for_longer_than_its_time():
+def test_ids_expire():
     memory = RequestMemory(limit=9, age=60.0)
     answered(memory, "a", now=0.0)
     answered(memory, "b", now=50.0)
@@ -114,7 +114,7 @@ def test_none_is_remembered_for_longer_than_its_time():
     assert isinstance(memory.classify("b", b"", 61.0), RequestRecord)
 
 
-def test_another_clock_makes_nothing_older():
+def test_clock_change_does_not_age_ids():
     memory = RequestMemory(limit=9, age=60.0)
     answered(memory, "a", now=1000.0)
     later = RequestMemory(limit=9, age=60.0)
@@ -123,7 +123,7 @@ def test_another_clock_makes_nothing_older():
     assert later.classify("a", b"", 77_051.0) == "new"
 
 
-def test_what_is_owed_is_forgotten_by_the_same_bounds():
+def test_pending_ids_have_same_bounds():
     memory = RequestMemory(limit=1, age=60.0)
     memory.classify("a", b"", 0.0)
     memory.defer("a", 0.0)
@@ -133,7 +133,7 @@ def test_what_is_owed_is_forgotten_by_the_same_bounds():
     assert list(memory.snapshot(0.0)[1]) == ["b"]
 
 
-def test_what_is_owed_counts_from_its_answer_and_the_first_one_counts():
+def test_pending_id_ages_from_first_reply():
     memory = RequestMemory(limit=9, age=60.0)
     memory.classify("a", b"x", 0.0)
     memory.defer("a", 1.0)
@@ -145,7 +145,7 @@ def test_what_is_owed_counts_from_its_answer_and_the_first_one_counts():
     assert list(memory.snapshot(4.0)[1]) == ["b", "a"]
 
 
-def test_one_under_way_is_not_forgotten_and_the_first_answer_counts():
+def test_id_in_flight_is_kept_and_first_reply_wins():
     memory = RequestMemory(limit=1, age=1.0)
     assert memory.classify("a", b"x", 0.0) == "new"
     answered(memory, "b", "c", now=5.0)
@@ -216,6 +216,6 @@ def test_a_checkpoint_from_before_the_budget_is_restored_within_it():
 
 
 @pytest.mark.parametrize("id", ["", "x" * 201, 7, None, b"bytes"])
-def test_an_id_is_a_text_of_some_length(id):
+def test_id_must_be_a_string_of_valid_length(id):
     with pytest.raises(InvalidSpec, match="nothing was sent"):
         validate_request_id(id)

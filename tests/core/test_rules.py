@@ -1,4 +1,4 @@
-"""The small rules: who is restarted, how often, after what wait; specs, events, health, quorum."""
+"""Small rules: restart types, intensity, backoff, specs, events, health and quorum."""
 
 import math
 
@@ -30,11 +30,11 @@ from superlearner.errors import InvalidSpec
         ("temporary", "crash", False),
     ],
 )
-def test_the_restart_type_decides_who_is_started_again(restart, reason, again):
+def test_restart_type_decides_restart(restart, reason, again):
     assert should_restart(restart, reason) is again
 
 
-def test_only_the_wanted_ends_are_normal():
+def test_only_expected_exit_reasons_are_normal():
     assert [is_normal(r) for r in ("normal", "shutdown", ("shutdown", 1), "kill", None, ("x", 1))] == [
         True
     ] * 3 + [False] * 3
@@ -64,25 +64,25 @@ def test_no_window_ever_holds_more_restarts_than_are_allowed(gaps, most, seconds
     longest=st.floats(1, 60),
     attempt=st.integers(0, 10_000),
 )
-def test_the_wait_grows_up_to_its_longest_and_never_overflows(first, factor, longest, attempt):
+def test_backoff_is_capped_and_never_overflows(first, factor, longest, attempt):
     backoff = Backoff(first, factor, longest)
     assert 0 <= backoff.wait(attempt) <= backoff.wait(attempt + 1) <= longest
 
 
-def test_the_first_try_is_made_at_once():
+def test_first_retry_is_immediate():
     assert Backoff().wait(1) == 0.0
 
 
 # -- History and snapshots --------------------------------------------------------------------------
 
 
-def test_an_event_survives_being_made_plain():
+def test_event_round_trips_as_plain_data():
     event = Event("sandbox_moved", sandbox="shop", detail={"bytes": 7})
     assert Event.from_dict(event.as_dict()) == event
     assert Event.from_dict({"kind": "x", "unknown": 1}) == Event("x")
 
 
-def test_the_log_tells_what_came_after_a_number_and_keeps_within_its_limit():
+def test_log_returns_events_after_sequence_number_and_is_bounded():
     log = EventLog(limit=3, first_seq=5)
     for kind, sandbox in (("a", "shop"), ("b", "shop"), ("a", "bank"), ("a", "shop")):
         log.append(Event(kind, sandbox=sandbox))
@@ -113,13 +113,13 @@ def test_a_process_walks_its_tree_parents_first():
 
 
 @pytest.mark.parametrize("id", ["", "-x", "a/b", "a.b", "x" * 64, 7, None])
-def test_an_id_that_would_read_as_something_else_is_refused(id):
+def test_ambiguous_id_is_rejected(id):
     with pytest.raises(InvalidSpec, match="use 1 to 63 letters"):
         validate_id(id)
 
 
 @pytest.mark.parametrize("text", ["", "MiB", "0", "-1", "64 XB", 0, -5, True, None, 1.5])
-def test_what_is_no_amount_of_memory_is_refused(text):
+def test_invalid_memory_size_is_rejected(text):
     with pytest.raises(InvalidSpec, match="not an amount of memory"):
         parse_bytes(text)
 
@@ -177,7 +177,7 @@ def test_a_wrong_option_is_refused_by_its_name(build, says):
         build()
 
 
-def test_a_right_spec_keeps_what_it_was_given():
+def test_valid_spec_keeps_its_values():
     spec = SandboxSpec("shop", node="alpha", resources=Resources(memory="1 KiB", processes=0))
     assert (spec.resources.memory_bytes, Resources().memory_bytes, spec.node) == (1024, None, "alpha")
     assert (Resources(disk="16 MiB").disk_bytes, Resources().disk_bytes) == (16 * 2**20, None)
@@ -220,5 +220,5 @@ def test_a_node_is_judged_against_its_thresholds(facts, health):
         (["healthy", "critical"], 0, "critical"),
     ],
 )
-def test_the_cluster_is_as_well_as_its_nodes_and_sandboxes(nodes, failed, health):
+def test_cluster_health_combines_nodes_and_sandboxes(nodes, failed, health):
     assert cluster_health(nodes, failed) == health

@@ -46,7 +46,7 @@ class TestStart:
         w.do(StopRequested("bye"))
         assert (w.took(), w.ended) == ("-c -b -a", "bye")
 
-    def test_a_failed_start_stops_those_before_it(self):
+    def test_failed_start_stops_earlier_children(self):
         w = world(failing="c")
         assert w.took() == "+a +b !c -b -a"
         assert w.ended == ("shutdown", ("failed_to_start_child", "c", "no"))
@@ -58,11 +58,11 @@ class TestStart:
         w.do(StartRequested(worker("p"))).do(StartRequested(worker("t", restart="temporary")))
         assert w.statuses() == {"p": "stopped"}
 
-    def test_an_empty_supervisor_runs_at_once(self):
+    def test_empty_supervisor_starts_immediately(self):
         assert world("").state.phase == "running"
         assert world("a").state.phase == "running"
 
-    def test_a_start_that_nobody_asked_for_is_a_bug(self):
+    def test_unrequested_start_raises(self):
         with pytest.raises(InvalidTransition):
             world().state.handle(ChildStarted("z", 1))
 
@@ -82,7 +82,7 @@ class TestRestart:
         assert record.detail["restart"] == 1
 
     @pytest.mark.parametrize("strategy", ["one_for_all", "rest_for_one"])
-    def test_temporary_siblings_are_stopped_and_forgotten_and_stopped_ones_started(self, strategy):
+    def test_temporary_siblings_are_removed_and_stopped_ones_restarted(self, strategy):
         extra = [worker("t", restart="temporary"), worker("s")]
         w = world("a", strategy=strategy, extra=extra)
         w.do(TerminateRequested("s"))
@@ -91,7 +91,7 @@ class TestRestart:
         assert w.took() == "-t +a +s"
         assert list(w.state.children) == ["a", "s"]
 
-    def test_a_normal_end_is_kept_by_transient_and_forgotten_by_temporary(self):
+    def test_normal_exit_keeps_transient_and_removes_temporary(self):
         w = world("", extra=[worker("t", restart="temporary"), worker("n", restart="transient")])
         w.exit("t").exit("n", "normal")
         assert w.statuses() == {"n": "stopped"}
@@ -126,7 +126,7 @@ class TestRestart:
         assert w.took() == ""
         assert w.statuses()["b"] == "stopped"
 
-    def test_old_news_is_ignored(self):
+    def test_stale_events_are_ignored(self):
         w = world()
         w.do(TerminateRequested("b"))
         w.took()
@@ -136,7 +136,7 @@ class TestRestart:
 
 
 class TestIntensity:
-    def test_one_too_many_gives_up_and_stops_all(self):
+    def test_exceeding_intensity_stops_all_children(self):
         w = world(max_restarts=1)
         w.exit("a").took()
         w.exit("a")
@@ -166,14 +166,14 @@ class TestSignificant:
             ("all_significant", "xy", True),
         ],
     )
-    def test_when_the_supervisor_ends(self, auto_shutdown, ends, stopped):
+    def test_auto_shutdown(self, auto_shutdown, ends, stopped):
         extra = [worker(id, restart="transient", significant=id != "n") for id in "xyn"]
         w = world("", extra=extra, auto_shutdown=auto_shutdown)
         for id in ends:
             w.exit(id, "normal")
         assert w.ended == ("shutdown" if stopped else None)
 
-    def test_a_significant_child_needs_a_supervisor_that_looks(self):
+    def test_significant_child_needs_auto_shutdown(self):
         w = world("")
         with pytest.raises(InvalidSpec):
             w.do(StartRequested(worker("x", restart="transient", significant=True)))
@@ -184,7 +184,7 @@ class TestSignificant:
         assert w.ended is None
 
 
-class TestVerbs:
+class TestChildManagement:
     def test_each_refusal(self):
         w = world("a")
         assert w.do(StartRequested(worker("a"))).refused == AlreadyStartedLike(w.alive["a"])
@@ -204,7 +204,7 @@ class TestVerbs:
         w.do(TerminateRequested("a")).do(RestartRequested("a"))
         assert w.took() == "+a -a +a"
 
-    def test_a_failed_start_child_leaves_nothing_and_a_failed_restart_child_leaves_it_stopped(self):
+    def test_failed_start_child_and_restart_child(self):
         w = world("a", failing="b")
         w.failing = {"a", "b"}
         assert isinstance(w.do(StartRequested(worker("b"))).refused, StartFailed)
@@ -228,14 +228,14 @@ class TestDynamic:
         w.do(StopRequested())
         assert (w.alive, w.state.children, w.ended) == ({}, {}, "shutdown")
 
-    def test_a_kept_key_is_not_given_twice(self):
+    def test_restored_key_is_not_reused(self):
         w = World(SupervisorSpec(kind="dynamic"))
         for key in ("job", "job#2"):
             w.do(StartRequested(worker("job"), key=key))
         w.do(StartRequested(worker("job")))
         assert list(w.alive) == ["job", "job#2", "job#3"]
 
-    def test_children_that_end_or_ignore_are_forgotten(self):
+    def test_exited_and_ignored_children_are_removed(self):
         w = World(SupervisorSpec(kind="dynamic"))
         w.do(StartRequested(worker("a", restart="transient"))).exit("a", "normal")
         w.ignoring = {"i"}
@@ -266,7 +266,7 @@ class TestReload:
         assert w.alive["b"] == before["b"]
         assert w.state.intensity.max_restarts == 7
 
-    def test_a_stopped_child_that_is_not_wanted_any_more_is_forgotten(self):
+    def test_unwanted_stopped_child_is_removed(self):
         w = world("ab")
         w.do(TerminateRequested("a")).do(SpecChanged(SupervisorSpec([worker("b")]))).do(Prune())
         assert w.statuses() == {"b": "running"}
@@ -310,7 +310,7 @@ steps = st.one_of(
     max_restarts=st.integers(0, 4),
     moves=st.lists(steps, max_size=30),
 )
-def test_whatever_happens_the_books_agree_with_the_world(strategy, restarts, max_restarts, moves):
+def test_machine_state_matches_the_model(strategy, restarts, max_restarts, moves):
     specs = [worker(id, restart=r) for id, r in zip("abc", restarts, strict=True)]
     w = World(SupervisorSpec(specs, strategy=strategy, max_restarts=max_restarts, max_seconds=10.0))
     for at, (what, id, reason) in enumerate(moves):
@@ -344,7 +344,7 @@ def test_whatever_happens_the_books_agree_with_the_world(strategy, restarts, max
             assert not w.alive
 
 
-def test_a_restart_that_is_nobodys_fault_takes_nothing_from_the_budget():
+def test_blameless_restart_is_not_counted():
     w = World(SupervisorSpec((worker("a"),), max_restarts=0))
     out = w.state.handle(ChildExited("a", "noconnection", counts=False))
     assert [type(i) for i in out] == [RecordEvent, StartChild]
@@ -353,7 +353,7 @@ def test_a_restart_that_is_nobodys_fault_takes_nothing_from_the_budget():
     assert [type(i) for i in w.state.handle(RetryDue("a", counts=False))] == [RecordEvent, StartChild]
 
 
-def test_a_try_of_its_own_is_void_when_a_child_is_started_with_others():
+def test_pending_retry_is_cancelled_by_sibling_restart():
     w = World(SupervisorSpec((worker("a"), worker("b")), strategy="rest_for_one", max_restarts=9))
     w.failing.add("b")
     w.exit("b", "boom", at=1.0)

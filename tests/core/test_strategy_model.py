@@ -1,7 +1,7 @@
-"""The supervisor machine against a small model of OTP's supervisor, over whatever may happen to both.
+"""The supervisor machine against a small model of OTP's supervisor, under random events.
 
-The model is written from the documentation and source of OTP's ``supervisor``, as one list of children and
-without the machine's own ideas, so that a mistake is not made twice.
+The model is written from the documentation and source of OTP's ``supervisor``. It is one list of children and
+shares no design with the machine, so that the two are unlikely to have the same mistake.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What can be changed about a supervisor while it runs: its options, and whether it decides at all."""
+"""Reconfiguring and pausing a running supervisor machine."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def kinds(w):
 
 
 class TestOptions:
-    def test_the_next_decision_follows_another_strategy(self):
+    def test_next_decision_uses_new_strategy(self):
         w = world().do(OptionsChanged(strategy="rest_for_one"))
         w.exit("b")
         assert w.took() == "-c +b +c"
@@ -43,14 +43,14 @@ class TestOptions:
             "after": {"strategy": "rest_for_one", "max_restarts": 3, "max_seconds": 5.0},
         }
 
-    def test_what_was_spent_stays_spent(self):
+    def test_used_restart_budget_is_kept(self):
         w = world(max_restarts=3, max_seconds=5.0)
         w.exit("a", at=1.0).exit("a", at=2.0)
         w.do(OptionsChanged(max_restarts=1))
         w.exit("a", at=3.0)
         assert w.ended == "shutdown"
 
-    def test_a_shorter_window_forgets_what_lies_before_it(self):
+    def test_shorter_window_drops_older_restarts(self):
         w = world(max_restarts=1, max_seconds=60.0)
         w.exit("a", at=1.0)
         w.do(OptionsChanged(max_seconds=5.0))
@@ -65,17 +65,17 @@ class TestOptions:
         w.exit("a", at=1.0)
         assert w.ended == "shutdown"
 
-    def test_what_no_supervisor_of_its_kind_can_have_is_refused_and_changes_nothing(self):
+    def test_invalid_options_are_rejected_and_change_nothing(self):
         w = World(SupervisorSpec([], kind="dynamic"))
         w.do(OptionsChanged(strategy="one_for_all", max_restarts=9))
         assert isinstance(w.refused, InvalidSpec)
         assert (w.state.spec.max_restarts, w.state.adjusted, w.records) == (3, False, [])
 
-    def test_no_change_is_none(self):
+    def test_empty_change_does_nothing(self):
         w = world().do(OptionsChanged(strategy="one_for_one"))
         assert (w.state.adjusted, w.records) == (False, [])
 
-    def test_a_reload_brings_its_own_and_a_failed_one_puts_the_adjusted_back(self):
+    def test_reload_overrides_options_and_rollback_restores_them(self):
         w = world().do(OptionsChanged(max_restarts=9))
         adjusted = w.state.spec
         w.do(SpecChanged(SupervisorSpec([worker(id) for id in "abc"])))
@@ -85,7 +85,7 @@ class TestOptions:
 
 
 class TestPause:
-    def test_nothing_is_decided_until_it_goes_on(self):
+    def test_decisions_wait_for_resume(self):
         w = world().do(Paused())
         w.exit("b", "crash")
         assert (w.took(), w.statuses()["b"]) == ("", "ended")
@@ -103,7 +103,7 @@ class TestPause:
         assert w.records[2].detail == {"decides_on": ["b"]}
         assert w.records[3].reason == "crash"
 
-    def test_each_child_is_decided_on_by_its_own_restart_type(self):
+    def test_each_child_follows_its_restart_type(self):
         extra = [worker("t", restart="transient"), worker("x", restart="temporary")]
         w = world("a", extra=extra).do(Paused())
         w.exit("x", "crash").exit("t", "normal").exit("a", "normal")
@@ -111,7 +111,7 @@ class TestPause:
         assert w.took() == "+a"
         assert w.statuses() == {"a": "running", "t": "stopped"}
 
-    def test_decisions_count_when_they_are_made(self):
+    def test_restarts_are_counted_at_resume(self):
         w = world(max_restarts=2, max_seconds=5.0).do(Paused())
         for at, key in enumerate("abc"):
             w.exit(key, at=at * 100.0)
@@ -119,7 +119,7 @@ class TestPause:
         assert w.ended == "shutdown"
         assert kinds(w)[-1] == "supervisor_gave_up"
 
-    def test_who_is_started_with_another_one_is_not_decided_on_again(self):
+    def test_child_restarted_with_sibling_is_not_restarted_twice(self):
         extra = [worker("x", restart="temporary")]
         w = world("abc", extra=extra, strategy="one_for_all").do(Paused())
         w.exit("a").exit("c").exit("x")
@@ -139,7 +139,7 @@ class TestPause:
         w.do(Unpaused()).decide()
         assert w.took() == "+a"
 
-    def test_by_hand_all_can_be_done_meanwhile(self):
+    def test_manual_operations_work_while_paused(self):
         w = world().do(Paused())
         w.exit("a").exit("b").exit("c")
         w.do(RestartRequested("a")).do(TerminateRequested("b")).do(DeleteRequested("c"))
@@ -147,7 +147,7 @@ class TestPause:
         w.do(Unpaused()).decide()
         assert w.took() == ""
 
-    def test_a_pause_that_comes_before_the_decision_holds_it_again(self):
+    def test_new_pause_defers_pending_decision(self):
         w = world().do(Paused())
         w.exit("a")
         w.do(Unpaused()).do(Paused()).decide()
@@ -155,7 +155,7 @@ class TestPause:
         w.do(Unpaused()).decide()
         assert w.took() == "+a"
 
-    def test_the_end_of_the_last_significant_child_is_decided_on_too(self):
+    def test_auto_shutdown_applies_on_resume(self):
         w = world(
             "", extra=[worker("s", significant=True, restart="transient")], auto_shutdown="any_significant"
         )
@@ -165,7 +165,7 @@ class TestPause:
         w.do(Unpaused()).decide()
         assert w.ended == "shutdown"
 
-    def test_it_can_be_stopped(self):
+    def test_paused_supervisor_can_be_stopped(self):
         w = world().do(Paused())
         w.exit("b")
         w.do(StopRequested("bye"))
@@ -176,7 +176,7 @@ class TestPause:
         st.sampled_from(["one_for_one", "one_for_all", "rest_for_one"]),
         st.lists(st.tuples(st.sampled_from("xrtpu"), st.sampled_from("abct")), max_size=25),
     )
-    def test_nobody_starts_by_itself_during_a_pause_and_all_are_decided_on_after_it(self, strategy, steps):
+    def test_no_automatic_restart_until_resume(self, strategy, steps):
         extra = [worker("t", restart="transient")]
         w = world("abc", extra=extra, strategy=strategy, max_restarts=1000)
         by_hand = set()
@@ -205,7 +205,7 @@ class TestPause:
         assert set("abc") - by_hand <= set(w.alive)
 
     @pytest.mark.parametrize("event", [Paused(), Unpaused()])
-    def test_twice_is_as_good_as_once(self, event):
+    def test_pause_and_resume_are_idempotent(self, event):
         w = world().do(Paused())
         if isinstance(event, Unpaused):
             w.do(event)

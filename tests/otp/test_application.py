@@ -23,9 +23,7 @@ from superlearner.otp.application import as_application
     ],
     ids=["syntax", "error", "exit", "library", "import", "name"],
 )
-def test_a_module_that_cannot_be_imported_is_refused_with_the_line_to_mend(
-    source, reason, tmp_path, monkeypatch, request
-):
+def test_import_error_names_the_line_to_fix(source, reason, tmp_path, monkeypatch, request):
     number = request.node.callspec.id
     (tmp_path / f"shop_of_{number}.py").write_text(source)
     monkeypatch.syspath_prepend(tmp_path)

@@ -62,8 +62,8 @@ def rt():
         yield runtime
 
 
-class TestTold:
-    def test_a_handler_that_sets_attributes_is_told_once_for_each_process(self, rt, caplog):
+class TestReported:
+    def test_setting_attributes_warns_once_per_process(self, rt, caplog):
         first = str(rt.whereis("it"))
         assert [rt.call("it", add) for _ in range(3)] == [10, 20, 30]
         assert told(rt) == [("it", first, "Total", ["total", "seen"], "handle_call")]
@@ -78,7 +78,7 @@ class TestTold:
         )
 
     @pytest.mark.parametrize("verb", ["cast", "send"])
-    def test_the_handler_is_named(self, verb):
+    def test_warning_names_the_handler(self, verb):
         seen, found = [], threading.Event()
 
         def listen(event):
@@ -94,7 +94,7 @@ class TestTold:
             assert found.wait(10)
         assert seen[0].detail["handler"] == {"cast": "handle_cast", "send": "handle_info"}[verb]
 
-    def test_what_handle_continue_has_set_is_told_of(self):
+    def test_attributes_set_in_handle_continue_are_reported(self):
         class Later(GenServer):
             def init(self):
                 return NoReply(0, continue_="connect")
@@ -107,12 +107,12 @@ class TestTold:
             rt.get_state("it")
             assert told(rt)[0][3:] == (["connection"], "handle_continue")
 
-    def test_a_list_that_was_changed_in_place_is_found(self, rt):
+    def test_in_place_list_change_is_detected(self, rt):
         assert rt.call("it", grow) == 1
         assert [rest for _, _, *rest in told(rt)] == [["Total", ["items"], "handle_call"]]
 
     @pytest.mark.parametrize("event", ["snapshot", "kill"])
-    def test_after_many_messages_it_is_told_when_it_matters(self, rt, event):
+    def test_change_after_many_messages_is_still_reported(self, rt, event):
         for _ in range(200):
             rt.cast("it", lambda _: None)
         rt.call("it", add)
@@ -125,13 +125,13 @@ class TestTold:
 
 
 class TestHarmless:
-    def test_what_init_has_set_is_not_told_of(self, rt):
+    def test_attributes_set_in_init_are_not_reported(self, rt):
         assert rt.call("it", lambda server: server.rate) == 2
         rt.snapshot()
         rt.stop()  # nor what `terminate` sets
         assert told(rt) == []
 
-    def test_what_init_has_set_outlives_a_restart_and_a_checkpoint(self, rt):
+    def test_init_attributes_survive_restart_and_checkpoint(self, rt):
         snapshot = rt.snapshot()
         rt.terminate("it")
         rt.which_children("root")
@@ -139,7 +139,7 @@ class TestHarmless:
         with Runtime(child(Total, name="it"), restore=snapshot) as other:
             assert other.call("it", lambda server: server.rate) == 2
 
-    def test_what_init_and_a_new_version_have_set_is_not_told_of_after_a_reload(self, rt):
+    def test_init_and_code_change_attributes_are_not_reported_after_reload(self, rt):
         class Newer(Total):
             def __init__(self):
                 self.made = "anew"
@@ -148,7 +148,7 @@ class TestHarmless:
         assert rt.call("it", lambda server: (server.rate, server.made)) == (2, "anew")
         assert told(rt) == []
 
-    def test_other_objects_and_calls_without_a_process_are_no_matter(self, rt):
+    def test_other_objects_and_calls_outside_a_process_are_ignored(self, rt):
         alone = Total()
         alone.init()
         assert add(alone) == 10

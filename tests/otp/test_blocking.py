@@ -166,28 +166,28 @@ def assert_another_works():
 # Hypothesis has a callback in the garbage collector. Python prints and drops an exception that is raised there; the
 # runtime then raises the next one.
 @pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
-class TestLeaving:
+class TestShutdown:
     @pytest.mark.parametrize("work", LOOPS)
-    def test_a_loop_in_a_handler_is_ended(self, work):
+    def test_loop_in_handler_is_interrupted(self, work):
         with Runtime(app("handle_call", work)) as rt, pytest.raises(CallTimeout):
             rt.call("it", 1, timeout=0.01)
         assert_story(rt, "handle_call")
         assert_another_works()
 
     @pytest.mark.parametrize(("server", "where"), [(Async, "handle_call"), (Server, "handle_cast")])
-    def test_it_is_ended_in_each_kind_of_handler(self, server, where):
+    def test_loop_is_interrupted_in_every_kind_of_handler(self, server, where):
         begun = threading.Event()
         with Runtime(app(where, catch_everything, begun, server)) as rt:
             (rt.cast if where == "handle_cast" else rt.call)("it", 1) if server is Server else _call_apart(rt)
             begun.wait()
         assert_story(rt, where)
 
-    def test_it_is_ended_in_terminate(self):
+    def test_loop_in_terminate_is_interrupted(self):
         with Runtime(app("terminate", catch_everything)) as rt:
             assert rt.call("it", 1) == "alive"
         assert_story(rt, "terminate")
 
-    def test_many_that_block_one_after_the_other_are_ended(self):
+    def test_consecutive_blocking_processes_are_interrupted(self):
         begun = threading.Event()
         servers = [child(Server, "handle_cast", loop, begun, id=n, name=f"s{n}") for n in range(4)]
         with Runtime(supervisor(servers)) as rt:
@@ -197,7 +197,7 @@ class TestLeaving:
             rt.stop(timeout=0)
         assert len(rt.events(kind="process_exited")) == 5
 
-    def test_a_task_that_a_handler_has_made_is_ended(self):
+    def test_task_created_by_handler_is_interrupted(self):
         begun, ended = threading.Event(), []
 
         class Leaves(GenServer):
@@ -218,7 +218,7 @@ class TestLeaving:
             rt.stop(timeout=0)
         assert len(ended) == 1
 
-    def test_a_function_is_ended(self):
+    def test_function_process_is_interrupted(self):
         begun = threading.Event()
 
         async def work():
@@ -232,7 +232,7 @@ class TestLeaving:
             rt.stop(timeout=0)
         assert_story(rt, "work")
 
-    def test_a_handler_may_take_as_long_as_its_shutdown_says(self):
+    def test_handler_gets_its_full_shutdown_timeout(self):
         begun, done = threading.Event(), []
 
         def work():
@@ -246,7 +246,7 @@ class TestLeaving:
             begun.wait()
         assert done == [True, True]
 
-    def test_code_that_waits_outside_of_python_is_left_behind_and_named(self, caplog, give_up_at_once):
+    def test_blocked_native_call_is_abandoned_and_reported(self, caplog, give_up_at_once):
         release, begun = threading.Event(), threading.Event()
         rt = Runtime(app("handle_call", release.wait, begun))
         rt.start()
@@ -282,14 +282,14 @@ def _call_apart(rt):
 
 
 class TestStart:
-    def test_its_time_limit_holds_for_a_plain_init_that_blocks(self):
+    def test_start_timeout_applies_to_blocking_init(self):
         rt = Runtime(app("init", catch_everything), start_timeout=0.05)
         with pytest.raises(StartFailed, match=r"start timed out after 0\.05 s") as failed, rt:
             pass
         assert "Interrupted" in str(failed.value.__cause__)
         assert rt.tree().status == "exited"
 
-    def test_its_time_limit_holds_for_one_that_waits(self, caplog, give_up_at_once):
+    def test_start_timeout_applies_to_async_init(self, caplog, give_up_at_once):
         release = threading.Event()
         rt = Runtime(app("init", release.wait), start_timeout=0.05)
         with pytest.raises(StartFailed, match=r"start timed out after 0\.05 s"):
@@ -299,14 +299,14 @@ class TestStart:
         [left] = [thread for thread in threading.enumerate() if thread.name == "superlearner-runtime"]
         left.join()
 
-    def test_one_that_fails_is_told_although_a_terminate_does_not_return(self):
+    def test_failed_start_is_reported_despite_blocking_terminate(self):
         blocks = child(Server, "terminate", catch_everything, threading.Event(), name="it", shutdown=0.05)
         rt = Runtime(supervisor([blocks, child(Fails)]))
         with pytest.raises(StartFailed, match="no money"):
             rt.start()
         assert rt.tree().status == "exited"
 
-    def test_one_that_fails_is_told_although_a_terminate_waits(self, caplog, give_up_at_once):
+    def test_failed_start_is_reported_despite_waiting_terminate(self, caplog, give_up_at_once):
         release = threading.Event()
         blocks = child(Server, "terminate", release.wait, threading.Event(), name="it", shutdown=0.05)
         with pytest.raises(StartFailed, match=r"'it' \(Server.terminate\) does not return"):
@@ -330,7 +330,7 @@ def interrupt_when(begun):
 
 class TestInterrupt:
     @pytest.mark.parametrize("work", [loop, catch_everything])
-    def test_one_is_enough_in_a_call_and_ends_the_handler_alone(self, work, monkeypatch):
+    def test_one_interrupt_during_call_stops_only_the_handler(self, work, monkeypatch):
         monkeypatch.setattr("superlearner.otp._runtime.loop_thread.INTERRUPT_TIME", 0.05)
         asked, begun = threading.Event(), threading.Event()
 
@@ -356,7 +356,7 @@ class TestInterrupt:
             assert rt.whereis("silent") == silent
             assert "Interrupted" in rt.events(kind="process_exited")[0].reason
 
-    def test_one_is_enough_in_start(self):
+    def test_one_interrupt_aborts_start(self):
         begun = threading.Event()
         rt = Runtime(app("init", catch_everything, begun))
         thread = interrupt_when(begun)
@@ -365,7 +365,7 @@ class TestInterrupt:
         thread.join()
         assert rt.tree().status == "exited"
 
-    def test_one_is_enough_while_the_block_is_left(self):
+    def test_one_interrupt_aborts_exit_from_the_block(self):
         begun = threading.Event()
         thread = interrupt_when(begun)
         with (
@@ -376,7 +376,7 @@ class TestInterrupt:
         thread.join()
         assert_story(rt, "terminate")
 
-    def test_one_is_enough_anywhere_in_the_block(self):
+    def test_one_interrupt_works_anywhere_in_the_block(self):
         begun = threading.Event()
         rt = Runtime(app("handle_cast", loop, begun, shutdown=100))
 
@@ -390,7 +390,7 @@ class TestInterrupt:
             block()
         assert_story(rt, "handle_cast")
 
-    def test_one_is_enough_for_an_asynchronous_terminate_that_never_ends(self):
+    def test_one_interrupt_aborts_endless_async_terminate(self):
         begun = threading.Event()
 
         class Never(GenServer):
@@ -406,7 +406,7 @@ class TestInterrupt:
         thread.join()
 
     @pytest.mark.slow
-    def test_ctrl_c_in_a_program_gives_it_back_and_lets_the_cores_rest(self):
+    def test_ctrl_c_returns_control_and_frees_the_cpu(self):
         program = """
 import threading, time
 from superlearner.otp import (

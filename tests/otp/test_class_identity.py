@@ -93,7 +93,7 @@ def test_a_copy_from_an_earlier_release_has_the_id_of_its_definition(source):
 
 
 @each_definition
-def test_a_class_comes_home_unchanged(source):
+def test_class_round_trips_unchanged(source):
     program, sandbox = Side(IMPORTS + source), Side()
     before = dict(vars(program("C")))
     program.send("C", sandbox)
@@ -152,7 +152,7 @@ def sides():
     return program, sandbox
 
 
-def test_changes_of_the_sender_arrive(sides):
+def test_senders_changes_reach_the_receiver(sides):
     program, sandbox = sides
     for change, seen in (("RATE = 2", (0, 2, 2)), ("Shop.count = 5", (5, 2, 2)), ("RATE = 1", (5, 1, 2))):
         program.run(change)
@@ -227,7 +227,7 @@ def test_new_helper_code_arrives_and_keeps_the_changes_of_the_receiver(sides):
     assert sandbox("shop.look()") == (1, 11, 3)
 
 
-def test_each_program_brings_its_settings_and_keeps_them(sides):
+def test_each_program_keeps_its_own_settings(sides):
     first, sandbox = sides
     second = Side(SHOP + "RATE = 2")
     for sender, rate in ((second, 2), (first, 1), (second, 2)):

@@ -124,7 +124,7 @@ def test_each_kind_of_change_reaches_the_next_checkpoint(change, primed):
 
 
 @given(st.lists(st.sampled_from([*CHANGES, *["pass"] * len(CHANGES)]), max_size=12))
-def test_every_checkpoint_restores_what_there_was(changes):
+def test_every_checkpoint_restores_its_own_contents(changes):
     names = notebook()
     for change in changes:
         exec(change, names)
@@ -147,7 +147,7 @@ def test_an_unchanged_class_is_pickled_for_the_cache_once():
     assert made.call_count == 1
 
 
-def test_a_class_that_always_changes_is_given_up(primed):
+def test_always_changing_class_is_no_longer_cached(primed):
     names = notebook()
     for _ in range(10):
         names["Shop"].opened += 1

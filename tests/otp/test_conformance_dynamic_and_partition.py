@@ -1,4 +1,4 @@
-"""Dynamic and partition supervisors, case by case as Elixir's suites and OTP's simple_one_for_one have them."""
+"""Dynamic and partition supervisors, following Elixir's test suites and OTP's simple_one_for_one."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ async def counts(rt, name="jobs"):
 
 
 class TestDynamicStart:
-    def test_it_has_the_defaults_of_elixir(self):
+    def test_defaults_match_elixir(self):
         spec = dynamic()
         assert (spec.strategy, spec.max_restarts, spec.max_seconds, spec.max_children) == (
             "one_for_one",
@@ -72,7 +72,7 @@ class TestDynamicStart:
         ],
         ids=str,
     )
-    def test_what_it_cannot_be_is_refused(self, options):
+    def test_invalid_options_are_rejected(self, options):
         with pytest.raises(InvalidSpec, match=next(iter(options))):
             dynamic(**options)
 
@@ -98,7 +98,7 @@ class TestDynamicStart:
     @pytest.mark.parametrize("plan", ["fail", "ignore"])
     @pytest.mark.parametrize("restart", ["permanent", "transient", "temporary"])
     @asynchronous
-    async def test_one_that_does_not_run_is_not_kept_and_takes_no_room(self, plan, restart):
+    async def test_child_that_does_not_start_is_dropped_and_not_counted(self, plan, restart):
         log = []
         async with running(dynamic(max_children=1)) as rt:
             for _ in range(2):
@@ -113,13 +113,13 @@ class TestDynamicStart:
             assert await rt.start_child("jobs", member(log, "a")) is not None
 
     @asynchronous
-    async def test_a_limit_of_nought_takes_nobody(self):
+    async def test_max_children_zero_rejects_every_child(self):
         async with running(dynamic(max_children=0)) as rt:
             with pytest.raises(MaxChildren):
                 await rt.start_child("jobs", child(Doer))
 
     @asynchronous
-    async def test_a_taken_name_is_already_started(self):
+    async def test_duplicate_name_raises_already_started(self):
         async with running(dynamic()) as rt:
             pid = await rt.start_child("jobs", child(Doer, name="one"))
             with pytest.raises(AlreadyStarted) as refused:
@@ -155,7 +155,7 @@ class TestDynamicRestart:
         ],
     )
     @asynchronous
-    async def test_which_ends_are_started_again(self, restart, reason, left):
+    async def test_restart_depends_on_type_and_exit_reason(self, restart, reason, left):
         async with running(dynamic()) as rt:
             pid = await rt.start_child("jobs", child(Doer, restart=restart))
             kill(rt, pid, reason)
@@ -163,7 +163,7 @@ class TestDynamicRestart:
             assert pid not in [row.pid for row in await rt.which_children("jobs")]
 
     @asynchronous
-    async def test_only_the_one_that_died_is_restarted(self):
+    async def test_only_the_failed_child_is_restarted(self):
         async with running(dynamic()) as rt:
             pids = [await rt.start_child("jobs", child(Doer, id=n)) for n in range(3)]
             kill(rt, pids[1])
@@ -172,7 +172,7 @@ class TestDynamicRestart:
             assert len(after) == 3
 
     @asynchronous
-    async def test_a_restart_that_is_ignored_forgets_the_child(self):
+    async def test_ignored_restart_removes_the_child(self):
         log = []
         async with running(dynamic()) as rt:
             pid = await rt.start_child("jobs", member(log, "a", "ok", "ignore"))
@@ -181,7 +181,7 @@ class TestDynamicRestart:
             assert await rt.which_children("jobs") == []
 
     @asynchronous
-    async def test_one_that_waits_for_its_restart_takes_room_and_can_be_terminated_by_its_last_pid(self):
+    async def test_restarting_child_is_counted_and_can_be_terminated_by_last_pid(self):
         log = []
         async with running(dynamic(max_children=1, max_restarts=10_000)) as rt:
             pid = await rt.start_child("jobs", member(log, "a", "ok", *["fail"] * 1000))
@@ -197,7 +197,7 @@ class TestDynamicRestart:
             assert await rt.start_child("jobs", child(Doer)) is not None
 
     @asynchronous
-    async def test_a_second_try_may_succeed_within_the_budget(self):
+    async def test_restart_retry_succeeds_within_intensity(self):
         log = []
         async with running(dynamic(max_restarts=2)) as rt:
             pid = await rt.start_child("jobs", member(log, "a", "ok", "fail"))
@@ -208,7 +208,7 @@ class TestDynamicRestart:
 
     @pytest.mark.parametrize("max_restarts", [0, 1, 10])
     @asynchronous
-    async def test_too_many_tries_end_it(self, max_restarts):
+    async def test_too_many_restart_attempts_stop_the_supervisor(self, max_restarts):
         log = []
         async with running(dynamic(max_restarts=max_restarts, restart="temporary")) as rt:
             pid = await rt.start_child("jobs", member(log, "a", "ok", *["fail"] * 20))
@@ -218,7 +218,7 @@ class TestDynamicRestart:
             assert log.count("!a") == max_restarts
 
     @asynchronous
-    async def test_a_restarted_one_keeps_none_of_its_children(self):
+    async def test_restarted_supervisor_has_no_children(self):
         async with running(dynamic()) as rt:
             await rt.start_child("jobs", child(Doer))
             kill(rt, "jobs", "kill")
@@ -231,7 +231,7 @@ class TestDynamicStop:
         ("shutdown", "reason"), [("brutal_kill", "killed"), ("infinity", "shutdown"), (1.0, "shutdown")]
     )
     @asynchronous
-    async def test_its_children_end_as_their_shutdown_says(self, shutdown, reason):
+    async def test_children_stop_according_to_shutdown_option(self, shutdown, reason):
         async with running(dynamic()) as rt:
             for n in range(3):
                 await rt.start_child("jobs", child(Task, sleepy, id=n, shutdown=shutdown))
@@ -242,7 +242,7 @@ class TestDynamicStop:
     @pytest.mark.parametrize("restart", ["permanent", "transient", "temporary"])
     @pytest.mark.parametrize("reason", ["normal", ("shutdown", "oops"), "boom"])
     @asynchronous
-    async def test_whatever_they_leave_with(self, restart, reason):
+    async def test_shutdown_accepts_any_child_exit_reason(self, restart, reason):
         ready = []
 
         async def leaving():
@@ -262,7 +262,7 @@ class TestDynamicStop:
             assert [e.reason for e in exits] == [said] * 3 + ["shutdown"]
 
     @asynchronous
-    async def test_those_whose_time_is_over_are_killed_all_at_the_same_time(self):
+    async def test_children_past_shutdown_timeout_are_killed_together(self):
         async def stubborn():
             trap_exit()
             while True:
@@ -284,7 +284,7 @@ class TestDynamicStop:
     )
     @pytest.mark.parametrize("by", ["pid", "id"])
     @asynchronous
-    async def test_terminate_child_takes_a_pid_or_an_id_and_forgets(self, shutdown, reason, by):
+    async def test_terminate_child_by_pid_or_id_removes_it(self, shutdown, reason, by):
         async with running(dynamic()) as rt:
             pid = await rt.start_child("jobs", child(Trapping, id="job", shutdown=shutdown))
             target = pid if by == "pid" else "job"
@@ -296,14 +296,14 @@ class TestDynamicStop:
             assert await rt.count_children("jobs") == ChildCounts(0, 0, 0, 0)
 
     @asynchronous
-    async def test_a_strangers_pid_is_not_found(self):
+    async def test_foreign_pid_is_not_found(self):
         async with running(dynamic(), child(Doer, id="a", name="a")) as rt:
             with pytest.raises(ChildNotFound):
                 await rt.terminate_child("jobs", await rt.whereis("a"))
             assert await rt.whereis("a") is not None
 
     @asynchronous
-    async def test_many_children_come_and_go_in_good_time(self):
+    async def test_many_children_start_and_stop_quickly(self):
         async with running(dynamic()) as rt:
             spec = child(Doer, id="job", restart="temporary")
             pids = [await rt.start_child("jobs", spec) for _ in range(1000)]
@@ -330,14 +330,14 @@ def shards(spec=None, partitions=3, **options):
 class TestPartition:
     @pytest.mark.parametrize(("key", "partition"), [(0, 0), (1, 1), (2, 2), (3, 0), (-1, 1), (-4, 1)])
     @asynchronous
-    async def test_whole_numbers_go_in_turn(self, key, partition):
+    async def test_integer_keys_are_routed_round_robin(self, key, partition):
         async with running(shards()) as rt:
             rows = await rt.which_children("shards")
             assert [row.id for row in rows] == [0, 1, 2]
             assert await rt.whereis(("shards", key)) == rows[partition].pid
 
     @pytest.mark.parametrize("key", ["ann", ("a", 1), True, None, 1.5, frozenset([1])], ids=repr)
-    def test_other_keys_always_reach_the_same_one(self, key):
+    def test_other_keys_are_routed_consistently(self, key):
         found = {partition_of(key, 7) for _ in range(3)}
         assert len(found) == 1
         assert found < set(range(7))
@@ -352,7 +352,7 @@ class TestPartition:
             shards(partitions=partitions)
 
     @pytest.mark.parametrize("children", [[], [child(Doer, id=1), child(Doer, id=2)]], ids=["none", "two"])
-    def test_it_takes_exactly_one_child(self, children):
+    def test_exactly_one_child_spec_is_required(self, children):
         with pytest.raises(InvalidSpec, match="exactly one"):
             supervisor(children, id="shards", kind="partition", partitions=2)
 
@@ -372,7 +372,7 @@ class TestPartition:
             assert (await rt.process(("shards", 1))).handled == 5
 
     @asynchronous
-    async def test_a_process_reaches_them_too(self):
+    async def test_process_can_address_partitions(self):
         async def ask(sender, state):
             from superlearner.otp import Reply
 
@@ -382,7 +382,7 @@ class TestPartition:
             assert await rt.call("a", ask) == "shard"
 
     @asynchronous
-    async def test_while_one_is_restarted_nobody_is_there_and_the_others_answer(self):
+    async def test_only_the_restarting_partition_is_unavailable(self):
         log = []
         spec = child(Member, log, "s", None, id="shard")
         async with running(shards(spec)) as rt:
@@ -398,7 +398,7 @@ class TestPartition:
 
     @pytest.mark.parametrize("strategy", ["one_for_one", "one_for_all", "rest_for_one"])
     @asynchronous
-    async def test_it_takes_any_strategy(self, strategy):
+    async def test_any_strategy_is_accepted(self, strategy):
         async with running(shards(strategy=strategy)) as rt:
             before = [row.pid for row in await rt.which_children("shards")]
             kill(rt, before[1])
@@ -416,7 +416,7 @@ class TestPartition:
                 assert await rt.count_children(("shards", n)) == ChildCounts(10, 10, 0, 10)
 
     @asynchronous
-    async def test_one_can_be_terminated_and_restarted_by_its_number(self):
+    async def test_partition_is_terminated_and_restarted_by_index(self):
         async with running(shards()) as rt:
             await rt.terminate_child("shards", 1)
             assert await rt.whereis(("shards", 1)) is None
@@ -424,7 +424,7 @@ class TestPartition:
             assert await rt.restart_child("shards", 1) == await rt.whereis(("shards", 1))
 
     @asynchronous
-    async def test_it_answers_to_its_name_or_else_to_its_id_and_is_gone_after_its_end(self):
+    async def test_addressable_by_name_or_id_until_stopped(self):
         class Module(Supervisor):
             def init(self):
                 return shards()
@@ -445,7 +445,7 @@ class TestPartition:
                 with pytest.raises(NoProcess):
                     await rt.call(target, 1)
 
-    def test_a_start_that_fails_in_one_partition_stops_those_before_it(self):
+    def test_failed_partition_start_stops_earlier_partitions(self):
         log = []
         from collections import deque
 
@@ -457,7 +457,7 @@ class TestPartition:
 
 
 @asynchronous
-async def test_a_job_that_ends_by_itself_is_forgotten_before_the_next_question():
+async def test_finished_job_is_removed_before_the_next_query():
     async with running(dynamic()) as rt:
         pid = await rt.start_child("jobs", child(Doer, restart="transient"))
         await rt.cast(pid, lambda _: Stop("normal"))

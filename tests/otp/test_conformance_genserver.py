@@ -1,4 +1,4 @@
-"""GenServers, case by case as the suites of OTP's gen_server and Elixir's GenServer have them."""
+"""GenServers, following the test suites of OTP's gen_server and Elixir's GenServer."""
 
 from __future__ import annotations
 
@@ -133,7 +133,7 @@ class TestStop:
     @pytest.mark.parametrize("value", [1, None])
     @both_flavours
     @asynchronous
-    async def test_stop_with_a_reply_answers_whatever_the_reason(self, reason, value, flavour):
+    async def test_stop_with_reply_delivers_it_for_any_reason(self, reason, value, flavour):
         log = []
         async with running(child(flavour(Noting), log, id="it", name="it", restart="temporary")) as rt:
             assert await rt.call("it", Stop(reason, reply=value, state="last")) == value
@@ -143,7 +143,7 @@ class TestStop:
     @pytest.mark.parametrize("handler", ["handle_cast", "handle_info", "handle_continue"])
     @both_flavours
     @asynchronous
-    async def test_a_reply_to_nobody_is_nonsense(self, handler, flavour):
+    async def test_reply_without_caller_is_a_bad_return(self, handler, flavour):
         log = []
         async with running(child(flavour(Noting), log, id="it", name="it", restart="temporary")) as rt:
             await deliver(rt, handler, Stop("normal", reply=1))
@@ -168,7 +168,7 @@ class TestStop:
     )
     @both_flavours
     @asynchronous
-    async def test_whatever_is_raised_ends_its_process_alone(self, handler, error, reason, flavour):
+    async def test_any_exception_stops_only_its_process(self, handler, error, reason, flavour):
         log = []
         other = child(Doer, id="other", name="other")
         async with running(child(flavour(Noting), log, id="it", name="it", restart="temporary"), other) as rt:
@@ -182,7 +182,7 @@ class TestStop:
     @pytest.mark.parametrize("how", ["raise", "exit", "stop"])
     @both_flavours
     @asynchronous
-    async def test_a_caller_learns_the_reason_of_a_terminate_that_fails_too(self, how, flavour):
+    async def test_caller_gets_the_error_of_a_failing_terminate(self, how, flavour):
         class Failing(Doer):
             def terminate(self, reason, state):
                 raise KeyError("second")
@@ -218,7 +218,7 @@ class TestStop:
             assert await rt.call("o", answer(1)) == 1
 
     @asynchronous
-    async def test_messages_that_wait_when_it_stops_are_never_handled(self):
+    async def test_queued_messages_are_dropped_on_stop(self):
         log = []
 
         def note(what):
@@ -254,7 +254,7 @@ class TestTerminate:
     )
     @both_flavours
     @asynchronous
-    async def test_when_it_is_called(self, trapping, how, called_with, flavour):
+    async def test_when_terminate_is_called(self, trapping, how, called_with, flavour):
         log = []
 
         class It(Noting):
@@ -297,7 +297,7 @@ class TestTerminate:
         assert log == [("shutdown", "first")]
 
     @asynchronous
-    async def test_it_is_not_called_when_init_fails(self):
+    async def test_terminate_is_not_called_when_init_fails(self):
         log = []
 
         class It(Noting):
@@ -311,7 +311,7 @@ class TestTerminate:
         assert log == []
 
     @asynchronous
-    async def test_while_it_runs_calls_wait_and_then_fail_with_the_reason(self):
+    async def test_calls_during_terminate_wait_and_then_fail(self):
         release = asyncio.Event()
 
         class Slow(Doer):
@@ -331,7 +331,7 @@ class TestTerminate:
             assert died.value.reason == "bye"
 
     @asynchronous
-    async def test_it_may_still_send_and_call(self):
+    async def test_terminate_can_send_and_call(self):
         class Last(Trapping):
             async def terminate(self, reason, state):
                 await call("log", lambda _sender, state: Reply(None, [*state, reason]))
@@ -362,7 +362,7 @@ class TestInit:
         ids=str,
     )
     @both_flavours
-    def test_how_a_start_fails(self, result, reason, flavour):
+    def test_start_failure_reasons(self, result, reason, flavour):
         class It(GenServer):
             def init(self):
                 if isinstance(result, BaseException):
@@ -382,7 +382,7 @@ class TestInit:
     @pytest.mark.parametrize("restart", ["permanent", "transient", "temporary"])
     @both_flavours
     @asynchronous
-    async def test_ignore_keeps_the_spec_unless_it_is_temporary(self, restart, flavour):
+    async def test_ignore_keeps_the_spec_unless_temporary(self, restart, flavour):
         log = []
         spec = member(log, "it", "ignore", cls=flavour(Member), restart=restart)
         async with running(spec) as rt:
@@ -396,7 +396,7 @@ class TestInit:
 
     @both_flavours
     @asynchronous
-    async def test_its_name_is_there_in_init_and_free_after_a_failed_one(self, flavour):
+    async def test_name_is_registered_during_init_and_freed_on_failure(self, flavour):
         seen = []
 
         class It(GenServer):
@@ -448,7 +448,7 @@ class TestInit:
 class TestCalls:
     @both_flavours
     @asynchronous
-    async def test_a_reply_before_the_return_is_the_answer(self, flavour):
+    async def test_early_reply_reaches_the_caller(self, flavour):
         def early(sender, state):
             reply(sender, "early")
             return NoReply(state)
@@ -468,7 +468,7 @@ class TestCalls:
 
     @both_flavours
     @asynchronous
-    async def test_answers_may_come_in_another_order_than_calls(self, flavour):
+    async def test_replies_may_be_out_of_order(self, flavour):
         def keep(sender, state):
             return NoReply([*(state or ()), sender])
 
@@ -486,7 +486,7 @@ class TestCalls:
     @pytest.mark.parametrize("reason", ["normal", "boom", "kill"])
     @both_flavours
     @asynchronous
-    async def test_calls_kept_for_later_fail_with_their_callee(self, reason, flavour):
+    async def test_deferred_calls_fail_when_callee_exits(self, reason, flavour):
         async with running(child(flavour(Doer), id="it", name="it", restart="temporary")) as rt:
             kept = asyncio.ensure_future(rt.call("it", lambda sender, _state: NoReply(sender)))
             await asyncio.sleep(0)
@@ -501,7 +501,7 @@ class TestCalls:
 
     @both_flavours
     @asynchronous
-    async def test_an_uncaught_failure_of_a_call_ends_the_caller_with_it(self, flavour):
+    async def test_uncaught_call_failure_stops_the_caller(self, flavour):
         async def ask(state):
             return NoReply(await call("callee", lambda _sender, _state: Stop("gone")))
 
@@ -514,7 +514,7 @@ class TestCalls:
             assert "ProcessDied" in exited.reason
 
     @asynchronous
-    async def test_a_timeout_of_nought_and_none(self):
+    async def test_zero_and_none_timeouts(self):
         async with running(child(Doer, id="it", name="it")) as rt:
             assert await rt.call("it", answer(1), timeout=None) == 1
             await rt.suspend("it")
@@ -524,7 +524,7 @@ class TestCalls:
             assert await rt.call("it", answer(3)) == 3
 
     @asynchronous
-    async def test_a_request_whose_caller_gave_up_is_handled_all_the_same(self):
+    async def test_timed_out_request_is_still_handled(self):
         async with running(child(Doer, [], id="it", name="it")) as rt:
             await rt.suspend("it")
             with pytest.raises(CallTimeout) as timeout:
@@ -536,7 +536,7 @@ class TestCalls:
 
     @both_flavours
     @asynchronous
-    async def test_a_caller_that_dies_while_it_waits_does_not_hurt_its_callee(self, flavour):
+    async def test_caller_exit_does_not_affect_callee(self, flavour):
         senders = []
 
         def keep(sender, state):
@@ -569,7 +569,7 @@ class TestCalls:
 
     @pytest.mark.parametrize("target", ["nobody", "<local.main.999>", ["a"], None, ("a", 1), ("nobody", 1)])
     @asynchronous
-    async def test_who_is_not_there_is_no_process(self, target):
+    async def test_missing_callee_raises_no_process(self, target):
         async with running(child(Doer, id="a", name="a")) as rt:
             with pytest.raises(NoProcess):
                 await rt.call(target, 1)
@@ -580,7 +580,7 @@ class TestCalls:
                     await look(target)
 
     @asynchronous
-    async def test_the_callees_name_is_free_when_its_caller_learns_of_its_death(self):
+    async def test_callee_name_is_freed_before_caller_sees_the_exit(self):
         async def body():
             with pytest.raises(ProcessDied):
                 await call("it", lambda _sender, _state: Stop("boom"))
@@ -592,7 +592,7 @@ class TestCalls:
 class TestContinue:
     @both_flavours
     @asynchronous
-    async def test_the_answer_comes_before_the_continuation(self, flavour):
+    async def test_reply_is_sent_before_the_continuation(self, flavour):
         order = []
 
         def go_on(state):
@@ -622,7 +622,7 @@ class TestContinue:
             assert await rt.get_state("it") == [3, 2, 1, 0, "message"]
 
     @asynchronous
-    async def test_an_endless_chain_lets_the_others_have_their_turn(self):
+    async def test_endless_continuations_do_not_starve_other_processes(self):
         def again(state):
             return NoReply(state, continue_=again)
 
@@ -633,7 +633,7 @@ class TestContinue:
 
     @both_flavours
     @asynchronous
-    async def test_none_is_a_continuation_like_any_other(self, flavour):
+    async def test_none_is_a_valid_continuation(self, flavour):
         class It(GenServer):
             def init(self):
                 return NoReply([], continue_=None)
@@ -649,7 +649,7 @@ class TestTimeout:
     @each_handler
     @both_flavours
     @asynchronous
-    async def test_any_handler_may_ask_for_one(self, handler, flavour):
+    async def test_any_handler_can_return_a_continuation(self, handler, flavour):
         seen = asyncio.Event()
 
         class It(Noting):
@@ -670,7 +670,7 @@ class TestTimeout:
 
     @both_flavours
     @asynchronous
-    async def test_any_message_ends_it_even_one_that_is_dropped(self, flavour):
+    async def test_any_message_cancels_the_idle_timeout(self, flavour):
         class It(GenServer):
             def init(self):
                 return NoReply([], timeout=0.02)
@@ -684,7 +684,7 @@ class TestTimeout:
             assert await rt.get_state("it") == ["message"]
 
     @asynchronous
-    async def test_it_starts_anew_after_a_look_at_the_state(self):
+    async def test_idle_timeout_restarts_after_get_state(self):
         seen = asyncio.Event()
 
         class It(GenServer):
@@ -703,7 +703,7 @@ class TestTimeout:
             assert await rt.get_state("it") == 1
 
     @asynchronous
-    async def test_none_comes_while_it_is_suspended_and_it_starts_anew_after(self):
+    async def test_idle_timeout_is_paused_while_suspended(self):
         seen = asyncio.Event()
 
         class It(GenServer):
@@ -722,7 +722,7 @@ class TestTimeout:
             await asyncio.wait_for(seen.wait(), 5)
 
     @asynchronous
-    async def test_it_ends_with_its_process(self):
+    async def test_idle_timeout_is_cancelled_on_exit(self):
         class It(GenServer):
             def init(self):
                 return NoReply(0, timeout=60.0)
@@ -737,7 +737,7 @@ class TestTimeout:
     @pytest.mark.parametrize("result", [1, NoReply(1)], ids=["bare", "NoReply"])
     @both_flavours
     @asynchronous
-    async def test_what_the_continuation_returns_decides(self, result, flavour):
+    async def test_continuation_decides_the_idle_timeout(self, result, flavour):
         class It(GenServer):
             def init(self):
                 return NoReply(0, continue_="go", timeout=0.001)
@@ -755,7 +755,7 @@ class TestTimeout:
     @each_handler
     @pytest.mark.parametrize("timeout", ["soon", -1, True, float("nan")])
     @asynchronous
-    async def test_nonsense_ends_the_process(self, handler, timeout):
+    async def test_invalid_idle_timeout_stops_the_process(self, handler, timeout):
         log = []
         async with running(child(Noting, log, id="it", name="it", restart="temporary")) as rt:
             make = Reply if handler == "handle_call" else NoReply
@@ -767,7 +767,7 @@ class TestTimeout:
 
 class TestSystem:
     @asynchronous
-    async def test_a_suspended_server_keeps_messages_in_order_and_answers_system_requests(self):
+    async def test_suspended_server_queues_messages_and_serves_system_requests(self):
         def push(item):
             return lambda state: [*state, item]
 
@@ -790,7 +790,7 @@ class TestSystem:
     @pytest.mark.parametrize("how", ["kill", "signal", "shutdown", "link"])
     @pytest.mark.parametrize("trapping", [True, False], ids=["trapping", "not trapping"])
     @asynchronous
-    async def test_a_suspended_server_can_be_ended(self, how, trapping):
+    async def test_suspended_server_can_be_stopped(self, how, trapping):
         log = []
 
         class It(Noting):
@@ -812,7 +812,7 @@ class TestSystem:
             assert log == ([("shutdown", "first")] if how == "shutdown" and trapping else [])
 
     @asynchronous
-    async def test_a_restarted_server_is_not_suspended_any_more(self):
+    async def test_restarted_server_is_not_suspended(self):
         async with running(child(Doer, id="it", name="it")) as rt:
             await rt.suspend("it")
             await rt.kill("it")
@@ -820,7 +820,7 @@ class TestSystem:
             assert await rt.call("it", answer(1)) == 1
 
     @asynchronous
-    async def test_a_state_that_was_replaced_is_the_one_handlers_get(self):
+    async def test_handlers_get_the_replaced_state(self):
         async with running(child(Doer, 1, id="it", name="it")) as rt:
             await rt.replace_state("it", None)
             assert await rt.call("it", lambda _s, state: Reply(state, state)) is None
@@ -829,7 +829,7 @@ class TestSystem:
 
     @both_flavours
     @asynchronous
-    async def test_process_tells_what_it_is_doing(self, flavour):
+    async def test_process_reports_its_status(self, flavour):
         release, entered = asyncio.Event(), asyncio.Event()
 
         async def wait(state):
@@ -854,7 +854,7 @@ class TestSystem:
 
     @both_flavours
     @asynchronous
-    async def test_copied_messages_are_nobody_elses(self, flavour):
+    async def test_copied_messages_are_not_shared(self, flavour):
         mine = [1]
 
         class It(GenServer):
@@ -881,7 +881,7 @@ class TestSystem:
             assert mine == ([1] if copies else [1, 2, 3])
 
     @asynchronous
-    async def test_a_message_that_cannot_be_copied_is_told_to_its_sender(self):
+    async def test_uncopyable_message_raises_in_the_sender(self):
         async with Runtime(child(Doer, id="it", name="it"), asynchronous=True, copy_messages=True) as rt:
             pid = await rt.whereis("it")
             with pytest.raises(TypeError):
@@ -892,9 +892,7 @@ class TestSystem:
 
     @both_flavours
     @asynchronous
-    async def test_an_answer_that_cannot_be_copied_is_told_to_its_caller_and_the_server_goes_on(
-        self, flavour
-    ):
+    async def test_uncopyable_reply_fails_only_the_call(self, flavour):
         def later(sender, state):
             reply(sender, (i for i in ()))
             return NoReply(state)
@@ -912,7 +910,7 @@ class TestSystem:
     @pytest.mark.parametrize("handler", ["handle_call", "handle_cast", "handle_info", "handle_continue"])
     @both_flavours
     @asynchronous
-    async def test_a_result_that_cannot_even_be_looked_at_ends_its_server_alone(self, handler, flavour):
+    async def test_uninspectable_result_stops_only_its_server(self, handler, flavour):
         class Odd:
             def __getattr__(self, name):
                 raise ValueError(name)
@@ -927,7 +925,7 @@ class TestSystem:
 
     @pytest.mark.parametrize("how", ["reason", "state", "message", "answer", "error"])
     @asynchronous
-    async def test_what_cannot_be_shown_disturbs_nobody(self, how):
+    async def test_failing_repr_is_harmless(self, how):
         class Shy:
             def __repr__(self):
                 raise ValueError
@@ -980,13 +978,13 @@ class TestRuntime:
             assert rt.call("it", answer(2)) == 2
 
     @pytest.mark.parametrize("timeout", [None, float("inf"), 1e12, 5, 5.0])
-    def test_a_call_may_wait_for_ever(self, timeout):
+    def test_call_can_wait_forever(self, timeout):
         with Runtime(child(Doer, id="it", name="it")) as rt:
             assert rt.call("it", answer(1), timeout=timeout) == 1
             assert rt.get_state("it", timeout=timeout) is None
             rt.stop(timeout=timeout)
 
-    def test_a_callee_that_answers_with_its_own_timeout_error_is_heard(self):
+    def test_timeout_error_returned_by_callee_is_delivered(self):
         def fail(sender, state):
             raise TimeoutError("mine")
 
@@ -995,7 +993,7 @@ class TestRuntime:
         assert isinstance(died.value.__cause__, TimeoutError)
 
     @pytest.mark.parametrize("asynchronous_one", [True, False])
-    def test_it_runs_once_at_a_time_and_may_be_started_again_after_its_end(self, asynchronous_one):
+    def test_runtime_runs_once_at_a_time_and_can_be_restarted(self, asynchronous_one):
         async def within():
             rt = Runtime(child(Doer, id="it", name="it"), asynchronous=True)
             pids = []
@@ -1019,7 +1017,7 @@ class TestRuntime:
         assert len(set(pids)) == 2
 
     @asynchronous
-    async def test_a_listener_that_raises_is_reported_and_stops_nothing(self):
+    async def test_listener_error_is_reported_and_harmless(self):
         reported = []
         asyncio.get_running_loop().set_exception_handler(lambda _loop, context: reported.append(context))
 
@@ -1034,7 +1032,7 @@ class TestRuntime:
         assert "on_event" in reported[0]["message"]
 
     @asynchronous
-    async def test_after_the_root_has_ended_every_method_says_so(self):
+    async def test_every_method_raises_after_root_exits(self):
         async with running(child(Doer, id="it", name="it"), max_restarts=0) as rt:
             await rt.kill("it")
             assert await rt.wait(5) == "shutdown"
@@ -1062,7 +1060,7 @@ class TestRuntime:
             assert [e.kind for e in await rt.events(kind="supervisor_gave_up")] == ["supervisor_gave_up"]
 
     @asynchronous
-    async def test_events_count_up_and_are_in_time(self):
+    async def test_events_are_numbered_and_in_time_order(self):
         async with running(child(Doer, id="it", name="it")) as rt:
             await rt.kill("it", "boom")
             await until(rt, "process_restarted")
@@ -1080,7 +1078,7 @@ class TestRuntime:
 
 
 @asynchronous
-async def test_an_end_names_the_event_that_brought_it_about():
+async def test_exit_event_names_its_cause():
     children = [child(Doer, id=n, name=n) for n in "abc"]
     async with running(*children, strategy="rest_for_one") as rt:
         await rt.call("a", answer(lambda: link("b")))
@@ -1097,7 +1095,7 @@ async def test_an_end_names_the_event_that_brought_it_about():
 
 
 @asynchronous
-async def test_each_try_to_restart_names_the_failure_before_it():
+async def test_restart_attempt_names_the_preceding_failure():
     log = []
     spec = member(log, "a", "ok", "fail", "fail")
     async with running(spec, member(log, "b"), max_restarts=9) as rt:
@@ -1114,7 +1112,7 @@ async def test_each_try_to_restart_names_the_failure_before_it():
 
 @both_flavours
 @asynchronous
-async def test_whatever_a_member_is_told_the_log_says_who_stopped(flavour):
+async def test_log_names_who_stopped_a_process(flavour):
     log = []
     async with running(*(member(log, me, cls=flavour(Member)) for me in "abc")):
         assert took(log) == "+a +b +c"
@@ -1122,7 +1120,7 @@ async def test_whatever_a_member_is_told_the_log_says_who_stopped(flavour):
 
 
 @asynchronous
-async def test_exit_of_itself_inside_of_a_handler():
+async def test_self_exit_inside_a_handler():
     def leave(reason):
         def handle(state):
             exit_(self_(), reason)

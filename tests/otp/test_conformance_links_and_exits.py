@@ -1,4 +1,4 @@
-"""Links, monitors, exit signals and names, case by case as OTP's own suites have them."""
+"""Links, monitors, exit signals and names, following OTP's test suites."""
 
 from __future__ import annotations
 
@@ -68,7 +68,7 @@ class TestExitSignals:
         ],
     )
     @as_process
-    async def test_what_a_signal_does_to_another_process(self, reason, trapping, seen):
+    async def test_effect_of_exit_signal(self, reason, trapping, seen):
         me = self_()
 
         async def target():
@@ -94,7 +94,7 @@ class TestExitSignals:
     @pytest.mark.parametrize("reason", ["kill", "killed", "boom", "shutdown", ("shutdown", 1), "normal"])
     @pytest.mark.parametrize("trapping", [True, False], ids=["trapping", "not trapping"])
     @as_process
-    async def test_what_a_linked_process_gets_when_the_other_ends_by_itself(self, reason, trapping):
+    async def test_signal_received_when_linked_process_exits(self, reason, trapping):
         me = self_()
 
         async def partner():
@@ -137,7 +137,7 @@ class TestExitSignals:
         assert whereis(last) is None
 
     @as_process
-    async def test_signals_stop_at_a_process_that_traps_and_go_on_past_one_that_does_not(self):
+    async def test_signals_propagate_until_a_process_traps_them(self):
         me = self_()
 
         async def trapping():
@@ -155,7 +155,7 @@ class TestExitSignals:
         exit_(end, "kill")
 
     @as_process
-    async def test_trapping_can_be_switched_off_again_and_what_had_come_stays(self):
+    async def test_disabling_trap_exit_keeps_received_messages(self):
         trap_exit()
         pid = spawn(leave_when_told, link=True)
         send(pid, "boom")
@@ -168,7 +168,7 @@ class TestExitSignals:
         assert await receive(ExitSignal) == ExitSignal(self_(), "note")
 
     @as_process
-    async def test_a_signal_to_nobody_is_no_error(self):
+    async def test_signal_to_missing_process_is_ignored(self):
         pid = spawn(leave_when_told)
         exit_(pid, "kill")
         exit_(pid, "kill")
@@ -181,7 +181,7 @@ class TestExitSignals:
         assert await receive() == Down(ref, pid, "boom")
 
     @asynchronous
-    async def test_a_process_that_is_killed_by_its_own_doing_ends_at_its_next_await(self):
+    async def test_self_killed_process_stops_at_next_await(self):
         reached, stuck = [], asyncio.get_running_loop().create_future()
 
         async def suicidal(state):
@@ -202,7 +202,7 @@ class TestExitSignals:
             assert exited.reason == "boom"
 
     @asynchronous
-    async def test_a_process_that_swallows_its_own_exit_is_dead_all_the_same(self):
+    async def test_swallowing_own_exit_does_not_revive_a_process(self):
         after = []
 
         async def stubborn():
@@ -223,7 +223,7 @@ class TestExitSignals:
 
 class TestLinks:
     @as_process
-    async def test_a_link_goes_both_ways_and_is_made_once(self):
+    async def test_link_is_bidirectional_and_idempotent(self):
         trap_exit()
         pid = spawn(leave_when_told)
         link(pid)
@@ -241,7 +241,7 @@ class TestLinks:
         assert await receive() == Down(ref, pid, "boom")
 
     @as_process
-    async def test_unlinking_works_from_either_side_and_of_nobody_too(self):
+    async def test_unlink_works_from_either_side_and_for_missing_process(self):
         me = self_()
 
         async def partner():
@@ -264,7 +264,7 @@ class TestLinks:
         assert await receive(timeout=0) == Timeout()
 
     @as_process
-    async def test_an_exit_message_that_has_come_stays_after_unlink(self):
+    async def test_received_exit_message_survives_unlink(self):
         trap_exit()
         pid = spawn(forever, link=True)
         exit_(pid, "boom")
@@ -293,7 +293,7 @@ class TestLinks:
 
     @both_flavours
     @asynchronous
-    async def test_a_server_linked_to_another_gets_its_end_as_a_message_or_dies_with_it(self, flavour):
+    async def test_linked_server_gets_exit_message_or_exits_too(self, flavour):
         children = [
             child(flavour(Trapping), [], id="trapping", name="trapping"),
             child(flavour(Doer), [], id="plain", name="plain", restart="temporary"),
@@ -310,7 +310,7 @@ class TestLinks:
             assert [e.reason for e in await rt.events(kind="process_exited")] == ["boom", "boom"]
 
     @asynchronous
-    async def test_the_books_of_both_sides_are_empty_after_a_death(self):
+    async def test_exit_clears_links_and_monitors_on_both_sides(self):
         async def body():
             async def partner():
                 monitor("hub")
@@ -345,14 +345,14 @@ class TestLinks:
 
 class TestMonitors:
     @as_process
-    async def test_monitoring_oneself_says_nothing(self):
+    async def test_monitoring_oneself_does_nothing(self):
         ref = monitor(self_())
         demonitor(ref)
         monitor(self_())
         assert await receive(timeout=0) == Timeout()
 
     @as_process
-    async def test_monitoring_by_name_finds_who_has_it_now(self):
+    async def test_monitor_by_name_watches_current_owner(self):
         pid = spawn(leave_when_told, name="target")
         ref = monitor("target")
         send("target", "bye")
@@ -398,7 +398,7 @@ class TestMonitors:
         assert await receive() == (left or [Down(other_ref, other, "b")])[0]
 
     @as_process
-    async def test_demonitor_twice_and_of_nothing_is_harmless(self):
+    async def test_repeated_or_unknown_demonitor_is_harmless(self):
         pid, ref = spawn(forever, monitor=True)
         demonitor(ref)
         demonitor(ref, flush=True)
@@ -418,7 +418,7 @@ class TestMonitors:
         exit_(target, "kill")
 
     @as_process
-    async def test_a_linked_and_monitored_process_tells_both_ways(self):
+    async def test_link_and_monitor_both_notify(self):
         trap_exit()
         pid, ref = spawn(leave_when_told, link=True, monitor=True)
         send(pid, "boom")
@@ -454,7 +454,7 @@ class TestNames:
         assert ref
 
     @as_process
-    async def test_a_dead_process_gets_no_name(self):
+    async def test_dead_process_cannot_be_registered(self):
         pid = spawn(forever)
         exit_(pid, "kill")
         with pytest.raises(NoProcess):
@@ -462,21 +462,21 @@ class TestNames:
         assert whereis("name") is None
 
     @as_process
-    async def test_what_nobody_has_cannot_be_unregistered(self):
+    async def test_unknown_name_cannot_be_unregistered(self):
         with pytest.raises(NoProcess):
             unregister("nobody")
         with pytest.raises(NoProcess):
             unregister(self_())
 
     @as_process
-    async def test_a_taken_name_starts_no_process(self):
+    async def test_duplicate_name_prevents_start(self):
         register("mine")
         with pytest.raises(NameTaken) as taken:
             spawn(forever, name="mine", link=True)
         assert taken.value.pid == self_()
 
     @as_process
-    async def test_messages_to_a_freed_name_are_dropped_and_to_its_next_owner_arrive(self):
+    async def test_messages_to_freed_name_are_dropped_until_reregistered(self):
         first = spawn(forever, name="name")
         exit_(first, "kill")
         send("name", "lost")
@@ -496,13 +496,13 @@ class TestNames:
 
 class TestTimers:
     @as_process
-    async def test_they_fire_in_the_order_of_their_times(self):
+    async def test_timers_fire_in_deadline_order(self):
         for seconds in (0.03, 0.01, 0.02):
             send_after(self_(), seconds, seconds)
         assert [await receive() for _ in range(3)] == [0.01, 0.02, 0.03]
 
     @as_process
-    async def test_a_timer_outlives_who_set_it(self):
+    async def test_timer_outlives_its_creator(self):
         me = self_()
 
         async def setter():
@@ -513,7 +513,7 @@ class TestTimers:
         assert await receive(timeout=1.0) == "late"
 
     @as_process
-    async def test_cancelling_tells_what_was_left_and_then_none(self):
+    async def test_cancel_returns_remaining_time_and_then_none(self):
         timer = send_after(self_(), "never", 60.0)
         left = cancel_timer(timer)
         assert 59.0 < round(left, 6) <= 60.0  # on uvloop, no time may have passed
@@ -521,7 +521,7 @@ class TestTimers:
         assert cancel_timer("no timer") is None
 
     @as_process
-    async def test_a_timer_for_a_dead_pid_has_ended_with_it(self):
+    async def test_timer_for_dead_pid_is_cancelled(self):
         async def short():
             await receive("end")
 
@@ -533,7 +533,7 @@ class TestTimers:
         assert (cancel_timer(before), cancel_timer(after)) == (None, None)
 
     @as_process
-    async def test_a_timer_of_nought_seconds_comes_after_what_is_there(self):
+    async def test_zero_delay_timer_follows_queued_messages(self):
         send_after(self_(), "timer", 0)
         send(self_(), "message")
         assert [await receive(), await receive()] == ["message", "timer"]
@@ -541,7 +541,7 @@ class TestTimers:
 
 class TestReceive:
     @as_process
-    async def test_what_does_not_match_keeps_its_place(self):
+    async def test_unmatched_messages_stay_in_order(self):
         for message in (1, "a", 2, "b", 3):
             send(self_(), message)
         assert await receive(str) == "a"
@@ -550,7 +550,7 @@ class TestReceive:
         assert [await receive(), await receive()] == [1, 2]
 
     @as_process
-    async def test_a_timeout_of_nought_looks_once(self):
+    async def test_zero_timeout_polls_once(self):
         assert await receive(timeout=0) == Timeout()
         send(self_(), "there")
         assert await receive("else", timeout=0) == Timeout()
@@ -570,14 +570,14 @@ class TestReceive:
         exit_(pid, "kill")
 
     @as_process
-    async def test_a_match_that_raises_ends_the_receive_and_keeps_the_message(self):
+    async def test_raising_matcher_aborts_receive_and_keeps_the_message(self):
         send(self_(), 0)
         with pytest.raises(ZeroDivisionError):
             await receive(lambda m: 1 / m)
         assert await receive(timeout=0) == 0
 
     @as_process
-    async def test_a_sent_timeout_message_is_a_message(self):
+    async def test_explicit_timeout_message_is_an_ordinary_message(self):
         send(self_(), None)
         assert await receive() is None
 
@@ -585,7 +585,7 @@ class TestReceive:
 class TestCallsToFunctions:
     @pytest.mark.parametrize("answers", [True, False])
     @as_process
-    async def test_a_function_that_took_a_call_and_ends_fails_its_caller(self, answers):
+    async def test_function_exit_fails_its_received_call(self, answers):
         async def server():
             _, sender, request = await receive()
             if answers:
@@ -601,7 +601,7 @@ class TestCallsToFunctions:
             assert died.value.reason == "done"
 
     @as_process
-    async def test_a_call_that_is_never_taken_fails_with_its_callee_or_times_out(self):
+    async def test_unreceived_call_fails_with_callee_or_times_out(self):
         pid = spawn(forever)
         with pytest.raises(CallTimeout):
             await call(pid, 1, timeout=0.01)
@@ -613,7 +613,7 @@ class TestCallsToFunctions:
 
 
 @asynchronous
-async def test_ten_thousand_dead_processes_leave_no_memory_behind():
+async def test_dead_processes_leak_no_memory():
     async def body():
         trap_exit()
         for _ in range(10_000):
@@ -630,7 +630,7 @@ async def test_ten_thousand_dead_processes_leave_no_memory_behind():
 
 @both_flavours
 @asynchronous
-async def test_a_late_reply_is_no_message(flavour):
+async def test_late_reply_does_not_reach_the_mailbox(flavour):
     release = asyncio.Event()
 
     async def slow(sender, state):
@@ -648,7 +648,7 @@ async def test_a_late_reply_is_no_message(flavour):
 
 
 @asynchronous
-async def test_calls_that_timed_out_are_forgotten_by_a_server_that_answers_later():
+async def test_server_drops_deferred_calls_that_timed_out():
     async def body():
         for _ in range(20):
             with pytest.raises(CallTimeout):

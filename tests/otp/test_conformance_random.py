@@ -1,7 +1,7 @@
-"""Random trees under random fire: whatever happens, the books agree, and in the end nothing is left.
+"""Random operations on random trees keep the runtime consistent and leak nothing.
 
-Each seed makes a tree of servers that fail, ignore, trap, crash, link, hang in `terminate`, and supervisors of
-every kind; then processes are killed, linked, monitored, suspended, started and stopped at random.
+Each seed builds a tree of servers that fail, ignore, trap, crash, link or hang in `terminate`, and supervisors of
+every kind. Processes are then killed, linked, monitored, suspended, started and stopped at random.
 """
 
 from __future__ import annotations
@@ -180,7 +180,7 @@ async def storm(seed):
 
 
 @pytest.mark.parametrize("seeds", [range(60), pytest.param(range(60, 2000), marks=pytest.mark.slow)], ids=len)
-def test_a_storm_leaves_nothing_behind(seeds):
+def test_random_operations_leak_nothing(seeds):
     for seed in seeds:
         try:
             asyncio.run(storm(seed))

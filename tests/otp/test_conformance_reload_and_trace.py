@@ -1,4 +1,4 @@
-"""Reload with code_change and roll-back, suspended processes, and tracing, in their corners."""
+"""Edge cases of reload with code_change and rollback, of suspended processes, and of tracing."""
 
 from __future__ import annotations
 
@@ -70,7 +70,7 @@ def old(id, *args, cls=Old, **options):
 
 class TestCodeChange:
     @asynchronous
-    async def test_what_init_has_set_on_self_goes_on(self):
+    async def test_attributes_set_in_init_survive_reload(self):
         class Priced(GenServer):
             def __init__(self):
                 self.code = "old"
@@ -101,7 +101,7 @@ class TestCodeChange:
     )
     @pytest.mark.parametrize("wait", [False, True], ids=["plain", "async"])
     @asynchronous
-    async def test_whatever_it_raises_is_rolled_back(self, error, wait):
+    async def test_code_change_error_is_rolled_back(self, error, wait):
         class Raising(Old):
             def code_change(self, old_version, state):
                 state.append("touched")
@@ -135,7 +135,7 @@ class TestCodeChange:
     )
     @pytest.mark.parametrize("wait", [False, True], ids=["plain", "async"])
     @asynchronous
-    async def test_what_is_no_state_is_rolled_back(self, result, reason, wait):
+    async def test_invalid_code_change_result_is_rolled_back(self, result, reason, wait):
         class Odd(Old):
             def code_change(self, old_version, state):
                 async def later():
@@ -155,20 +155,20 @@ class TestCodeChange:
             assert [await rt.call(name, "who") for name in "ab"] == [("Old", [1]), ("Old", [2])]
 
     @asynchronous
-    async def test_an_async_one_runs_as_its_process(self):
+    async def test_async_code_change_runs_in_its_process(self):
         async with running(old("a", 1)) as rt:
             await rt.reload(supervisor([old("a", cls=AsyncNew)]))
             assert await rt.get_state("a") == [1, "from old", await rt.whereis("a")]
 
     @asynchronous
-    async def test_a_state_that_no_code_change_touches_is_not_copied(self):
+    async def test_state_is_not_copied_without_code_change(self):
         state = [asyncio.Event(), iter([1])]
         async with running(child(Doer, state, id="a", name="a")) as rt:
             await rt.reload(supervisor([child(Trapping, state, id="a", name="a")]))
             assert await rt.get_state("a") is state
 
     @asynchronous
-    async def test_messages_that_wait_are_handled_by_the_new_code_with_the_new_state(self):
+    async def test_queued_messages_use_new_code_and_state(self):
         async with running(old("a")) as rt:
             await rt.suspend("a")
             await rt.cast("a", "waiting")
@@ -179,7 +179,7 @@ class TestCodeChange:
             assert await asked == ("New", ["from old", "waiting"])
 
     @asynchronous
-    async def test_calls_that_are_answered_later_are_answered_by_the_new_code(self):
+    async def test_deferred_calls_get_replies_from_new_code(self):
         class Keeping(Old):
             def handle_call(self, request, sender, state):
                 return NoReply([*state, sender])
@@ -201,7 +201,7 @@ class TestCodeChange:
             assert await asked == "answer"
 
     @asynchronous
-    async def test_names_links_and_timers_stay(self):
+    async def test_names_links_and_timers_survive_reload(self):
         async with running(old("a"), child(Doer, [], id="watch", name="watch")) as rt:
             pid = await rt.whereis("a")
             await rt.call("watch", answer(lambda: spawn_link_to(pid)))
@@ -211,7 +211,7 @@ class TestCodeChange:
             await until_state(rt, "a", ["from old", "tick"])
 
     @asynchronous
-    async def test_a_server_restarted_after_it_runs_the_new_code_from_its_new_arguments(self):
+    async def test_restart_after_reload_uses_new_code_and_arguments(self):
         async with running(old("a", 1), strategy="one_for_one") as rt:
             await rt.reload(supervisor([old("a", 7, cls=New)], strategy="one_for_all", max_restarts=9))
             tree = await rt.tree()
@@ -221,7 +221,7 @@ class TestCodeChange:
             assert await rt.call("a", "who") == ("New", [7])
 
     @asynchronous
-    async def test_a_server_that_does_not_come_to_rest_in_time_is_left_as_it_was(self):
+    async def test_busy_server_times_out_and_stays_unchanged(self):
         release = asyncio.Event()
 
         async def busy(state):
@@ -240,7 +240,7 @@ class TestCodeChange:
             assert [p.status for p in (await rt.tree()).children] == ["running", "running"]
 
     @asynchronous
-    async def test_a_server_that_is_killed_while_another_changes_rolls_it_back(self):
+    async def test_server_killed_during_reload_causes_rollback(self):
         class Killing(Old):
             async def code_change(self, old_version, state):
                 exit_("a", "kill")
@@ -255,7 +255,7 @@ class TestCodeChange:
 
     @pytest.mark.parametrize("turns", range(1, 12))
     @asynchronous
-    async def test_one_that_is_given_up_leaves_everything_as_it_was_or_has_worked(self, turns):
+    async def test_cancelled_reload_is_atomic(self, turns):
         async with running(old("a", 1), old("b", 2)) as rt:
             reloading = asyncio.ensure_future(
                 rt.reload(supervisor([old("a", cls=AsyncNew), old("b", cls=AsyncNew), old("c")]))
@@ -270,7 +270,7 @@ class TestCodeChange:
             assert {p.status for p in (await rt.tree()).children} == {"running"}
 
     @asynchronous
-    async def test_two_reloads_at_once_follow_each_other(self):
+    async def test_concurrent_reloads_are_serialized(self):
         async with running(old("a")) as rt:
             apps = [supervisor([old("a", cls=cls)]) for cls in (AsyncNew, type("Newest", (AsyncNew,), {}))]
             await asyncio.gather(*map(rt.reload, apps))
@@ -278,7 +278,7 @@ class TestCodeChange:
             assert await rt.get_state("a") == ["from old", pid, "from new", pid]
 
     @asynchronous
-    async def test_a_server_that_dies_meanwhile_fails_it(self):
+    async def test_server_exit_fails_the_reload(self):
         async def die(state):
             await asyncio.sleep(0)
             raise Exit("gone")
@@ -312,7 +312,7 @@ async def until_state(rt, name, state):
 
 class TestChildren:
     @asynchronous
-    async def test_new_ones_start_in_order_and_old_ones_stop_in_reverse_only_when_all_has_worked(self):
+    async def test_new_children_start_in_order_and_old_ones_stop_after_success(self):
         log = []
         async with running(*(member(log, me) for me in "abcd")) as rt:
             took(log)
@@ -326,7 +326,7 @@ class TestChildren:
         assert took(log) == "-d -y -b -x"
 
     @asynchronous
-    async def test_those_that_start_child_added_stay(self):
+    async def test_dynamically_added_children_survive_reload(self):
         log = []
         async with running(member(log, "a"), supervisor([], id="d", name="d", kind="dynamic")) as rt:
             await rt.start_child("root", member(log, "added"))
@@ -342,7 +342,7 @@ class TestChildren:
             assert await rt.whereis("job") == pid
 
     @asynchronous
-    async def test_one_that_was_terminated_by_hand_stays_so(self):
+    async def test_terminated_child_stays_terminated(self):
         log = []
         async with running(member(log, "a"), member(log, "b")) as rt:
             await rt.terminate_child("root", "b")
@@ -352,7 +352,7 @@ class TestChildren:
             assert [c.status for c in await rt.which_children("root")] == ["running", "exited"]
 
     @asynchronous
-    async def test_a_failure_deep_below_puts_back_what_was_done_above(self):
+    async def test_nested_failure_rolls_back_the_whole_tree(self):
         log = []
 
         def app(*more, top=()):
@@ -408,7 +408,7 @@ class TestChildren:
 
 class TestTrace:
     @asynchronous
-    async def test_each_message_is_sent_and_taken_once_with_growing_clocks(self):
+    async def test_each_message_is_traced_once_with_increasing_clocks(self):
         async with running(child(Doer, [], id="a", name="a"), child(Doer, [], id="b", name="b")) as rt:
             tracing = asyncio.ensure_future(rt.trace(0.05))
             await asyncio.sleep(0)
@@ -472,7 +472,7 @@ class TestTrace:
             assert rt.kernel.tracer is None
 
     @asynchronous
-    async def test_a_trace_that_is_given_up_ends(self):
+    async def test_cancelled_trace_stops(self):
         async with running(child(Doer, id="d", name="d")) as rt:
             tracing = asyncio.ensure_future(rt.trace(60.0))
             await asyncio.sleep(0)
@@ -483,7 +483,7 @@ class TestTrace:
 
 class TestSnapshot:
     @asynchronous
-    async def test_a_snapshot_of_a_server_that_owes_answers_can_be_pickled(self):
+    async def test_snapshot_with_deferred_replies_can_be_pickled(self):
         async with running(child(Doer, id="d", name="d")) as rt:
             asked = asyncio.ensure_future(rt.call("d", lambda sender, _: NoReply([sender])))
             await asyncio.sleep(0)

@@ -1,4 +1,4 @@
-"""Links, monitors and exit signals at random, against a model of what the Erlang reference manual says of them."""
+"""Random links, monitors and exit signals, against a model of the Erlang reference manual."""
 
 from __future__ import annotations
 
@@ -160,7 +160,7 @@ def choose(chance, model):
 
 @pytest.mark.parametrize("seeds", [range(n, n + 20) for n in (0, 20)], ids=str)
 @asynchronous
-async def test_whatever_happens_the_manual_has_foreseen_it(seeds):
+async def test_signals_match_the_reference_model(seeds):
     for seed in seeds:
         chance = random.Random(seed)
         async with running() as rt:

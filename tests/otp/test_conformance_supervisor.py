@@ -1,4 +1,4 @@
-"""Static supervisors, case by case as the suites of OTP's supervisor and Elixir's Supervisor have them."""
+"""Static supervisors, following the test suites of OTP's supervisor and Elixir's Supervisor."""
 
 from __future__ import annotations
 
@@ -84,7 +84,7 @@ class TestStart:
     @pytest.mark.parametrize("at", [0, 1, 2])
     @both_flavours
     @asynchronous
-    async def test_a_failure_in_the_middle_stops_those_before_in_reverse(self, at, flavour):
+    async def test_failed_start_stops_earlier_children_in_reverse(self, at, flavour):
         log = []
         specs = [
             member(log, me, "fail" if n == at else "ok", cls=flavour(Member)) for n, me in enumerate("abc")
@@ -113,7 +113,7 @@ class TestStart:
 
     @pytest.mark.parametrize("restart", ["permanent", "transient", "temporary"])
     @asynchronous
-    async def test_a_child_that_dies_while_the_others_still_start(self, restart):
+    async def test_child_exits_while_siblings_start(self, restart):
         log = []
 
         def wait_for_b_to_fall():
@@ -150,7 +150,7 @@ class TestStart:
 
     @both_flavours
     @asynchronous
-    async def test_a_name_taken_by_a_stranger_fails_start_child_and_names_it(self, flavour):
+    async def test_start_child_names_the_owner_of_a_taken_name(self, flavour):
         async with running(child(Doer, id="a", name="taken")) as rt:
             owner = await rt.whereis("taken")
             with pytest.raises(AlreadyStarted) as refused:
@@ -158,7 +158,7 @@ class TestStart:
             assert refused.value.pid == owner
             assert [c.id for c in await rt.which_children("root")] == ["a"]
 
-    def test_a_supervisor_name_is_taken_like_any_other(self):
+    def test_duplicate_supervisor_name_is_rejected(self):
         specs = [child(Doer, id="a", name="pool"), supervisor([], id="b", name="pool")]
         with pytest.raises(StartFailed) as failed, Runtime(supervisor(specs)):
             pass
@@ -170,7 +170,7 @@ class TestRestart:
     @pytest.mark.parametrize("who", ["a", "b", "c", "d"])
     @both_flavours
     @asynchronous
-    async def test_who_stops_and_starts(self, strategy, who, flavour):
+    async def test_stop_and_start_order_by_strategy(self, strategy, who, flavour):
         log = []
         specs = members(log, "abcd", cls=flavour(Member))
         async with running(*specs, strategy=strategy) as rt:
@@ -192,7 +192,7 @@ class TestRestart:
 
     @pytest.mark.parametrize("strategy", ["one_for_all", "rest_for_one"])
     @asynchronous
-    async def test_temporary_bystanders_go_for_good_and_ended_ones_come_back(self, strategy):
+    async def test_temporary_siblings_are_removed_and_exited_ones_restarted(self, strategy):
         log = []
         specs = [
             member(log, "a"),
@@ -213,7 +213,7 @@ class TestRestart:
     @pytest.mark.parametrize("reason", ["normal", "shutdown", ("shutdown", "x"), "boom"])
     @pytest.mark.parametrize("restart", ["permanent", "transient", "temporary"])
     @asynchronous
-    async def test_the_end_of_one_that_is_not_started_again_touches_nobody(self, strategy, reason, restart):
+    async def test_exit_without_restart_does_not_affect_siblings(self, strategy, reason, restart):
         log = []
         specs = [member(log, "a", restart=restart), *members(log, "b")]
         again = restart == "permanent" or (restart == "transient" and reason == "boom")
@@ -228,7 +228,7 @@ class TestRestart:
             assert ids == (["b"] if restart == "temporary" else ["a", "b"])
 
     @asynchronous
-    async def test_in_one_for_all_a_start_that_fails_stops_those_started_before_and_is_tried_again(self):
+    async def test_one_for_all_stops_earlier_children_and_retries_a_failed_start(self):
         log = []
         specs = [
             member(log, "a"),
@@ -243,7 +243,7 @@ class TestRestart:
             assert [s.status for s in await rt.which_children("root")] == ["running"] * 3
 
     @asynchronous
-    async def test_in_rest_for_one_a_start_that_fails_keeps_those_started_before(self):
+    async def test_rest_for_one_keeps_earlier_children_after_a_failed_start(self):
         log = []
         specs = [member(log, "a"), member(log, "b", "ok", "fail", "fail"), member(log, "c")]
         async with running(*specs, strategy="rest_for_one") as rt:
@@ -254,7 +254,7 @@ class TestRestart:
 
     @pytest.mark.parametrize("strategy", STRATEGIES)
     @asynchronous
-    async def test_starts_that_go_on_failing_spend_the_budget_and_end_the_supervisor(self, strategy):
+    async def test_repeated_start_failures_exceed_intensity(self, strategy):
         log = []
         specs = [member(log, "a"), member(log, "b", "ok", *["fail"] * 9), member(log, "c")]
         async with running(*specs, strategy=strategy, max_restarts=4) as rt:
@@ -267,7 +267,7 @@ class TestRestart:
             assert log[-1] == "-a"
 
     @asynchronous
-    async def test_a_restart_that_is_ignored_leaves_the_spec_without_a_process(self):
+    async def test_ignored_restart_keeps_spec_without_process(self):
         log = []
         async with running(member(log, "a", "ok", "ignore")) as rt:
             await kill_and_settle(rt, "a", "kill")
@@ -277,7 +277,7 @@ class TestRestart:
             assert await rt.restart_child("root", "a") is not None
 
     @asynchronous
-    async def test_the_crashed_child_of_a_restart_that_failed_elsewhere_is_not_restarting(self):
+    async def test_crashed_child_is_not_marked_restarting_if_sibling_fails_to_start(self):
         log = []
         hold = asyncio.Event()
 
@@ -329,12 +329,12 @@ class TestRestart:
             assert len(await rt.events(kind="supervisor_gave_up")) == 1
 
 
-class TestDeathsAtTheSameTime:
+class TestSimultaneousExits:
     @pytest.mark.parametrize(
         ("strategy", "counted"), [("one_for_one", 3), ("one_for_all", 1), ("rest_for_one", 1)]
     )
     @asynchronous
-    async def test_each_is_restarted_once(self, strategy, counted):
+    async def test_simultaneous_exits_restart_each_child_once(self, strategy, counted):
         log = []
         async with running(*members(log), strategy=strategy) as rt:
             kernel = rt.kernel
@@ -347,7 +347,7 @@ class TestDeathsAtTheSameTime:
             assert len(await rt.events(kind="restart_scheduled")) == counted
 
     @asynchronous
-    async def test_in_rest_for_one_a_later_one_is_handled_first_when_it_dies_first(self):
+    async def test_rest_for_one_handles_exits_in_order(self):
         log = []
         async with running(*members(log), strategy="rest_for_one") as rt:
             kernel = rt.kernel
@@ -361,7 +361,7 @@ class TestDeathsAtTheSameTime:
 
     @pytest.mark.parametrize("strategy", ["one_for_all", "rest_for_one"])
     @asynchronous
-    async def test_one_that_dies_while_its_siblings_are_stopped_is_not_counted_again(self, strategy):
+    async def test_exit_during_sibling_shutdown_is_not_counted_twice(self, strategy):
         log = []
 
         class Slow(Member):
@@ -378,7 +378,7 @@ class TestDeathsAtTheSameTime:
             assert took(log) == "-c +a +b +c"
 
     @asynchronous
-    async def test_linked_siblings_that_fall_together_are_both_restarted(self):
+    async def test_linked_siblings_are_both_restarted(self):
         children = [child(Doer, id=me, name=me) for me in "ab"]
         async with running(*children) as rt:
             await rt.call("a", answer(lambda: link("b")))
@@ -388,7 +388,7 @@ class TestDeathsAtTheSameTime:
             assert [e.reason for e in await rt.events(kind="process_exited")] == ["boom", "boom"]
 
     @asynchronous
-    async def test_a_name_can_be_registered_by_the_restarted_child_at_once(self):
+    async def test_restarted_child_can_register_its_name_immediately(self):
         async with running(child(Doer, id="a", name="a"), max_restarts=100) as rt:
             for _ in range(50):
                 await kill_and_settle(rt, "a", "kill")
@@ -399,7 +399,7 @@ class TestDeathsAtTheSameTime:
 class TestIntensity:
     @pytest.mark.parametrize("max_restarts", [0, 1, 3])
     @asynchronous
-    async def test_one_more_than_allowed_ends_it(self, max_restarts):
+    async def test_exceeding_intensity_stops_the_supervisor(self, max_restarts):
         log = []
         async with running(*members(log, "ab"), max_restarts=max_restarts) as rt:
             for _ in range(max_restarts):
@@ -415,7 +415,7 @@ class TestIntensity:
         [("transient", "normal"), ("temporary", "boom"), ("transient", ("shutdown", 1))],
     )
     @asynchronous
-    async def test_ends_without_a_restart_cost_nothing(self, restart, reason):
+    async def test_exits_without_restart_are_not_counted(self, restart, reason):
         log = []
         async with running(member(log, "a", restart=restart), max_restarts=0) as rt:
             await rt.cast("a", lambda _: Stop(reason))
@@ -424,7 +424,7 @@ class TestIntensity:
             assert not await rt.events(kind="supervisor_gave_up")
 
     @asynchronous
-    async def test_a_list_is_not_the_tuple_that_means_a_shutdown(self):
+    async def test_list_is_not_a_shutdown_tuple(self):
         log = []
         async with running(member(log, "a", restart="transient")) as rt:
             await rt.cast("a", lambda _: Stop(["shutdown", 1]))
@@ -433,7 +433,7 @@ class TestIntensity:
             assert exited.reason == "['shutdown', 1]"
 
     @asynchronous
-    async def test_verbs_cost_nothing(self):
+    async def test_manual_operations_are_not_counted_as_restarts(self):
         log = []
         async with running(member(log, "a"), max_restarts=0) as rt:
             for _ in range(5):
@@ -442,7 +442,7 @@ class TestIntensity:
             assert await rt.count_children("root") == ChildCounts(1, 1, 0, 1)
 
     @asynchronous
-    async def test_a_storm_ends_it_and_the_others_go_on(self):
+    async def test_restart_storm_stops_only_its_supervisor(self):
         class Crashing(GenServer):
             def init(self):
                 return NoReply(None, continue_=None)
@@ -462,7 +462,7 @@ class TestIntensity:
 
     @pytest.mark.parametrize("times", [1_000, pytest.param(10_000, marks=pytest.mark.slow)])
     @asynchronous
-    async def test_any_number_of_restarts_leaves_nothing_behind(self, times):
+    async def test_restarts_leak_nothing(self, times):
         class Crashing(GenServer):
             count = 0
 
@@ -501,7 +501,7 @@ class TestShutdown:
         ],
     )
     @asynchronous
-    async def test_one_that_does_not_end_by_itself(self, shutdown, log_says, reason):
+    async def test_child_that_ignores_shutdown(self, shutdown, log_says, reason):
         log = []
         spec = child(Stubborn, log, "a", id="a", name="a", shutdown=shutdown)
         async with running(spec, member(log, "z", shutdown="infinity")) as rt:
@@ -516,7 +516,7 @@ class TestShutdown:
                 assert took_time >= shutdown * 0.9
 
     @asynchronous
-    async def test_siblings_wait_for_the_one_behind_them(self):
+    async def test_siblings_stop_one_at_a_time(self):
         log = []
         release = asyncio.Event()
 
@@ -538,7 +538,7 @@ class TestShutdown:
 
     @pytest.mark.parametrize("reason", ["normal", "boom", ("shutdown", 1)])
     @asynchronous
-    async def test_whatever_reason_a_child_leaves_with_the_shutdown_goes_on(self, reason):
+    async def test_shutdown_continues_for_any_exit_reason(self, reason):
         class Leaving(Member):
             def terminate(self, _, state):
                 super().terminate("shutdown", state)
@@ -553,7 +553,7 @@ class TestShutdown:
         assert (exits["a"], exits["root"]) == ("shutdown", "shutdown")
 
     @asynchronous
-    async def test_a_function_that_traps_exits_is_told_and_then_killed(self):
+    async def test_trapping_function_is_signalled_and_then_killed(self):
         got = []
 
         async def stubborn():
@@ -568,7 +568,7 @@ class TestShutdown:
         assert [e.reason for e in await rt.events(kind="process_exited")] == ["killed", "shutdown"]
 
     @asynchronous
-    async def test_a_child_that_has_unlinked_itself_is_stopped_all_the_same(self):
+    async def test_unlinked_child_is_still_stopped(self):
         async with running(child(Doer, id="a", name="a"), child(Trapping, id="t", name="t")) as rt:
             for name in ("a", "t"):
                 await rt.call(name, answer(lambda: unlink("root")))
@@ -578,7 +578,7 @@ class TestShutdown:
             assert await rt.restart_child("root", "a") == await rt.whereis("a")
 
     @asynchronous
-    async def test_the_death_of_a_child_that_has_unlinked_itself_goes_unseen(self):
+    async def test_exit_of_unlinked_child_goes_unnoticed(self):
         async with running(child(Doer, id="a", name="a")) as rt:
             await rt.call("a", answer(lambda: unlink("root")))
             await kill_and_settle(rt, "a", "kill")
@@ -588,7 +588,7 @@ class TestShutdown:
             assert await rt.count_children("root") == ChildCounts(1, 1, 0, 1)
 
     @asynchronous
-    async def test_a_supervisor_that_is_stopped_while_it_tries_to_restart_stops_trying(self):
+    async def test_stop_cancels_restart_attempts(self):
         log = []
         specs = [member(log, "a"), member(log, "b", "ok", *["fail"] * 1000)]
         rt = running(*specs, max_restarts=10_000)
@@ -601,7 +601,7 @@ class TestShutdown:
         assert not await rt.events(kind="supervisor_gave_up")
 
     @asynchronous
-    async def test_a_supervisor_killed_in_the_middle_of_a_stop_takes_its_children_with_it(self):
+    async def test_kill_during_shutdown_kills_the_children(self):
         log = []
         inner = supervisor(
             [member(log, "a"), child(Stubborn, log, "s", id="s", name="s", shutdown="infinity")],
@@ -622,7 +622,7 @@ class TestShutdown:
 
     @pytest.mark.parametrize("reason", ["boom", "normal", ("shutdown", 1)])
     @asynchronous
-    async def test_a_signal_of_a_stranger_or_a_child_does_not_end_a_supervisor(self, reason):
+    async def test_signal_from_non_parent_does_not_stop_supervisor(self, reason):
         async with running(supervisor([child(Doer, id="a", name="a")], id="s", name="s")) as rt:
             pid = await rt.whereis("s")
             child_pid = await rt.whereis("a")
@@ -634,7 +634,7 @@ class TestShutdown:
             assert await rt.which_children("s") == [ChildInfo("a", child_pid, "worker", "running")]
 
     @asynchronous
-    async def test_messages_that_no_supervisor_understands_are_dropped_or_refused(self):
+    async def test_unknown_messages_are_dropped_or_rejected(self):
         async with running() as rt:
             await rt.cast("root", "what")
             await rt.send("root", "what")
@@ -643,7 +643,7 @@ class TestShutdown:
             assert await rt.which_children("root") == []
 
     @asynchronous
-    async def test_calls_to_a_supervisor_that_ends_fail_with_its_reason(self):
+    async def test_calls_to_exiting_supervisor_fail_with_its_reason(self):
         async with running(supervisor([], id="s", name="s", restart="temporary")) as rt:
             await rt.suspend("s")
             waiting = asyncio.ensure_future(rt.which_children("s"))
@@ -654,7 +654,7 @@ class TestShutdown:
             assert died.value.reason == "shutdown"
 
     @asynchronous
-    async def test_a_server_that_traps_handles_what_came_before_its_shutdown(self):
+    async def test_trapping_server_handles_queued_messages_before_shutdown(self):
         said = []
 
         class Server(Doer):
@@ -681,7 +681,7 @@ class TestShutdown:
 
     @pytest.mark.parametrize("shutdown", ["infinity", 0.01])
     @asynchronous
-    async def test_a_restart_that_hangs_in_init_holds_up_its_own_supervisor_alone(self, shutdown):
+    async def test_hanging_restart_blocks_only_its_supervisor(self, shutdown):
         log, go = [], asyncio.Event()
 
         async def hang():
@@ -704,7 +704,7 @@ class TestShutdown:
             assert await rt.whereis("in") is None
 
     @asynchronous
-    async def test_what_is_asked_of_a_supervisor_that_ends_fails_and_starts_nothing(self):
+    async def test_requests_to_exiting_supervisor_fail_and_start_nothing(self):
         log = []
         inner = supervisor([child(Stubborn, log, "s", id="s", shutdown=0.02)], id="in", name="in")
         async with running(inner) as rt:
@@ -717,7 +717,7 @@ class TestShutdown:
             assert took(log) == "+s ~s"
 
     @asynchronous
-    async def test_a_supervisor_that_was_terminated_comes_back_with_the_children_of_its_spec(self):
+    async def test_terminated_supervisor_restarts_with_children_of_its_spec(self):
         log = []
         inner = supervisor(members(log, "bc"), id="in", name="in")
         async with running(inner) as rt:
@@ -747,7 +747,7 @@ class TestSignificant:
         ],
     )
     @asynchronous
-    async def test_the_end_of_one_of_two(self, strategy, auto, restart, reason, ends):
+    async def test_one_of_two_significant_children_exits(self, strategy, auto, restart, reason, ends):
         log = []
         specs = [
             member(log, "a", restart=restart, significant=True),
@@ -768,7 +768,7 @@ class TestSignificant:
 
     @pytest.mark.parametrize("restart", ["transient", "temporary"])
     @asynchronous
-    async def test_the_last_of_all_ends_it_also_when_others_were_terminated_or_ignored(self, restart):
+    async def test_all_significant_ignores_terminated_and_ignored_children(self, restart):
         log = []
         options = {"restart": restart, "significant": True}
         specs = [
@@ -785,7 +785,7 @@ class TestSignificant:
 
     @pytest.mark.parametrize("auto", ["any_significant", "all_significant"])
     @asynchronous
-    async def test_terminating_or_replacing_one_never_ends_it(self, auto):
+    async def test_terminating_or_replacing_child_does_not_trigger_auto_shutdown(self, auto):
         log = []
         specs = [
             member(log, "p"),
@@ -800,7 +800,7 @@ class TestSignificant:
             assert await rt.count_children("root") == ChildCounts(2, 1, 0, 2)
 
     @asynchronous
-    async def test_one_that_waits_for_its_restart_counts_as_alive(self):
+    async def test_restarting_child_counts_as_alive(self):
         log = []
         options = {"restart": "transient", "significant": True}
         specs = [member(log, "a", "ok", "fail", "fail", **options), member(log, "b", **options)]
@@ -814,7 +814,7 @@ class TestSignificant:
 
     @pytest.mark.parametrize("how", ["auto", "gave up"])
     @asynchronous
-    async def test_a_significant_supervisor_ends_the_one_above(self, how):
+    async def test_significant_supervisor_stops_its_parent(self, how):
         log = []
         inner = supervisor(
             [
@@ -847,7 +847,7 @@ class TestSignificant:
             await until(rt, "process_restarted", name="inner")
             assert await rt.whereis("a") is not None
 
-    def test_what_can_never_happen_is_refused(self):
+    def test_impossible_auto_shutdown_is_rejected(self):
         with pytest.raises(InvalidSpec, match="permanent"):
             child(Doer, significant=True)
         with pytest.raises(InvalidSpec, match="auto_shutdown='never'"):
@@ -857,9 +857,9 @@ class TestSignificant:
             rt.start_child("root", spec)
 
 
-class TestVerbs:
+class TestChildManagement:
     @asynchronous
-    async def test_a_life_cycle(self):
+    async def test_child_life_cycle(self):
         async with running() as rt:
             assert await rt.which_children("root") == []
             assert await rt.count_children("root") == ChildCounts(0, 0, 0, 0)
@@ -914,7 +914,7 @@ class TestVerbs:
             assert await rt.start_child("root", member(log, "t", restart="temporary")) is not None
 
     @asynchronous
-    async def test_start_order_is_kept_whatever_happens(self):
+    async def test_start_order_is_preserved(self):
         log = []
         async with running(*members(log, "abc")) as rt:
             await rt.start_child("root", member(log, "d"))
@@ -930,7 +930,7 @@ class TestVerbs:
         assert took(log) == "-a -d -c -b"
 
     @asynchronous
-    async def test_counts_tell_supervisors_from_workers_and_living_from_dead(self):
+    async def test_counts_distinguish_type_and_liveness(self):
         log = []
         specs = [*members(log, "abc"), supervisor([], id="s"), supervisor([], id="t", name="t")]
         async with running(*specs) as rt:
@@ -947,7 +947,7 @@ class TestVerbs:
             ]
 
     @asynchronous
-    async def test_a_child_that_waits_for_its_restart_can_be_terminated_by_its_last_pid(self):
+    async def test_restarting_child_can_be_terminated_by_last_pid(self):
         log = []
         specs = [member(log, "a", "ok", *["fail"] * 100)]
         async with running(*specs, max_restarts=1000) as rt:
@@ -973,14 +973,14 @@ class TestVerbs:
 
     @pytest.mark.parametrize("bad", [None, 1, "text", {}, Doer(), ("a", 1)])
     @asynchronous
-    async def test_what_is_no_spec_is_refused_and_the_supervisor_goes_on(self, bad):
+    async def test_invalid_spec_is_rejected_and_supervisor_survives(self, bad):
         async with running() as rt:
             with pytest.raises(InvalidSpec):
                 await rt.start_child("root", bad)
             assert await rt.which_children("root") == []
 
     @asynchronous
-    async def test_a_class_alone_is_a_spec(self):
+    async def test_bare_class_is_a_valid_spec(self):
         async with running() as rt:
             assert await rt.start_child("root", Doer) is not None
             assert [c.id for c in await rt.which_children("root")] == ["Doer"]
@@ -990,7 +990,7 @@ class TestVerbs:
     )
     @both_flavours
     @asynchronous
-    async def test_start_child_and_restart_child_tell_why_they_failed(self, result, error, flavour):
+    async def test_start_child_and_restart_child_report_failure_reason(self, result, error, flavour):
         class It(GenServer):
             def init(self, plan):
                 what = plan.popleft()
@@ -1012,7 +1012,7 @@ class TestVerbs:
             assert not await rt.events(kind="restart_scheduled")
 
     @asynchronous
-    async def test_a_nested_supervisor_that_cannot_start_tells_which_child_was_to_blame(self):
+    async def test_nested_start_failure_names_the_child(self):
         log = []
         async with running() as rt:
             with pytest.raises(StartFailed) as failed:
@@ -1033,7 +1033,7 @@ class TestVerbs:
             assert await rt.call("a", grow) == await rt.whereis("new")
 
     @asynchronous
-    async def test_only_living_supervisors_are_asked(self):
+    async def test_only_running_supervisors_accept_requests(self):
         async def ask(_, state):
             with pytest.raises(Unsupported):
                 await count_children("b")
@@ -1060,7 +1060,7 @@ class TestModuleBased:
         "what", [None, [], "garbage", {}, ValueError("boom"), SystemExit(1), Exit("left")], ids=repr
     )
     @both_flavours
-    def test_garbage_and_exceptions_fail_the_start(self, what, flavour):
+    def test_bad_return_or_exception_fails_the_start(self, what, flavour):
         del flavour
         with pytest.raises(StartFailed) as failed, Runtime(supervisor([child(self.Pool, what, id="p")])):
             pass
@@ -1081,7 +1081,7 @@ class TestModuleBased:
             assert await rt.restart_child("root", "p") is None
 
     @asynchronous
-    async def test_its_init_runs_again_at_each_restart(self):
+    async def test_supervisor_init_runs_at_each_restart(self):
         sizes = iter([1, 2, 3])
 
         class Growing(Supervisor):
@@ -1095,7 +1095,7 @@ class TestModuleBased:
             assert len(await rt.which_children("g")) == 2
 
     @asynchronous
-    async def test_a_taken_name_in_its_spec_is_already_started(self):
+    async def test_duplicate_name_in_spec_raises_already_started(self):
         pool = child(self.Pool, supervisor([], name="taken"), id="p")
         async with running(child(Doer, id="a", name="taken")) as rt:
             with pytest.raises(AlreadyStarted) as refused:
@@ -1103,7 +1103,7 @@ class TestModuleBased:
             assert refused.value.pid == await rt.whereis("taken")
 
     @asynchronous
-    async def test_it_may_be_the_root(self):
+    async def test_module_based_supervisor_can_be_the_root(self):
         log = []
         async with Runtime(child(self.Pool, supervisor(members(log, "ab")), id="p"), asynchronous=True):
             assert took(log) == "+a +b"
@@ -1124,7 +1124,7 @@ class TestTasks:
         ],
     )
     @asynchronous
-    async def test_how_often_it_runs(self, flavour, restart, ends, runs):
+    async def test_task_run_count(self, flavour, restart, ends, runs):
         count = []
 
         def work():
@@ -1152,7 +1152,7 @@ class TestTasks:
     @pytest.mark.parametrize("error", [SystemExit(1), KeyboardInterrupt(), asyncio.CancelledError()])
     @pytest.mark.parametrize("flavour", ["plain", "async"])
     @asynchronous
-    async def test_whatever_it_raises_ends_it_alone(self, error, flavour):
+    async def test_task_exception_stops_only_the_task(self, error, flavour):
         def work():
             raise error
 
@@ -1167,7 +1167,7 @@ class TestTasks:
             assert await rt.call("a", answer(1)) == 1
 
     @asynchronous
-    async def test_its_arguments_type_and_function_are_seen(self):
+    async def test_task_arguments_type_and_function_are_visible(self):
         got = []
 
         async def work(*args):

@@ -1,4 +1,4 @@
-"""Spawned functions, tasks and what handlers may and may not do, plus many threads at one runtime."""
+"""Spawned functions, tasks, restrictions on handlers, and many threads sharing one runtime."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ class TestSpawn:
         ids=str,
     )
     @as_process
-    async def test_how_it_ends(self, wait, ends, reason):
+    async def test_spawned_process_exit_reasons(self, wait, ends, reason):
         def plain():
             if ends != "return":
                 raise ends.with_traceback(None)
@@ -101,7 +101,7 @@ class TestSpawn:
 
     @pytest.mark.parametrize("linked", [True, False])
     @asynchronous
-    async def test_whether_it_outlives_who_spawned_it(self, linked):
+    async def test_whether_process_outlives_its_spawner(self, linked):
         async with running(child(Doer, id="a", name="a", restart="temporary")) as rt:
             pid = await rt.call("a", answer(lambda: spawn(forever, link=linked)))
             await rt.kill("a")
@@ -110,7 +110,7 @@ class TestSpawn:
         assert [e.reason for e in exits] == ["killed"]
 
     @asynchronous
-    async def test_a_normal_end_of_who_spawned_it_does_not_touch_it(self):
+    async def test_normal_exit_of_spawner_has_no_effect(self):
         async with running(child(Doer, id="a", name="a", restart="temporary")) as rt:
             pid = await rt.call("a", answer(lambda: spawn(forever, link=True)))
             await rt.cast("a", lambda _: Stop("normal"))
@@ -118,7 +118,7 @@ class TestSpawn:
             assert await rt.whereis(pid) == pid
 
     @asynchronous
-    async def test_it_is_a_process_outside_of_the_tree(self):
+    async def test_spawned_process_is_outside_the_tree(self):
         async with running(child(Doer, id="a", name="a")) as rt:
             pid = await rt.call("a", answer(lambda: spawn(forever, name="spawned")))
             assert pid in {p.pid for p in await rt.processes()}
@@ -127,7 +127,7 @@ class TestSpawn:
             assert (info.id, info.name, info.type, info.restarts) == ("forever", "spawned", "worker", 0)
 
     @as_process
-    async def test_a_million_things_may_be_tried_on_a_dead_one(self):
+    async def test_operations_on_dead_process_are_harmless(self):
         pid, _ = spawn(forever, monitor=True)
         exit_(pid, "kill")
         assert (await receive()).reason == "killed"
@@ -155,7 +155,7 @@ class TestZombies:
         ],
     )
     @asynchronous
-    async def test_what_is_left_of_a_dead_process_can_use_no_verb(self, verb):
+    async def test_dead_process_cannot_use_process_functions(self, verb):
         seen = asyncio.get_running_loop().create_future()
 
         async def stubborn():
@@ -174,7 +174,7 @@ class TestZombies:
             assert await rt.get_state("a") == []
 
     @asynchronous
-    async def test_tasks_that_a_handler_made_know_when_their_process_is_dead(self):
+    async def test_handler_tasks_detect_that_their_process_exited(self):
         seen = asyncio.get_running_loop().create_future()
         go_on = asyncio.Event()
 
@@ -201,7 +201,7 @@ class TestHandlers:
     @pytest.mark.parametrize("nonsense", [Reply, NoReply, Ignore, Stop, None], ids=str)
     @both_flavours
     @asynchronous
-    async def test_a_class_is_no_return_value_and_the_error_says_so(self, nonsense, flavour):
+    async def test_returning_a_class_is_rejected(self, nonsense, flavour):
         async with running(child(flavour(Doer), id="a", name="a", restart="temporary")) as rt:
             await rt.cast("a", lambda _: nonsense)
             (exited,) = await until(rt, "process_exited", name="a")
@@ -211,7 +211,7 @@ class TestHandlers:
     @pytest.mark.parametrize("value", [0, False, "", [], (), {}, Timeout(), Down("r", "p", 1), int, object])
     @both_flavours
     @asynchronous
-    async def test_anything_else_is_a_state(self, value, flavour):
+    async def test_any_other_return_value_is_a_state(self, value, flavour):
         async with running(child(flavour(Doer), 1, id="a", name="a")) as rt:
             await rt.cast("a", lambda _: value)
             assert await rt.get_state("a") is value
@@ -228,7 +228,7 @@ class TestHandlers:
             assert [c.pid for c in await rt.which_children("root")] == [None]
 
     @asynchronous
-    async def test_two_that_kill_each_other_both_die_once(self):
+    async def test_mutual_kill_stops_each_process_once(self):
         async with running(*(child(Trapping, id=n, name=n, restart="temporary") for n in "ab")) as rt:
             await rt.call("a", answer(lambda: link("b")))
             await rt.cast("a", lambda _: exit_("b", "kill") and Stop("boom"))
@@ -236,7 +236,7 @@ class TestHandlers:
             assert [e.reason for e in await rt.events(kind="process_exited")] == ["killed", "boom"]
 
     @asynchronous
-    async def test_a_server_may_be_a_bare_class_in_start_child_and_so_may_a_supervisor(self):
+    async def test_start_child_accepts_bare_server_and_supervisor_classes(self):
         class Pool(Supervisor):
             def init(self):
                 return supervisor([child(Doer, name="inner")])
@@ -250,7 +250,7 @@ class TestHandlers:
             ]
             assert await rt.whereis("inner") is not None
 
-    def test_verbs_outside_of_a_process_say_so(self):
+    def test_process_functions_raise_outside_a_process(self):
         for verb in (self_, lambda: send("a", 1), lambda: call("a", 1), lambda: spawn(forever)):
             with pytest.raises(NotInProcess):
                 verb()
@@ -284,13 +284,13 @@ class TestThreads:
             assert rt.get_state("a") == 8 * 20 * 3
             assert rt.count_children("root").specs == 1
 
-    def test_a_thread_keeps_the_order_of_what_it_sends(self):
+    def test_messages_from_one_thread_stay_in_order(self):
         with Runtime(child(Doer, [], id="a", name="a")) as rt:
             for n in range(100):
                 (rt.cast if n % 2 else rt.send)("a", lambda state, n=n: [*state, n])
             assert rt.call("a", lambda _, state: Reply(list(state), state)) == list(range(100))
 
-    def test_calls_under_way_when_the_root_ends_get_an_answer(self):
+    def test_calls_in_flight_complete_when_root_exits(self):
         started = threading.Barrier(5)
 
         async def never(_, state):
@@ -357,7 +357,7 @@ class TestThreads:
 
 
 @asynchronous
-async def test_what_a_task_leaves_behind_is_nothing():
+async def test_finished_task_leaks_nothing():
     async def work():
         monitor("a")
         link("a")
@@ -374,7 +374,7 @@ async def test_what_a_task_leaves_behind_is_nothing():
 
 
 @asynchronous
-async def test_a_server_whose_own_init_registers_more_names_frees_them_all():
+async def test_names_registered_in_init_are_freed_on_exit():
     class Named(GenServer):
         def init(self):
             register("one")
@@ -429,7 +429,7 @@ async def test_any_value_may_be_a_reason(how, restart):
 
 
 @asynchronous
-async def test_a_child_that_ends_before_its_supervisor_goes_on_has_its_start_and_end_told():
+async def test_immediate_child_exit_logs_start_and_exit():
     class Short(GenServer):
         async def init(self):
             await asyncio.sleep(0)
@@ -447,7 +447,7 @@ async def test_a_child_that_ends_before_its_supervisor_goes_on_has_its_start_and
 
 
 @asynchronous
-async def test_a_caller_is_answered_by_a_helper_that_got_a_copied_message():
+async def test_helper_can_reply_to_a_copied_message():
     def hand_on(sender, state):
         send("helper", [sender])
         return NoReply(state)
@@ -485,7 +485,7 @@ class OddSyntax(SyntaxError):
 @pytest.mark.parametrize("error", [Incomparable, Unreadable, OddSyntax])
 @pytest.mark.parametrize("wait", [False, True], ids=["plain", "async"])
 @asynchronous
-async def test_an_exception_that_cannot_be_told_ends_its_process_and_is_told_to_others(error, wait):
+async def test_unprintable_exception_stops_process_and_is_reported(error, wait):
     def fail(_):
         async def later():
             raise error("boom")

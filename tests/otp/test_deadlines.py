@@ -37,7 +37,7 @@ class Clock:
 
 
 @asynchronous
-async def test_each_future_fails_in_its_own_time_unless_it_is_done():
+async def test_each_pending_future_fails_at_its_deadline():
     clock = Clock()
     deadlines = Deadlines(clock, 5.0)
     futures = {name: asyncio.get_running_loop().create_future() for name in ("one", "done", "gone", "two")}
@@ -58,7 +58,7 @@ async def test_each_future_fails_in_its_own_time_unless_it_is_done():
 
 
 @asynchronous
-async def test_what_is_done_is_let_go_also_behind_a_call_that_takes_long():
+async def test_finished_futures_are_released_behind_a_slow_call():
     loop = asyncio.get_running_loop()
     deadlines = Deadlines(loop, 60.0)
     slow = [loop.create_future() for _ in range(3)]
@@ -75,7 +75,7 @@ async def test_what_is_done_is_let_go_also_behind_a_call_that_takes_long():
 
 
 @asynchronous
-async def test_a_call_has_it_and_nothing_of_it_is_left_after_the_end(monkeypatch):
+async def test_call_deadline_is_removed_on_exit(monkeypatch):
     monkeypatch.setattr(_kernel, "Deadlines", partial(Deadlines, seconds=SHORT))
     async with running(child(Doer, id="it", name="it")) as rt:
         assert await rt.call("it", answer(1)) == 1

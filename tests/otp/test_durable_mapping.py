@@ -53,7 +53,7 @@ class Row:
 
 
 @pytest.mark.parametrize("view", ["keys", "values", "items"])
-def test_its_views_are_reversible_and_track_the_values_they_hand_out(view):
+def test_views_are_reversible_and_track_returned_values(view):
     plain = {"a": [1], "b": [2]}
     rows = DurableDict(plain)
     rows._touched.clear()
@@ -61,7 +61,7 @@ def test_its_views_are_reversible_and_track_the_values_they_hand_out(view):
     assert bool(rows._touched) == (view != "keys")
 
 
-def test_it_is_an_ordinary_mapping():
+def test_behaves_as_a_mapping():
     rows = DurableDict({1: "one"}, items=[2])
     rows[1.0], rows["last"] = "uno", None
     assert list(rows.items()) == [(1, "uno"), ("items", [2]), ("last", None)]
@@ -148,7 +148,7 @@ CALLS = st.lists(st.tuples(st.sampled_from(VERBS), st.integers(0, 7), st.integer
 
 
 @given(st.lists(st.tuples(CALLS, st.sampled_from([False] * 7 + [True])), max_size=30))
-def test_a_checkpoint_has_what_that_of_a_dict_has(calls):
+def test_checkpoint_matches_that_of_a_dict(calls):
     disk, held = Disk(), ([[], []], [[], []])
     states = [{"rows": kind((n, [[n]]) for n in range(8)), "current": []} for kind in (DurableDict, dict)]
     with mock.patch.multiple(change_log, TAIL=48, PIECE=48):

@@ -94,13 +94,13 @@ async def _answered(gateway):
 
 
 @through
-async def test_a_call_goes_out_with_its_caller_and_comes_back_with_its_answer(gateway):
+async def test_call_carries_caller_and_returns_reply(gateway):
     spawn(_answered, gateway)
     assert await call("shop/counter", "increment", timeout=2.0) == 42
 
 
 @through
-async def test_a_call_that_is_not_answered_in_time_is_given_up(gateway):
+async def test_timed_out_call_is_cancelled(gateway):
     with pytest.raises(CallTimeout, match="shop/counter"):
         await call("shop/counter", "increment", timeout=0.01)
     assert gateway.calls[0][-1].done()
@@ -111,7 +111,7 @@ async def _calling():
 
 
 @through
-async def test_a_caller_that_dies_gives_its_call_up(gateway):
+async def test_caller_exit_cancels_its_call(gateway):
     pid, _ref = spawn(_calling, monitor=True)
     await gateway.asked.wait()
     exit_(pid, "kill")
@@ -121,7 +121,7 @@ async def test_a_caller_that_dies_gives_its_call_up(gateway):
 
 
 @through
-async def test_casts_and_messages_go_out_by_name_by_pid_and_to_partitions(gateway):
+async def test_casts_and_messages_route_by_name_pid_and_partition(gateway):
     cast("shop/counter", 1)
     send("shop/counter", 2)
     send(ELSEWHERE, 3)
@@ -144,7 +144,7 @@ async def test_a_timer_sends_into_another_sandbox(gateway):
 
 
 @through
-async def test_what_names_the_own_sandbox_stays_here(gateway):
+async def test_address_of_own_sandbox_is_delivered_locally(gateway):
     cast("own/stack", ("push", 1))
     assert await call("own/stack", "state") == [1]
     assert whereis("own/stack") == whereis("stack")
@@ -159,7 +159,7 @@ async def test_what_names_the_own_sandbox_stays_here(gateway):
 
 
 @through
-async def test_what_cannot_leave_is_refused_in_the_sender(gateway):
+async def test_unpicklable_message_raises_in_the_sender(gateway):
     gateway.refusal = NotSerializable("the message", "it is a lock")
     for verb in (cast, send):
         with pytest.raises(NotSerializable):
@@ -169,7 +169,7 @@ async def test_what_cannot_leave_is_refused_in_the_sender(gateway):
 
 
 @through
-async def test_a_monitor_tells_the_end_of_a_process_elsewhere_once(gateway):
+async def test_remote_monitor_fires_once(gateway):
     ref = monitor("shop/counter")
     gateway.watches[COUNTER](ELSEWHERE, "tired")
     assert await receive() == Down(ref, ELSEWHERE, "tired")
@@ -179,14 +179,14 @@ async def test_a_monitor_tells_the_end_of_a_process_elsewhere_once(gateway):
 
 
 @through
-async def test_without_a_pid_a_down_names_what_was_asked_for(gateway):
+async def test_down_without_pid_names_the_monitored_address(gateway):
     ref = monitor("shop/counter")
     gateway.watches[COUNTER](None, "noconnection")
     assert await receive() == Down(ref, "shop/counter", "noconnection")
 
 
 @through
-async def test_demonitor_ends_the_watch(gateway):
+async def test_demonitor_cancels_the_remote_monitor(gateway):
     demonitor(monitor("shop/counter"))
     assert not gateway.watches
 
@@ -197,7 +197,7 @@ async def _watching():
 
 
 @through
-async def test_a_watcher_that_dies_ends_its_watches(gateway):
+async def test_watcher_exit_cancels_its_monitors(gateway):
     pid, _ref = spawn(_watching, monitor=True)
     await gateway.asked.wait()
     exit_(pid, "kill")
@@ -206,7 +206,7 @@ async def test_a_watcher_that_dies_ends_its_watches(gateway):
 
 
 @through
-async def test_links_and_exit_signals_do_not_reach_elsewhere_and_say_what_does(gateway):
+async def test_remote_links_and_exit_signals_are_rejected_with_advice(gateway):
     for verb, refused in (("link", link), ("exit_", exit_)):
         with pytest.raises(Unsupported, match=rf"{verb}\(\) cannot reach .* nothing was done\. Use monitor"):
             refused("shop/counter")
@@ -214,12 +214,12 @@ async def test_links_and_exit_signals_do_not_reach_elsewhere_and_say_what_does(g
 
 
 @through
-async def test_the_pid_of_a_name_elsewhere_is_awaited(gateway):
+async def test_remote_name_lookup_is_awaited(gateway):
     assert await whereis("shop/counter") == Pid.of("beta", "shop", 7)
 
 
 @through
-async def test_supervisors_of_other_sandboxes_take_their_verbs(gateway):
+async def test_remote_supervisors_accept_requests(gateway):
     asked = start_child("shop/pool", child(Stack, id="one"))
     to, verb, caller, _, future = gateway.calls[0]
     assert (to, verb.name, caller) == (SandboxAddress("shop", "pool"), "start_child", self_())
@@ -228,7 +228,7 @@ async def test_supervisors_of_other_sandboxes_take_their_verbs(gateway):
 
 
 @as_process
-async def test_without_a_gateway_nobody_is_elsewhere():
+async def test_remote_addresses_fail_without_a_gateway():
     with pytest.raises(NoProcess):
         await call("shop/counter", "increment")
     cast("shop/counter", 1)
@@ -239,7 +239,7 @@ async def test_without_a_gateway_nobody_is_elsewhere():
 
 
 @asynchronous
-async def test_a_trace_shows_what_leaves_with_its_address():
+async def test_trace_shows_outgoing_messages_with_address():
     gateway = FakeGateway()
     begin = asyncio.Event()
 

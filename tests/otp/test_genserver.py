@@ -53,13 +53,13 @@ class TestCall:
             assert await rt.call("it", "state") == ["b"]
 
     @asynchronous
-    async def test_a_pid_and_its_text_are_addresses_too(self):
+    async def test_pid_and_its_string_are_addresses(self):
         async with stack("a") as rt:
             pid = await rt.whereis("it")
             assert await rt.call(pid, "state") == await rt.call(str(pid), "state") == ["a"]
 
     @asynchronous
-    async def test_nobody_there_is_an_error_of_its_own(self):
+    async def test_missing_process_raises_no_process(self):
         async with stack() as rt:
             for target in ("nobody", "<local.main.999>", ("it", 1), ("nobody", 1), ["unhashable"]):
                 with pytest.raises(NoProcess):
@@ -85,7 +85,7 @@ class TestCall:
             assert await rt.call("it", "answer now") == "ok"
 
     @asynchronous
-    async def test_a_call_may_be_answered_later_and_by_another_process(self):
+    async def test_deferred_reply_can_come_from_another_process(self):
         class Deferred(GenServer):
             def handle_call(self, request, sender, state):
                 cast("other", ("answer", sender, request))
@@ -102,7 +102,7 @@ class TestCall:
             assert await rt.call("it", 21) == 42
 
     @asynchronous
-    async def test_a_callee_that_dies_before_it_answers_tells_why(self):
+    async def test_callee_exit_before_reply_reports_the_reason(self):
         async with stack() as rt:
             waiting = asyncio.ensure_future(rt.call("it", "noreply", timeout=None))
             await rt.call("it", "state")
@@ -141,7 +141,7 @@ class TestCall:
         with Runtime(app(Selfish)) as rt:
             assert rt.call("it", "go") == "fine"
 
-    def test_a_plain_handler_cannot_wait_and_is_told_so(self):
+    def test_plain_handler_that_waits_gets_a_clear_error(self):
         class Plain(GenServer):
             def handle_call(self, request, sender, state):
                 with pytest.raises(NotInProcess, match="plain function"):
@@ -162,14 +162,14 @@ class TestCall:
         async with Runtime(spec, asynchronous=True) as rt:
             assert await asyncio.gather(rt.call("it", "pop"), rt.call("it", "pop")) == [1, 2]
 
-    def test_the_verbs_refuse_to_work_outside_of_a_process(self):
+    def test_process_functions_raise_outside_a_process(self):
         with pytest.raises(NotInProcess, match="self_"):
             self_()
 
 
 class TestStop:
     @asynchronous
-    async def test_stop_with_a_reply_terminates_first_and_then_answers(self):
+    async def test_stop_with_reply_terminates_before_replying(self):
         order = []
 
         class Stopping(GenServer):
@@ -197,7 +197,7 @@ class TestStop:
         "how", [SystemExit(3), KeyboardInterrupt(), asyncio.CancelledError(), GeneratorExit()]
     )
     @asynchronous
-    async def test_no_exception_reaches_further_than_its_process(self, how):
+    async def test_exceptions_do_not_escape_their_process(self, how):
         async with stack("still here") as rt:
             with pytest.raises(ProcessDied) as error:
                 await rt.call("it", ("raise", how))
@@ -206,7 +206,7 @@ class TestStop:
             assert await rt.call("it", "state") == ["still here"]
 
     @asynchronous
-    async def test_raising_exit_leaves_with_a_plain_reason(self):
+    async def test_raising_exit_stops_with_a_plain_reason(self):
         async with stack() as rt:
             with pytest.raises(ProcessDied) as error:
                 await rt.call("it", ("raise", Exit("tired")))
@@ -225,7 +225,7 @@ class TestStop:
         ],
     )
     @asynchronous
-    async def test_nonsense_ends_the_process_and_the_error_teaches(self, where, value):
+    async def test_bad_return_stops_process_with_advice(self, where, value):
         async with stack() as rt:
             waiting = asyncio.ensure_future(rt.call("it", "noreply"))
             await asyncio.sleep(0)
@@ -242,13 +242,13 @@ class TestStop:
                 assert "return the new state" in str(error.value)
 
     @asynchronous
-    async def test_none_is_a_state_when_it_is_said(self):
+    async def test_explicit_none_is_a_valid_state(self):
         async with stack("x") as rt:
             await rt.cast("it", ("return", NoReply(None)))
             assert await rt.get_state("it") is None
 
     @asynchronous
-    async def test_what_a_verb_returns_is_no_state(self):
+    async def test_result_of_process_function_is_not_a_state(self):
         class Forgetful(GenServer):
             def handle_cast(self, message, state):
                 return send(self_(), "me")
@@ -285,7 +285,7 @@ class TestInit:
             pass
         assert isinstance(error.value.__cause__, ValueError)
 
-    def test_init_that_forgets_its_state_is_told_so(self):
+    def test_init_without_state_is_reported(self):
         class Forgetful(GenServer):
             def init(self):
                 self.ready = True
@@ -293,7 +293,7 @@ class TestInit:
         with pytest.raises(StartFailed, match=r"NoReply\(None\)"), Runtime(app(Forgetful)):
             pass
 
-    def test_ignore_lets_the_supervisor_go_on_without(self):
+    def test_ignore_skips_the_child(self):
         class Ignoring(GenServer):
             def init(self):
                 return Ignore()
@@ -306,7 +306,7 @@ class TestInit:
         with Runtime(app(GenServer, "given")) as rt:
             assert rt.get_state("it") == "given"
 
-    def test_a_start_that_takes_too_long_says_so(self):
+    def test_slow_start_times_out(self):
         class Hanging(GenServer):
             async def init(self):
                 await asyncio.Event().wait()
@@ -328,7 +328,7 @@ class TestMessages:
             assert await rt.call("it", "state") == [3, "two", 1]
 
     @asynchronous
-    async def test_sending_to_nobody_is_no_error(self):
+    async def test_send_to_missing_process_is_ignored(self):
         async with stack() as rt:
             await rt.cast("nobody", 1)
             await rt.send(("nobody", 1), 1)
@@ -345,7 +345,7 @@ class TestMessages:
             assert "has no handle_cast" in events[1].reason
 
     @asynchronous
-    async def test_messages_can_be_copied_to_show_why(self):
+    async def test_copy_mode_isolates_messages(self):
         shared = [1]
         async with Runtime(app(Stack), asynchronous=True) as rt:
             await rt.cast("it", ("push", shared))
@@ -393,7 +393,7 @@ class TestContinue:
             assert await rt.get_state("it") == ["first", "second", "message", "after reply", "later"]
 
     @asynchronous
-    async def test_a_server_without_handle_continue_is_told(self):
+    async def test_missing_handle_continue_is_reported(self):
         class Missing(GenServer):
             def init(self):
                 return NoReply(0)
@@ -421,7 +421,7 @@ class TestTimeout:
             return NoReply(state, timeout=self.timeout)
 
     @asynchronous
-    async def test_silence_brings_a_timeout_once(self):
+    async def test_idle_timeout_fires_once(self):
         seen = asyncio.Queue()
         async with Runtime(app(self.Impatient, seen, 0.001), asynchronous=True) as rt:
             assert await seen.get() == Timeout()
@@ -429,7 +429,7 @@ class TestTimeout:
             assert seen.empty()
 
     @asynchronous
-    async def test_any_message_comes_before_a_timeout_of_nought(self):
+    async def test_queued_message_precedes_zero_timeout(self):
         seen = asyncio.Queue()
         async with Runtime(app(self.Impatient, seen, 0), asynchronous=True) as rt:
             await rt.send("it", "before")
@@ -438,7 +438,7 @@ class TestTimeout:
             assert await seen.get() == Timeout()
 
     @asynchronous
-    async def test_looking_at_the_state_does_not_disarm_it(self):
+    async def test_get_state_keeps_the_idle_timeout(self):
         seen = asyncio.Queue()
         async with Runtime(app(self.Impatient, seen, 0.01), asynchronous=True) as rt:
             await asyncio.sleep(0)
@@ -466,7 +466,7 @@ class TestTerminate:
         trap_exit = True
 
     @asynchronous
-    async def test_it_is_called_on_a_crash(self):
+    async def test_terminate_is_called_on_crash(self):
         seen = []
         async with Runtime(app(self.Witness, seen), asynchronous=True) as rt:
             await rt.cast("it", "crash")
@@ -474,7 +474,7 @@ class TestTerminate:
             assert seen == [("crash", "state")]
 
     @asynchronous
-    async def test_it_is_called_on_shutdown_only_when_exits_are_trapped(self):
+    async def test_terminate_is_called_on_shutdown_only_when_trapping(self):
         plain, trapping = [], []
         async with Runtime(app(self.Witness, plain), asynchronous=True):
             pass
@@ -483,14 +483,14 @@ class TestTerminate:
         assert (plain, trapping) == ([], [("shutdown", "state")])
 
     @asynchronous
-    async def test_it_is_not_called_on_kill(self):
+    async def test_terminate_is_not_called_on_kill(self):
         seen = []
         async with Runtime(app(self.TrappingWitness, seen, restart="temporary"), asynchronous=True) as rt:
             await rt.kill("it")
             assert seen == []
 
     @asynchronous
-    async def test_an_exit_signal_from_a_stranger_is_a_message_when_trapped(self):
+    async def test_trapped_signal_from_non_parent_is_a_message(self):
         seen = []
         async with Runtime(app(self.TrappingWitness, seen), asynchronous=True) as rt:
             await rt.kill("it", "nudge")
@@ -499,7 +499,7 @@ class TestTerminate:
 
     @pytest.mark.parametrize("wait", [False, True])
     @asynchronous
-    async def test_a_crash_of_terminate_gives_the_reason(self, wait):
+    async def test_error_in_terminate_becomes_the_exit_reason(self, wait):
         class Plain(GenServer):
             def handle_cast(self, message, state):
                 return Stop("first")
@@ -554,7 +554,7 @@ class TestKill:
             assert unwound == [True]
 
     @asynchronous
-    async def test_a_handler_that_swallows_its_cancellation_is_dead_for_everybody(self):
+    async def test_swallowing_cancellation_does_not_revive_a_process(self):
         entered = asyncio.Event()
 
         class Stubborn(GenServer):
@@ -575,7 +575,7 @@ class TestKill:
             assert event.detail["swallowed"] == "CancelledError"
 
     @asynchronous
-    async def test_what_is_left_of_a_dead_process_can_do_nothing_more(self):
+    async def test_dead_process_cannot_act(self):
         refused = []
 
         class Leftover(GenServer):

@@ -68,7 +68,7 @@ class TestSpawnAndReceive:
         assert await receive() == "hello"
 
     @as_process
-    async def test_receive_takes_the_first_that_matches_and_leaves_the_others(self):
+    async def test_receive_takes_first_match_only(self):
         for message in (1, "two", ("three", 3), 4.0):
             send(self_(), message)
         assert await receive(("three", 3)) == ("three", 3)
@@ -92,7 +92,7 @@ class TestSpawnAndReceive:
         assert await receive(timeout=0.001) == Timeout()
 
     @as_process
-    async def test_a_function_process_sees_calls_and_casts_as_the_protocol_does(self):
+    async def test_function_process_receives_raw_calls_and_casts(self):
         me = self_()
 
         async def client():
@@ -108,7 +108,7 @@ class TestSpawnAndReceive:
         assert await receive() == "an answer"
 
     @as_process
-    async def test_it_ends_as_its_function_does(self):
+    async def test_process_exits_with_its_function(self):
         for function, args, reason in [
             (asyncio.sleep, (0,), "normal"),
             (leave, ("tired",), "tired"),
@@ -134,7 +134,7 @@ class TestSpawnAndReceive:
             spawn(forever, monitr=True)
 
     @as_process
-    async def test_awaiting_the_plain_verbs_is_harmless(self):
+    async def test_awaiting_plain_functions_is_harmless(self):
         assert await self_() == self_()
         pid, ref = spawn(forever, monitor=True)
         assert await monitor(pid) != await monitor(pid)
@@ -155,7 +155,7 @@ class TestLinks:
         assert await receive() == Down(ref, pid, "boom")
 
     @as_process
-    async def test_a_normal_end_does_not_travel(self):
+    async def test_normal_exit_does_not_propagate(self):
         spawn(leave, "normal", link=True)
         other, ref = spawn(leave, "normal", monitor=True)
         assert await receive() == Down(ref, other, "normal")
@@ -202,7 +202,7 @@ class TestLinks:
         assert await receive() == ExitSignal(pid, "kill")
 
     @as_process
-    async def test_a_long_chain_of_links_falls_without_a_deep_stack(self):
+    async def test_long_link_chain_exits_without_recursion(self):
         async def chain(n):
             if n:
                 spawn(chain, n - 1, link=True)
@@ -219,26 +219,26 @@ class TestLinks:
 
 class TestMonitors:
     @as_process
-    async def test_each_monitor_tells_once(self):
+    async def test_each_monitor_fires_once(self):
         pid = spawn(obey)
         refs = {monitor(pid), monitor(pid)}
         send(pid, "bye")
         assert {(await receive()).ref, (await receive()).ref} == refs
 
     @as_process
-    async def test_monitoring_nobody_gives_noproc(self):
+    async def test_monitoring_missing_process_gives_noproc(self):
         ref = monitor("nobody")
         assert await receive() == Down(ref, "nobody", "noproc")
 
     @as_process
-    async def test_the_caller_of_a_call_is_no_address_but_its_pid_is(self):
+    async def test_caller_is_not_an_address_but_its_pid_is(self):
         sender = Sender(self_())
         for use in (monitor, link, partial(cast, message="hello"), partial(send, message="hello")):
             with pytest.raises(InvalidSpec, match=r"Use sender\.pid"):
                 use(sender)
 
     @as_process
-    async def test_demonitor_stops_it_and_flush_removes_what_has_come(self):
+    async def test_demonitor_with_flush_removes_received_down(self):
         pid = spawn(obey)
         demonitor(monitor(pid))
         ref = monitor(pid)
@@ -252,7 +252,7 @@ class TestMonitors:
         assert await receive(timeout=0) == Timeout()
 
     @as_process
-    async def test_a_dead_watcher_is_told_nothing(self):
+    async def test_dead_watcher_is_not_notified(self):
         target = spawn(forever)
 
         async def watch():
@@ -293,7 +293,7 @@ class TestExitSignals:
         assert await receive() == Down(ref, pid, "killed")
 
     @pytest.mark.parametrize(("reason", "seen"), [("normal", "normal"), ("boom", "boom"), ("kill", "killed")])
-    def test_a_signal_to_oneself_ends_at_once_unless_trapped(self, reason, seen):
+    def test_signal_to_self_exits_immediately_unless_trapped(self, reason, seen):
         @asynchronous
         async def test():
             async def body():
@@ -333,7 +333,7 @@ class TestNames:
             spawn(forever, name="me")
 
     @as_process
-    async def test_a_name_can_be_given_to_another_and_freed(self):
+    async def test_name_can_be_registered_for_another_process_and_freed(self):
         pid = spawn(forever)
         register("other", pid)
         assert whereis("other") == pid
@@ -345,7 +345,7 @@ class TestNames:
             register("ghost", "<local.main.999>")
 
     @pytest.mark.parametrize("name", ["", "<0>", "shop/counter", None, 3])
-    def test_what_cannot_be_a_name_is_refused(self, name):
+    def test_invalid_name_is_rejected(self, name):
         @asynchronous
         async def test():
             async def body():
@@ -371,7 +371,7 @@ class TestTimers:
         assert await receive() == "tick"
 
     @as_process
-    async def test_timers_to_a_pid_end_with_it(self):
+    async def test_timers_to_a_pid_are_cancelled_on_its_exit(self):
         pid = spawn(forever)
         timer = send_after(pid, "tick", 60)
         exit_(pid, "kill")
@@ -388,7 +388,7 @@ class TestValues:
         with pytest.raises(InvalidSpec):
             Pid("alpha.shop.3")
 
-    def test_an_exit_carries_its_exception_where_that_can_travel(self):
+    def test_exit_carries_its_exception_if_picklable(self):
         class Local(Exception):
             pass
 
@@ -406,7 +406,7 @@ class TestValues:
                 pytest.fail(f"{other!r} was not matched")
 
     @asynchronous
-    async def test_a_sender_in_a_restored_state_answers_nobody(self):
+    async def test_reply_to_restored_sender_is_dropped(self):
         async def body():
             pid, _ = spawn(asker, monitor=True)
             _, sender, _ = await receive()
@@ -434,7 +434,7 @@ class Roped(GenServer):
         return 0
 
 
-def test_the_record_names_who_has_ended_a_process():
+def test_event_names_who_stopped_a_process():
     parts = [child(Roped, id="ann", name="ann"), child(Roped, "ann", id="hall", name="hall")]
     with Runtime(supervisor(parts, strategy="one_for_all")) as rt:
         rt.kill("ann")

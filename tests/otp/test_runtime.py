@@ -1,4 +1,4 @@
-"""The runtime itself: threads, ends, applications, snapshots."""
+"""The runtime itself: threads, shutdown, applications and snapshots."""
 
 from __future__ import annotations
 
@@ -79,7 +79,7 @@ class TestThread:
             pass
         assert set(threading.enumerate()) == before
 
-    def test_its_end_can_be_waited_for_and_leaves_the_story(self):
+    def test_exit_can_be_awaited_and_keeps_the_events(self):
         rt = Runtime(supervisor([counter], max_restarts=0))
         with rt:
             with pytest.raises(TimeoutError):
@@ -103,7 +103,7 @@ class TestThread:
         with Runtime(supervisor([counter, child(Inside, name="it")])) as rt:
             assert rt.call("it", rt) == "refused"
 
-    def test_interrupting_a_waiting_call_gives_the_prompt_back(self):
+    def test_interrupt_aborts_a_waiting_call(self):
         class Waiting(GenServer):
             def handle_call(self, request, sender, state):
                 if request == "wait":
@@ -119,7 +119,7 @@ class TestThread:
                 rt.call("it", "wait", timeout=None)
             assert rt.call("it", "still there?") == "alive"
 
-    def test_tasks_that_a_handler_left_running_end_with_the_runtime(self):
+    def test_handler_tasks_stop_with_the_runtime(self):
         ended = []
 
         class Background(GenServer):
@@ -146,7 +146,7 @@ class TestThread:
             assert rt.call("it", "go") == "ok"
         assert ended == [True, True]
 
-    def test_the_wrong_kind_of_with_is_refused(self):
+    def test_wrong_context_manager_kind_is_rejected(self):
         with pytest.raises(TypeError, match="async with"), Runtime(counter, asynchronous=True):
             pass
         rt = Runtime(counter)
@@ -187,7 +187,7 @@ class TestAsynchronous:
             await starting
 
     @asynchronous
-    async def test_timers_end_with_the_runtime(self):
+    async def test_timers_stop_with_the_runtime(self):
         class Ticking(GenServer):
             def init(self):
                 send_after(self_(), "tick", 60)
@@ -203,7 +203,7 @@ class TestAsynchronous:
 
 
 class TestApplication:
-    def test_what_can_be_an_application(self):
+    def test_valid_applications(self):
         spec = supervisor([counter])
         assert as_application(spec) is spec
         assert as_application(counter).children == (counter,)
@@ -219,7 +219,7 @@ class TestApplication:
     @pytest.mark.parametrize(
         "bad", [3, object, "json", "json:nothing", "no.such.module:x", ":x", "json:loads"]
     )
-    def test_what_cannot_is_refused_with_what_to_write(self, bad):
+    def test_invalid_application_is_rejected_with_advice(self, bad):
         with pytest.raises(InvalidSpec):
             as_application(bad)
 
@@ -235,7 +235,7 @@ class TestApplication:
             (lambda: supervisor([3]), "write child(3)"),
         ],
     )
-    def test_specs_teach_at_construction(self, make, message):
+    def test_invalid_specs_are_rejected_at_construction(self, make, message):
         with pytest.raises(InvalidSpec) as error:
             make()
         assert message in str(error.value)
@@ -250,7 +250,7 @@ class TestApplication:
 
 class TestSnapshot:
     @asynchronous
-    async def test_states_and_added_children_come_back_once(self):
+    async def test_states_and_added_children_are_restored_once(self):
         jobs = supervisor([], id="jobs", name="jobs", kind="dynamic")
         app = supervisor([counter, jobs], max_restarts=10)
         async with Runtime(app, asynchronous=True) as rt:
@@ -272,7 +272,7 @@ class TestSnapshot:
             assert await rt.get_state("counter") == 0
 
     @asynchronous
-    async def test_a_tree_that_comes_down_is_not_copied(self):
+    async def test_stopping_tree_is_not_snapshotted(self):
         seen = []
 
         class Slow(Stack):
@@ -299,7 +299,7 @@ class TestSnapshot:
                 rt.snapshot()
 
     @asynchronous
-    async def test_a_tree_whose_process_was_started_again_is_copied(self):
+    async def test_tree_with_restarted_process_is_snapshotted(self):
         async with Runtime(supervisor([counter], max_restarts=5), asynchronous=True) as rt:
             await rt.call("counter", "x")
             await rt.kill("counter")
@@ -315,7 +315,7 @@ class TestSnapshot:
         assert "lock" in saved["skipped"][("Stack",)]
 
     @asynchronous
-    async def test_states_of_local_classes_travel_by_value(self):
+    async def test_states_of_local_classes_are_pickled_by_value(self):
         class Local:
             value = 7
 
@@ -324,7 +324,7 @@ class TestSnapshot:
         assert pickle.loads(saved["states"][("Stack",)])[0].value == 7
 
     @asynchronous
-    async def test_a_snapshot_in_place_has_the_large_arrays_themselves(self):
+    async def test_in_place_snapshot_shares_large_arrays(self):
         small, large = np.zeros(10), np.zeros(2**18)
         app = child(Stack, (small, large), name="it")
         async with Runtime(app, asynchronous=True) as rt:
@@ -340,7 +340,7 @@ class TestSnapshot:
 
     @pytest.mark.parametrize("wait", [False, True])
     @asynchronous
-    async def test_the_hook_decides_what_is_taken_over(self, wait):
+    async def test_hook_decides_what_is_restored(self, wait):
         class Hooked(Counter):
             def init(self):
                 return 1000
@@ -365,7 +365,7 @@ class TestSnapshot:
             assert await rt.get_state("it") == 1005
 
     @asynchronous
-    async def test_a_checkpoint_that_cannot_be_taken_over_fails_the_start(self):
+    async def test_unrestorable_checkpoint_fails_the_start(self):
         saved = {
             "version": 1,
             "next_serial": 1,
@@ -379,7 +379,7 @@ class TestSnapshot:
             await Runtime(counter, asynchronous=True, restore=saved | {"version": 9}).start()
 
     @asynchronous
-    async def test_a_restored_job_that_cannot_start_any_more_is_left_out(self):
+    async def test_restored_job_that_cannot_start_is_skipped(self):
         jobs = supervisor([], id="jobs", name="jobs", kind="dynamic")
         added = pickle.dumps([("bad", child(Failing, id="bad")), ("good", child(Counter, id="good"))])
         saved = {"version": 1, "next_serial": 1, "states": {}, "children": {("jobs",): added}, "skipped": {}}
@@ -389,7 +389,7 @@ class TestSnapshot:
         with pytest.raises(StartFailed):
             await Runtime(supervisor([]), asynchronous=True, restore=static).start()
 
-    def test_a_crash_comes_with_its_cause_across_threads(self):
+    def test_crash_keeps_its_cause_across_threads(self):
         with Runtime(child(Stack, name="it")) as rt, pytest.raises(ProcessDied) as error:
             rt.call("it", ("raise", ValueError("boom")))
         assert isinstance(error.value.__cause__, ValueError)

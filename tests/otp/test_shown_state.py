@@ -16,18 +16,18 @@ class Shy(GenServer):
         raise ValueError
 
 
-def test_a_server_shows_its_state_or_what_it_makes_of_it():
+def test_server_shows_raw_or_formatted_state():
     with Runtime(Shop) as rt:
         rt.replace_state("Shop", 3)
         assert rt.process("Shop").value == "3 sold"
 
 
-def test_a_server_that_cannot_show_its_state_is_listed_all_the_same():
+def test_server_is_listed_if_formatting_its_state_fails():
     with Runtime(Shy) as rt:
         assert rt.process("Shy").value == "format_status: ValueError"
 
 
-def test_no_code_of_a_states_class_runs_to_show_it():
+def test_showing_state_runs_no_user_code():
     class Trap:
         def __init__(self):
             self.open = True

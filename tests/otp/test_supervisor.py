@@ -1,4 +1,4 @@
-"""Supervisors: start and stop order, strategies, intensity, verbs, and the three kinds."""
+"""Supervisors: start and stop order, strategies, intensity, child management, and the three kinds."""
 
 from __future__ import annotations
 
@@ -82,7 +82,7 @@ class TestStrategies:
         ],
     )
     @asynchronous
-    async def test_who_stops_and_starts_in_what_order(self, strategy, expected):
+    async def test_stop_and_start_order_by_strategy(self, strategy, expected):
         log = []
         async with running(supervisor(workers(log), strategy=strategy)) as rt:
             assert log == ["+a", "+b", "+c"]
@@ -121,7 +121,7 @@ class TestStrategies:
             )
 
     @asynchronous
-    async def test_one_for_all_forgets_temporary_siblings_and_starts_ended_ones(self):
+    async def test_one_for_all_drops_temporary_siblings_and_restarts_exited_ones(self):
         log = []
         specs = [
             *workers(log, "a"),
@@ -139,7 +139,7 @@ class TestStrategies:
 
 class TestIntensity:
     @asynchronous
-    async def test_one_restart_too_many_ends_the_supervisor(self):
+    async def test_exceeding_intensity_stops_the_supervisor(self):
         log = []
         rt = running(supervisor(workers(log, "ab"), max_restarts=2, max_seconds=60))
         async with rt:
@@ -184,7 +184,7 @@ class TestIntensity:
             assert len(await rt.events(kind="start_failed")) == 3
 
     @asynchronous
-    async def test_a_failed_restart_lets_other_requests_through_and_is_listed_as_restarting(self):
+    async def test_failed_restart_is_listed_and_does_not_block_requests(self):
         starts, seen = [], asyncio.get_running_loop().create_future()
 
         class Slow(GenServer):
@@ -207,7 +207,7 @@ class TestIntensity:
 
 class TestStart:
     @asynchronous
-    async def test_a_failed_start_stops_those_before_it_in_reverse(self):
+    async def test_failed_start_stops_earlier_children_in_reverse(self):
         log = []
 
         class Failing(GenServer):
@@ -251,7 +251,7 @@ class TestShutdown:
             assert event.reason == "killed"
 
     @asynchronous
-    async def test_brutal_kill_asks_nobody(self):
+    async def test_brutal_kill_skips_shutdown(self):
         async with running(supervisor([child(self.Stubborn, name="a", shutdown="brutal_kill")])) as rt:
             await rt.terminate_child("root", "Stubborn")
             assert (await rt.events(kind="process_exited"))[0].reason == "killed"
@@ -265,7 +265,7 @@ class TestShutdown:
         await rt.stop()
 
     @asynchronous
-    async def test_killing_a_supervisor_takes_all_below_it_down(self):
+    async def test_killing_supervisor_kills_its_subtree(self):
         log = []
         inner = supervisor(workers(log, "ab"), id="inner", name="inner")
         async with running(supervisor([inner])) as rt:
@@ -286,7 +286,7 @@ class TestSignificant:
         ],
     )
     @asynchronous
-    async def test_the_end_of_significant_children_ends_the_supervisor(self, auto_shutdown, ends, stops):
+    async def test_significant_children_trigger_auto_shutdown(self, auto_shutdown, ends, stops):
         log = []
         specs = [
             *workers(log, "ab", restart="transient", significant=True),
@@ -302,7 +302,7 @@ class TestSignificant:
                 await rt.which_children("root")
 
     @asynchronous
-    async def test_terminating_one_by_hand_does_not(self):
+    async def test_manual_termination_does_not_trigger_auto_shutdown(self):
         log = []
         specs = workers(log, "a", restart="transient", significant=True)
         async with running(supervisor(specs, auto_shutdown="any_significant")) as rt:
@@ -312,9 +312,9 @@ class TestSignificant:
                 await rt.start_child("root", child(Worker, "x", log, id="x", significant=True))
 
 
-class TestVerbs:
+class TestChildManagement:
     @asynchronous
-    async def test_a_static_supervisor_keeps_what_it_terminates(self):
+    async def test_static_supervisor_keeps_terminated_specs(self):
         log = []
         async with running(supervisor(workers(log, "a"))) as rt:
             new = child(Worker, "b", log, id="b", name="b")
@@ -339,7 +339,7 @@ class TestVerbs:
                     await verb("root", "b")
 
     @asynchronous
-    async def test_start_child_tells_why_it_failed_and_keeps_nothing(self):
+    async def test_failed_start_child_reports_reason_and_keeps_no_spec(self):
         class Failing(GenServer):
             def init(self, how):
                 if isinstance(how, Exception):
@@ -362,7 +362,7 @@ class TestVerbs:
                 await rt.call("root", "nonsense")
 
     @asynchronous
-    async def test_the_verbs_work_inside_a_process(self):
+    async def test_supervisor_functions_work_inside_a_process(self):
         async def body():
             pid = await start_child("root", child(Stack, id="new"))
             assert (await which_children("root"))[-1] == ("new", pid, "worker", "running")
@@ -377,7 +377,7 @@ class TestVerbs:
 
 class TestDynamic:
     @asynchronous
-    async def test_it_takes_children_up_to_its_limit_and_forgets_those_that_end(self):
+    async def test_dynamic_supervisor_enforces_limit_and_drops_exited_children(self):
         log = []
         jobs = supervisor([], id="jobs", name="jobs", kind="dynamic", max_children=2)
         async with running(supervisor([jobs])) as rt:
@@ -393,7 +393,7 @@ class TestDynamic:
             assert await rt.start_child("jobs", child(GenServer, Ignore())) is not None
 
     @asynchronous
-    async def test_its_children_restart_and_stop_together(self):
+    async def test_dynamic_children_restart_and_stop_together(self):
         log = []
         async with running(supervisor([], kind="dynamic", max_restarts=10)) as rt:
             for n in "abc":
@@ -426,7 +426,7 @@ class TestModuleBased:
             return supervisor(workers(log, names), strategy="one_for_all", name="pool")
 
     @asynchronous
-    async def test_it_serves_wherever_a_spec_does(self):
+    async def test_module_based_supervisor_works_as_a_spec(self):
         log = []
         async with running(supervisor([child(self.Pool, "ab", log)])) as rt:
             assert [c.id for c in await rt.which_children("pool")] == ["a", "b"]
@@ -435,7 +435,7 @@ class TestModuleBased:
         async with running(child(self.Pool, "a", log)) as rt:
             assert await rt.call("a", "anything") == "a"
 
-    def test_it_may_ignore_or_fail(self):
+    def test_supervisor_init_may_ignore_or_fail(self):
         class Ignoring(Supervisor):
             def init(self):
                 return Ignore()
@@ -459,7 +459,7 @@ class TestModuleBased:
 
 class TestTask:
     @asynchronous
-    async def test_it_runs_once_plain_or_async(self):
+    async def test_plain_or_async_task_runs_once(self):
         ran = []
 
         async def work(value):
@@ -472,7 +472,7 @@ class TestTask:
             assert await rt.which_children("root") == []
 
     @asynchronous
-    async def test_it_is_started_again_only_when_it_is_asked_to(self):
+    async def test_task_restarts_only_if_configured(self):
         runs = []
 
         def fails():
@@ -504,7 +504,7 @@ class TestTask:
 
 
 @pytest.mark.parametrize(("shutdown", "doubted"), [(5000, True), (300, False), ("infinity", False)])
-def test_a_shutdown_that_may_be_meant_in_milliseconds_is_doubted(caplog, shutdown, doubted):
+def test_shutdown_that_looks_like_milliseconds_warns(caplog, shutdown, doubted):
     assert child(GenServer, shutdown=shutdown).shutdown == shutdown
     assert supervisor([], shutdown=shutdown).shutdown == shutdown
     assert caplog.text.count("did you mean shutdown=5?") == 2 * doubted

@@ -1,4 +1,4 @@
-"""A running supervisor: other options, a pause, and children that are ended or made to fail from outside."""
+"""Reconfiguring and pausing a running supervisor, and terminating or crashing its children from outside."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ async def alive(rt, *names):
 
 class TestOptions:
     @asynchronous
-    async def test_another_strategy_counts_from_the_next_end_on(self):
+    async def test_new_strategy_applies_from_next_exit(self):
         async with running(inner(stack("a"), stack("b"))) as rt:
             await rt.change_supervisor("inner", "one_for_all", max_restarts=7)
             info = await rt.process("inner")
@@ -43,7 +43,7 @@ class TestOptions:
             assert changed.detail["after"]["strategy"] == "one_for_all"
 
     @asynchronous
-    async def test_what_it_cannot_have_is_refused_in_a_sentence(self):
+    async def test_invalid_configuration_is_rejected(self):
         async with running(supervisor([], id="jobs", name="jobs", kind="dynamic")) as rt:
             with pytest.raises(InvalidSpec, match="one_for_one"):
                 await rt.change_supervisor("jobs", "one_for_all")
@@ -52,7 +52,7 @@ class TestOptions:
             assert (await rt.process("jobs")).strategy == "one_for_one"
 
     @asynchronous
-    async def test_a_checkpoint_holds_it_and_its_own_restart_does_not(self):
+    async def test_configuration_survives_checkpoint_but_not_restart(self):
         app = supervisor([inner(stack("a"))], name="root")
         async with Runtime(app, asynchronous=True) as rt:
             await rt.change_supervisor("inner", "one_for_all", 9, 60.0)
@@ -66,7 +66,7 @@ class TestOptions:
             assert (info.strategy, info.max_restarts, info.max_seconds) == ("one_for_one", 3, 5.0)
 
     @asynchronous
-    async def test_a_failed_reload_leaves_it(self):
+    async def test_failed_reload_keeps_configuration(self):
         class Refusing(Stack):
             def init(self, *first):
                 raise ValueError("no")
@@ -83,7 +83,7 @@ class TestOptions:
 
 class TestPause:
     @asynchronous
-    async def test_a_paused_supervisor_restarts_nobody_and_still_answers(self):
+    async def test_paused_supervisor_serves_requests_without_restarting(self):
         async with running(inner(stack("a"), stack("b"))) as rt:
             await rt.pause_supervision("inner")
             assert (await rt.process("inner")).paused
@@ -102,7 +102,7 @@ class TestPause:
             assert (scheduled.reason, scheduled.cause) == ("boom", str(exited.seq))
 
     @asynchronous
-    async def test_checkpoints_are_taken_meanwhile_and_do_not_hold_the_pause(self):
+    async def test_checkpoints_continue_but_do_not_store_the_pause(self):
         app = supervisor([stack("a"), stack("b")], name="root")
         async with Runtime(app, asynchronous=True) as rt:
             await rt.pause_supervision("root")
@@ -115,7 +115,7 @@ class TestPause:
             assert await alive(rt, "a", "b") == ["a", "b"]
 
     @asynchronous
-    async def test_too_many_ends_are_too_many_afterwards(self):
+    async def test_exits_during_pause_count_on_resume(self):
         async with running(inner(stack("a"), stack("b"), max_restarts=1)) as rt:
             await rt.pause_supervision("inner")
             await rt.terminate("a")
@@ -127,7 +127,7 @@ class TestPause:
 
 class TestTerminate:
     @asynchronous
-    async def test_it_answers_when_the_process_is_dead(self):
+    async def test_kill_returns_once_the_process_is_dead(self):
         async with running(stack("a", restart="temporary")) as rt:
             assert await rt.terminate("a") == "killed"
             assert await rt.whereis("a") is None
@@ -135,7 +135,7 @@ class TestTerminate:
                 await rt.terminate("a")
 
     @asynchronous
-    async def test_one_that_traps_exits_may_go_on_and_then_that_is_said(self):
+    async def test_survival_of_trapping_process_is_reported(self):
         class Stubborn(Stack):
             trap_exit = True
 
@@ -146,12 +146,12 @@ class TestTerminate:
             assert await rt.terminate("it", "kill") == "killed"
 
     @asynchronous
-    async def test_nobody_else_ends_with_normal(self):
+    async def test_normal_signal_does_not_stop_other_processes(self):
         async with running(stack("a")) as rt:
             with pytest.raises(NotEnded, match="'kill'"):
                 await rt.terminate("a", "normal", timeout=0.01)
 
-    def test_from_another_thread_too(self):
+    def test_works_from_another_thread(self):
         with Runtime(stack("a")) as rt:
             assert rt.terminate("a", "boom") == "boom"
             assert rt.crash("root", "over") == "over"
@@ -159,7 +159,7 @@ class TestTerminate:
 
 class TestCrash:
     @asynchronous
-    async def test_a_server_ends_as_by_its_own_code_also_when_it_traps_exits(self):
+    async def test_injected_crash_stops_a_trapping_server(self):
         last = []
 
         class Trapping(GenServer):
@@ -180,7 +180,7 @@ class TestCrash:
             assert scheduled.reason == "tired"
 
     @asynchronous
-    async def test_it_waits_for_the_message_under_way(self):
+    async def test_injected_crash_waits_for_current_message(self):
         entered, go_on = asyncio.Event(), asyncio.Event()
 
         class Busy(Stack):
@@ -200,7 +200,7 @@ class TestCrash:
             assert await waiting == "done"
 
     @asynchronous
-    async def test_a_supervisor_and_a_task_can_fail_too(self):
+    async def test_supervisors_and_tasks_can_be_crashed(self):
         async def work():
             await asyncio.Event().wait()
 

@@ -41,7 +41,7 @@ def stack(*first, **options):
 
 class TestSuspend:
     @asynchronous
-    async def test_messages_wait_while_it_is_suspended_and_come_in_order(self):
+    async def test_suspended_server_queues_messages_in_order(self):
         async with running(stack()) as rt:
             await rt.suspend("it")
             await rt.cast("it", ("push", 1))
@@ -57,7 +57,7 @@ class TestSuspend:
             assert (await rt.process("it")).status == "running"
 
     @asynchronous
-    async def test_its_supervisor_can_still_stop_it(self):
+    async def test_supervisor_can_stop_suspended_server(self):
         seen = []
 
         class Trapping(Stack):
@@ -72,7 +72,7 @@ class TestSuspend:
         assert seen == ["shutdown"]
 
     @asynchronous
-    async def test_a_suspended_supervisor_restarts_nobody_until_it_is_resumed(self):
+    async def test_suspended_supervisor_defers_restarts_until_resumed(self):
         async with running(stack()) as rt:
             await rt.suspend("root")
             await rt.kill("it")
@@ -84,7 +84,7 @@ class TestSuspend:
 
 class TestState:
     @asynchronous
-    async def test_who_has_no_state_says_so(self):
+    async def test_stateless_process_raises_on_get_state(self):
         started = asyncio.Event()
 
         async def work():
@@ -101,7 +101,7 @@ class TestState:
                 await rt.get_state("nobody")
 
     @asynchronous
-    async def test_asking_a_process_that_dies_tells_its_reason(self):
+    async def test_request_to_exiting_process_reports_the_reason(self):
         entered = asyncio.Event()
 
         class Busy(GenServer):
@@ -143,7 +143,7 @@ class TestInfo:
                 await rt.process("nobody")
 
     @asynchronous
-    async def test_the_story_is_still_told_after_the_end(self):
+    async def test_events_remain_available_after_exit(self):
         rt = running(stack())
         async with rt:
             await rt.kill("it")
@@ -179,7 +179,7 @@ class Till(GenServer):
 
 class TestEvents:
     @asynchronous
-    async def test_they_tell_who_why_which_restart_and_what_is_left(self):
+    async def test_events_report_process_reason_and_restart_budget(self):
         heard = []
         async with running(
             stack(), node="alpha", sandbox="shop", epoch=7, first_serial=100, on_event=heard.append
@@ -210,7 +210,7 @@ class TestEvents:
             assert (killed.reason, killed.detail["who"]) == ("killed", "<alpha.shop.0>")
 
     @asynchronous
-    async def test_the_exit_after_a_failure_tells_the_message_and_the_state(self):
+    async def test_crash_event_includes_message_and_state(self):
         async with running(child(Till, id="till", name="till")) as rt:
             with pytest.raises(ProcessDied):
                 await rt.call("till", ("sell", "milk"))
@@ -262,7 +262,7 @@ class TestTrace:
             assert rt.kernel.tracer is None
 
     @asynchronous
-    async def test_it_ends_with_its_time_and_messages_on_their_way_arrive_all_the_same(self):
+    async def test_trace_expires_without_losing_messages_in_flight(self):
         async with running(stack()) as rt:
             await rt.suspend("it")
             tracing = asyncio.ensure_future(rt.trace(duration=0.005))
@@ -325,7 +325,7 @@ class TestReload:
             assert await rt.call("it", "x") == ("v2", None)
 
     @asynchronous
-    async def test_children_come_and_go_also_below(self):
+    async def test_reload_adds_and_removes_nested_children(self):
         pool = lambda *kids: supervisor(list(kids), id="pool", name="pool")
         old, keep, new = (child(V1, id=id, name=id) for id in ("old", "keep", "new"))
         async with running(pool(old, keep)) as rt:
@@ -349,7 +349,7 @@ class TestReload:
             assert await rt.call("b", "x") == ("v1", 0)
 
     @asynchronous
-    async def test_a_return_to_a_class_that_cannot_take_the_converted_state_is_refused(self):
+    async def test_rollback_to_incompatible_class_is_refused(self):
         class Back(V1):
             def code_change(self, old_version, state):
                 return state["value"]
@@ -377,7 +377,7 @@ class TestReload:
                 assert await rt.get_state("it") == {"from": 1, "value": 5}
 
     @asynchronous
-    async def test_states_that_end_are_named_and_come_back_with_the_earlier_version(self):
+    async def test_dropped_states_are_reported_and_restored_by_rollback(self):
         pool = supervisor([], id="pool", name="pool", kind="dynamic")
         old = supervisor([child(V1, id="a", name="a"), pool, child(V1, NoReply(None), id="empty")])
         new = supervisor([child(V1, id="b", name="b")])
@@ -423,7 +423,7 @@ class TestReload:
             assert await rt.call("a", "x") == ("v1", 0)
 
     @asynchronous
-    async def test_module_based_supervisors_are_asked_again(self):
+    async def test_reload_reruns_supervisor_init(self):
         class Old(Supervisor):
             def init(self):
                 return supervisor([child(V1, 1, id="it", name="it")])
@@ -454,7 +454,7 @@ class TestReload:
 
 
 class TestExit:
-    def test_reasons_read_well(self):
+    def test_exit_reasons_are_readable(self):
         assert str(Exit("tired")) == "tired"
         assert repr(Exit(ValueError("boom"), "trace")) == "Exit(ValueError: boom)"
         assert Exit("a") == Exit("a")

@@ -21,7 +21,7 @@ def messages(trace):
 
 
 @asynchronous
-async def test_it_is_read_while_it_is_taken_and_nothing_is_left_when_it_is_stopped():
+async def test_trace_is_readable_while_running_and_removed_on_stop():
     async with two() as rt:
         id = await rt.start_trace()
         await rt.call("a", "state")
@@ -38,7 +38,7 @@ async def test_it_is_read_while_it_is_taken_and_nothing_is_left_when_it_is_stopp
 
 
 @asynchronous
-async def test_only_the_messages_of_the_chosen():
+async def test_trace_filters_by_process():
     async with two() as rt:
         pid = await rt.whereis("b")
         id = await rt.start_trace(only=["b"])
@@ -52,7 +52,7 @@ async def test_only_the_messages_of_the_chosen():
 
 
 @asynchronous
-async def test_it_ends_with_its_events_or_its_time():
+async def test_trace_stops_at_event_or_time_limit():
     async with two() as rt:
         full = await rt.start_trace(limit=3)
         await rt.call("a", "state")
@@ -67,7 +67,7 @@ async def test_it_ends_with_its_events_or_its_time():
 
 
 @asynchronous
-async def test_a_few_are_kept_and_those_that_are_over_make_room():
+async def test_finished_traces_are_evicted_first():
     async with two() as rt:
         ids = [await rt.start_trace(limit=1) for _ in range(8)]
         with pytest.raises(TooManyTraces):
@@ -80,6 +80,6 @@ async def test_a_few_are_kept_and_those_that_are_over_make_room():
 
 
 @pytest.mark.parametrize("options", [{"limit": 0}, {"limit": 10**6}, {"duration": -1}, {"duration": 1e9}])
-def test_without_bounds_there_is_none(options):
+def test_unbounded_trace_is_rejected(options):
     with Runtime(child(Stack)) as rt, pytest.raises(InvalidSpec):
         rt.start_trace(**options)

@@ -1,4 +1,4 @@
-"""The benchmarks run and answer in their shape; what they measure is nobody's promise."""
+"""The benchmarks run and produce well-formed output. The measured values are not checked."""
 
 import importlib
 import json
@@ -25,7 +25,7 @@ def run(*arguments, **environment):
 
 
 @pytest.mark.slow
-def test_figures_come_as_one_json_object_with_their_peers(tmp_path):
+def test_results_are_one_json_object_with_peers(tmp_path):
     names = ["import", "control_event_1000", "in_sandbox_calls"]
     ended = run(*names, "--json", "--repeat", "1", TMPDIR=str(tmp_path))
     assert ended.returncode == 0, ended.stderr
@@ -44,7 +44,7 @@ def test_figures_come_as_one_json_object_with_their_peers(tmp_path):
 
 
 @pytest.mark.slow
-def test_every_figure_is_listed_and_can_be_measured():
+def test_every_benchmark_is_listed_and_runnable():
     """Whatever is listed names a function that is there; the peers' may need packages that are not."""
     code = (
         "import importlib, run\n"
@@ -61,7 +61,7 @@ def test_every_figure_is_listed_and_can_be_measured():
     assert listed.stdout == named.stdout
 
 
-def test_an_unknown_figure_is_refused_with_the_names_of_all():
+def test_unknown_benchmark_lists_known_ones():
     ended = run("nonsense")
     assert ended.returncode == 2
     assert "no figure nonsense" in ended.stderr
@@ -77,7 +77,7 @@ def test_a_hot_path_that_has_grown_is_a_warning(monkeypatch):
     assert "none stored" in lines[2]
 
 
-def test_instructions_are_counted_alike_each_time(monkeypatch):
+def test_instruction_counts_are_repeatable(monkeypatch):
     monkeypatch.syspath_prepend(RUN.parent)
     instructions = importlib.import_module("instructions")
 

@@ -58,7 +58,7 @@ def test_the_scripts_are_executable_and_are_valid_bash(name: str):
     subprocess.run(["bash", "-n", str(path)], check=True)
 
 
-def test_start_ends_by_becoming_what_it_was_given():
+def test_start_execs_its_arguments():
     assert (BINDER / "start").read_text().splitlines()[-1] == 'exec "$@"'
 
 

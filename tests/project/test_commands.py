@@ -1,4 +1,4 @@
-"""The commands as a person types them: what they print, their exit codes, and one sentence when they fail."""
+"""The commands: their output, exit codes and error messages."""
 
 from __future__ import annotations
 
@@ -76,7 +76,7 @@ def test_an_unknown_command_is_a_usage_error(run):
 
 
 @pytest.mark.parametrize("command", ["stop", "status", "ls"])
-def test_without_a_cluster_a_command_says_so_in_one_sentence(command: str, run):
+def test_command_reports_missing_cluster(command: str, run):
     done = run(command)
     assert done.exit_code == 1
     assert done.stdout == ""
@@ -96,7 +96,7 @@ def test_a_cluster_with_another_runtime_directory_is_noticed_by_its_state(comman
     assert run(*command.split()).stderr.startswith("No local cluster is running.")
 
 
-def test_the_history_of_a_cluster_that_never_ran_is_said_in_one_sentence(run, monkeypatch, tmp_path):
+def test_history_reports_that_no_cluster_ran(run, monkeypatch, tmp_path):
     monkeypatch.setenv("SUPERLEARNER_STATE_DIR", str(tmp_path))
     done = run("history")
     assert done.exit_code == 1
@@ -111,7 +111,7 @@ def journal(monkeypatch, tmp_path):
         yield written
 
 
-def test_a_run_without_a_stop_was_last_heard_of_as_the_next_one_says(journal):
+def test_killed_run_ends_at_time_recorded_by_next_run(journal):
     journal.append(Event("cluster_started", seq=1, at=1.0))
     assert read_broken_off(journal_path()) is None
     journal.add_sample([7.5, "alpha", [], {}])
@@ -168,7 +168,7 @@ def assert_light(modules: set[str]) -> None:
 
 
 @pytest.mark.parametrize(("command", "said"), [("status", "No room on beta."), ("ls", "0 sandboxes")])
-def test_looking_at_a_cluster_loads_nothing_heavy(command: str, said: str, own_folders):
+def test_inspecting_cluster_imports_nothing_heavy(command: str, said: str, own_folders):
     alert = Alert("unsaved_state-1", "unsaved_state", "warning", "firing", "No room on beta.", 1.0)
     picture = ClusterSnapshot().changed(
         Rows(nodes={"beta": NodeInfo("beta", "tls://x", 1, "up", "healthy")}, alerts=(alert,)), 1
@@ -214,7 +214,7 @@ def test_stopping_a_cluster_asks_in_a_terminal_before_it_deletes_sandboxes(own_f
     assert shop.exists()
 
 
-def test_a_cluster_that_cannot_save_a_state_is_not_stopped_to_go_on_later(own_folders):
+def test_stop_for_restart_is_refused_if_state_cannot_be_saved(own_folders):
     alert = Alert("unsaved_state-1", "unsaved_state", "warning", "firing", "No room for shop.", 1.0)
     picture = ClusterSnapshot().changed(Rows(alerts=(alert,)), 1)
 
@@ -234,7 +234,7 @@ def test_a_cluster_that_cannot_save_a_state_is_not_stopped_to_go_on_later(own_fo
     assert "Nothing was stopped, because state would be lost. No room for shop." in refused.output
 
 
-def test_a_stop_tells_the_ages_of_the_states_of_its_own_cluster(own_folders, tmp_path):
+def test_stop_reports_checkpoint_ages_of_its_own_cluster(own_folders, tmp_path):
     for id, folder in (("another", state_path()), ("shop", tmp_path / "cluster")):
         directory = StateDirectory(folder)
         directory.folder(id).parent.mkdir(parents=True)
@@ -304,7 +304,7 @@ def broken(monkeypatch):
     return command
 
 
-def test_an_error_of_superlearner_is_its_own_text_and_exit_code_1(broken):
+def test_library_error_prints_message_and_exits_1(broken):
     done = broken(NoSandbox("shop"))
     assert (done.exit_code, done.stdout) == (1, "")
     assert done.stderr == "There is no sandbox 'shop'. Check the list of sandboxes.\n"
@@ -318,9 +318,7 @@ def test_an_error_of_superlearner_is_its_own_text_and_exit_code_1(broken):
         ("start --json --nodes 0", "invalid_parameters", True, 2),
     ],
 )
-def test_programs_get_a_failure_as_one_document_beside_the_sentence(
-    run, own_folders, words, code, definite, exit_code
-):
+def test_failure_is_also_printed_as_json(run, own_folders, words, code, definite, exit_code):
     done = run(*words.split())
     said = json.loads(done.stdout)["error"]
     assert (said["code"], said["definite"], done.exit_code) == (code, definite, exit_code)
@@ -333,7 +331,7 @@ def test_an_unexpected_error_may_have_taken_effect(broken):
     assert (said["code"], said["definite"]) == ("internal_error", False)
 
 
-def test_an_unexpected_error_is_a_sentence_that_says_how_to_see_more(broken):
+def test_unexpected_error_says_how_to_get_traceback(broken):
     done = broken(ZeroDivisionError("division by zero"))
     assert done.exit_code == 1
     assert "Unexpected ZeroDivisionError: division by zero." in done.stderr
@@ -350,7 +348,7 @@ def test_ctrl_c_ends_a_command_with_exit_code_130(broken):
     assert broken(KeyboardInterrupt()).exit_code == 130
 
 
-def test_a_command_ends_quietly_when_nobody_reads_its_output_any_more():
+def test_broken_pipe_exits_quietly():
     reading, writing = os.pipe()
     os.close(reading)
     command = [sys.executable, "-m", "superlearner", "doctor"]
@@ -434,7 +432,7 @@ def test_doctor_makes_a_runtime_directory_private(monkeypatch, tmp_path):
     assert (tmp_path / "run").stat().st_mode & 0o077 == 0
 
 
-def test_doctor_sees_the_memory_that_its_container_has_left(monkeypatch):
+def test_doctor_uses_container_memory_limit(monkeypatch):
     monkeypatch.setattr("superlearner.cluster.dask_compat.helpers.MEMORY_LIMIT", 3 * 2**29)
     monkeypatch.setattr("superlearner.cluster.node.telemetry.container_memory", lambda: 2**30)
     assert findings()["free memory"].found == "512.0 MiB"
@@ -460,7 +458,7 @@ def test_doctor_finds_a_state_directory_that_cannot_be_written(monkeypatch, own_
     assert not findings()["state directory"].ok
 
 
-def test_a_start_with_a_wrong_setting_of_the_control_plane_says_so_alone(monkeypatch, own_folders):
+def test_start_reports_only_the_invalid_setting(monkeypatch, own_folders):
     monkeypatch.setattr(daemon, "_share_imports", lambda: Webhook("nonsense", print))
     monkeypatch.setattr(logging.getLogger("distributed"), "setLevel", lambda _level: None)
     settings = {"config": {}, "dashboard": False, "nodes": ["alpha"], "labels": {}, "journal": None}
@@ -468,7 +466,7 @@ def test_a_start_with_a_wrong_setting_of_the_control_plane_says_so_alone(monkeyp
         daemon.main(settings)
 
 
-def test_a_token_that_cannot_be_written_is_said_in_a_sentence(run, tmp_path):
+def test_unwritable_token_is_reported(run, tmp_path):
     file = tmp_path / "missing" / "tokens.json"
     done = run("token", "add", "ann", "--access", "read", "--token-file", str(file))
     assert done.stderr.startswith(
@@ -508,7 +506,7 @@ def test_lab_opens_on_the_first_lesson_if_there_is_one(tmp_path: Path):
     assert lab.first_page(tmp_path) == "/lab/tree/01_processes.ipynb"
 
 
-def test_lab_listens_on_loopback_only_and_wants_its_token_everywhere(tmp_path: Path):
+def test_lab_binds_loopback_and_requires_token(tmp_path: Path):
     flags = lab.arguments(tmp_path, port=9000, browser=False)
     assert {
         "--ServerApp.ip=127.0.0.1",
@@ -519,7 +517,7 @@ def test_lab_listens_on_loopback_only_and_wants_its_token_everywhere(tmp_path: P
     assert ("--allow-root" in flags) == (os.geteuid() == 0)
 
 
-def test_lab_takes_another_port_if_its_own_was_taken_since_it_was_found_free():
+def test_lab_retries_if_port_is_taken():
     held: list[socket.socket] = []
     with socket.create_server(("127.0.0.1", 0)) as faster:
         taken = faster.getsockname()[1]
@@ -544,7 +542,7 @@ def served(monkeypatch, tmp_path) -> list[Path]:
     return folders
 
 
-def test_lab_serves_copies_that_it_keeps_from_then_on(run, served, tmp_path):
+def test_lab_serves_persistent_copies(run, served, tmp_path):
     first = run("lab")
     lesson = tmp_path / "home" / "superlearner" / "00_start_here.ipynb"
     assert first.output.startswith(f"Your notebooks are in {lesson.parent} (new: {lesson.name}, ")
@@ -554,7 +552,7 @@ def test_lab_serves_copies_that_it_keeps_from_then_on(run, served, tmp_path):
     assert served == [lesson.parent] * 2
 
 
-def test_lab_serves_a_folder_as_it_is_and_fills_one_that_is_not_there(run, served, tmp_path):
+def test_lab_serves_existing_folder_or_creates_it(run, served, tmp_path):
     (tmp_path / "mine").mkdir()
     assert run("lab", str(tmp_path / "mine")).output == ""
     assert list((tmp_path / "mine").iterdir()) == []
@@ -570,7 +568,7 @@ def test_lab_without_a_place_for_the_copies_says_what_to_do(run, served, tmp_pat
     assert done.stderr.endswith("use another folder: `superlearner lab DIR`.\n")
 
 
-def test_simulate_plays_seeds_and_says_that_every_promise_was_kept(run):
+def test_simulate_reports_that_guarantees_hold(run):
     done = run("simulate", "--seeds", "5")
     assert done.exit_code == 0, done.output
     assert "5 seeds" in done.stdout
@@ -603,7 +601,7 @@ def test_simulate_plays_a_cluster_of_any_size(run):
 
 
 @pytest.mark.slow
-def test_simulate_shrinks_a_seed_that_breaks_a_promise_and_says_how_to_replay_it(run, monkeypatch):
+def test_simulate_shrinks_failing_seed_and_prints_replay_command(run, monkeypatch):
     from superlearner.core.control.nodes import Nodes
 
     monkeypatch.setattr(Nodes, "no_quorum", property(lambda _nodes: None))
@@ -619,7 +617,7 @@ def test_simulate_shrinks_a_seed_that_breaks_a_promise_and_says_how_to_replay_it
 @pytest.mark.parametrize(
     "words", [["--steps", "1"], ["--seed", "1", "--steps", "x"], ["--seed", "1", "--steps", "999"]]
 )
-def test_simulate_refuses_steps_that_are_none(words: list[str], run):
+def test_simulate_rejects_invalid_steps(words: list[str], run):
     done = run("simulate", *words)
     assert done.exit_code == 2
     assert "--steps" in done.stderr

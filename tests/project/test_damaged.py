@@ -1,4 +1,4 @@
-"""What superlearner reads by itself, damaged: it is refused in words of ours, or read; nothing else may happen.
+"""Damaged files and streams are either read or rejected with one of the library's own errors.
 
 More examples: `pytest tests/project/test_damaged.py --hypothesis-profile=long`.
 """
@@ -92,7 +92,7 @@ TOKENS = {"tokens": [{"name": "ann", "access": "write", "secret": "s" * 24, "exp
 
 
 @given(damaged_json(TOKENS))
-def test_tokens(tmp_path_factory, text):
+def test_damaged_token_file(tmp_path_factory, text):
     path = tmp_path_factory.mktemp("tokens") / "tokens.json"
     path.touch(0o600)
     path.write_bytes(text)
@@ -105,7 +105,7 @@ PROGRESS = {"version": 1, "lessons": {"01": {"count": ENTRY}}}
 
 
 @given(damaged_json(PROGRESS))
-def test_progress_is_put_aside_and_goes_on(tmp_path_factory, text):
+def test_damaged_progress_is_backed_up(tmp_path_factory, text):
     path = tmp_path_factory.mktemp("progress") / "progress.json"
     path.write_bytes(text)
     mine = progress.Progress(path)
@@ -124,7 +124,7 @@ CONNECTION = {
 
 @given(damaged_json(CONNECTION))
 @example(json.dumps({**CONNECTION, "pid": -1}).encode())
-def test_a_connection_file(text):
+def test_damaged_connection_file(text):
     # Not `find_connection`: it would remove the directory that the file names.
     with suppress(ValueError, TypeError, KeyError):
         assert ConnectionInfo.parse(text.decode(errors="replace")).pid > 0
@@ -144,7 +144,7 @@ def journal(tmp_path_factory) -> Path:
 
 
 @given(edits=edits)
-def test_a_journal(tmp_path_factory, journal, edits):
+def test_damaged_journal(tmp_path_factory, journal, edits):
     path = tmp_path_factory.mktemp("damaged") / "journal.sqlite"
     path.write_bytes(damaged(journal.read_bytes(), edits))
     history = sl.open_history(path)
@@ -159,7 +159,7 @@ def test_a_journal(tmp_path_factory, journal, edits):
 
 
 @given(edits=edits)
-def test_a_cluster_goes_on_after_any_journal(tmp_path_factory, journal, edits):
+def test_cluster_starts_with_any_journal(tmp_path_factory, journal, edits):
     path = tmp_path_factory.mktemp("damaged") / "journal.sqlite"
     path.write_bytes(damaged(journal.read_bytes(), edits))
 
@@ -173,7 +173,7 @@ def test_a_cluster_goes_on_after_any_journal(tmp_path_factory, journal, edits):
 
 
 @given(edits)
-def test_a_lesson(edits):
+def test_damaged_lesson(edits):
     text = damaged(LESSON, edits).decode(errors="replace")
     with suppress(InvalidLesson):
         starter(text)
@@ -182,7 +182,7 @@ def test_a_lesson(edits):
 
 
 @given(edits)
-def test_a_checkpoint_is_taken_whole_or_not_at_all(tmp_path_factory, edits):
+def test_damaged_checkpoint_is_never_partially_loaded(tmp_path_factory, edits):
     folder = tmp_path_factory.mktemp("state")
     directory = StateDirectory(folder)
     state = msgpack.packb({"n": 42, "seats": list(range(50))})
@@ -196,7 +196,7 @@ def test_a_checkpoint_is_taken_whole_or_not_at_all(tmp_path_factory, edits):
 
 
 @given(edits)
-def test_frames_between_a_sandbox_and_its_node(edits):
+def test_damaged_frames(edits):
     sent = [["ping", 1], ["state", {"n": 42}, b"x" * 100], ["pong", None]]
     whole = b"".join(map(pack, sent))
     data = damaged(whole, edits)

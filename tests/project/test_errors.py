@@ -1,4 +1,4 @@
-"""What every error says, and that it survives its way to the caller."""
+"""The message of every error, and that errors survive pickling."""
 
 from __future__ import annotations
 
@@ -519,7 +519,7 @@ PYTHON = re.compile(r"\w\(|\w=\S|=,|\b(cluster|superlearner|chaos|uuid)\.\w")
 BY_PROGRAMS = (errors.CallsItself, errors.NotInProcess, errors.NotSerializable)
 
 
-def test_readers_without_python_get_advice_that_needs_none():
+def test_non_python_clients_get_advice_without_python():
     of_all = {repr(error): error.next_step() for error, *_ in ERRORS if not isinstance(error, BY_PROGRAMS)}
     assert {error: step for error, step in of_all.items() if PYTHON.search(step)} == {}
 
@@ -554,14 +554,14 @@ def test_the_arguments_of_an_error_are_its_attributes_and_its_repr(error: Superl
     assert repr(error) == f"{type(error).__name__}({', '.join(map(repr, error.args))})"
 
 
-def test_no_error_is_missing_here():
+def test_every_error_class_has_an_example():
     every = {
         thing for thing in vars(errors).values() if inspect.isclass(thing) and issubclass(thing, Exception)
     }
     assert every - {errors.DurabilityWarning} == {type(row[0]) for row in ERRORS}
 
 
-def test_a_notebook_shows_the_own_lines_and_the_message_without_those_of_the_package():
+def test_notebook_traceback_hides_library_frames():
     def ask():
         did_it_run = errors.InvalidSpec("strategy='one' is not known.")
         raise did_it_run

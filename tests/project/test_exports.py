@@ -1,4 +1,4 @@
-"""The public face: few names, sorted, each there once and documented."""
+"""The public names are few, sorted, unique and documented."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def test_there_are_fewer_than_40_names_and_they_are_sorted():
 
 
 @pytest.mark.parametrize("name", sl.__all__)
-def test_every_name_exists_and_says_what_it_is(name: str):
+def test_every_name_exists_and_is_documented(name: str):
     thing = getattr(sl, name)
     if inspect.isclass(thing) or callable(thing):
         assert inspect.getdoc(thing), f"superlearner.{name} has no docstring"
@@ -38,7 +38,7 @@ def test_every_name_is_exported_once():
     assert len(set(things)) == len(things)
 
 
-def test_the_names_that_others_rely_on_are_there():
+def test_promised_names_are_exported():
     promised = {
         "Cluster",
         "connect",
@@ -61,14 +61,14 @@ def test_dir_lists_the_public_names():
     assert set(sl.__all__) <= set(dir(sl))
 
 
-def test_a_name_is_imported_when_it_is_used_and_not_before():
+def test_names_are_imported_lazily():
     code = "import sys, superlearner; print('distributed' in sys.modules); superlearner.Cluster; print('ok')"
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True, cwd=ROOT)
     assert done.stdout.split() == ["False", "ok"]
 
 
 @pytest.mark.parametrize("package", ["superlearner.otp", "superlearner.testing"])
-def test_a_package_face_names_what_it_has(package: str):
+def test_subpackage_exports_exist(package: str):
     module = importlib.import_module(package)
     missing = [name for name in module.__all__ if not hasattr(module, name)]
     assert not missing

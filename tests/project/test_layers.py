@@ -1,4 +1,4 @@
-"""The house rules of modules: imports point down only, and each module of the tests has a name of its own."""
+"""The import rules between layers, and unique names for test modules."""
 
 from __future__ import annotations
 
@@ -18,16 +18,16 @@ from browser_kit import MISSING, without
 ROOT = Path(__file__).parents[2]
 PACKAGE = ROOT / "superlearner"
 
-#: Each floor may import those before it. `superlearner` itself (the public names, resolved lazily) stands where
-#: the highest of its names lives.
-FLOORS = (
+#: Each layer may import those before it. `superlearner` itself (the public names, resolved lazily) is at the level
+#: of the highest layer that it exports from.
+LAYERS = (
     "_util.node_names", "_util.user_code", "errors", "_util", "setting", "config",
     "core", "otp", "sandbox", "arsenal", "cluster", "superlearner", "testing", "views", "server", "examples",
     "teaching", "cli", "__main__",
 )  # fmt: skip
 
-#: The rooms of `superlearner.cluster`, one for each OS process: each may import those before it.
-ROOMS = ("dask_compat", "wire", "storage", "client", "node", "control", "local")
+#: The layers within `superlearner.cluster`. Each may import those before it.
+CLUSTER_LAYERS = ("dask_compat", "wire", "storage", "client", "node", "control", "local")
 
 #: The layers of `superlearner.cluster.client` above the connection, which is every other module there.
 CLIENT_LAYERS = (
@@ -50,21 +50,25 @@ PURE_UTILITIES = tuple(
 MODULES = sorted(PACKAGE.rglob("*.py"))
 
 
-def floor(module: str) -> int:
-    """Return the floor on which `module`, a dotted name below ``superlearner``, stands."""
+def layer(module: str) -> int:
+    """Return the index in `LAYERS` of `module`, a dotted name below ``superlearner``."""
     parts = module.split(".")
     names = (".".join(parts[1:3]), parts[1]) if len(parts) > 1 else ("superlearner",)
-    return next(FLOORS.index(name) for name in names if name in FLOORS)
+    return next(LAYERS.index(name) for name in names if name in LAYERS)
 
 
-def room(module: str) -> int:
-    """Return the place of `module` among the rooms of the cluster; what lies outside of them may use them all."""
+def cluster_layer(module: str) -> int:
+    """Return the index in `CLUSTER_LAYERS` of `module`. Modules outside those layers rank above all of them."""
     parts = module.split(".")
-    return (
-        ROOMS.index(parts[2])
-        if parts[1:2] == ["cluster"] and parts[2:3] and parts[2] in ROOMS
-        else len(ROOMS)
-    )
+    if len(parts) > 2 and parts[1] == "cluster" and parts[2] in CLUSTER_LAYERS:
+        return CLUSTER_LAYERS.index(parts[2])
+    return len(CLUSTER_LAYERS)
+
+
+def is_above(imported: str, importer: str) -> bool:
+    if layer(imported) != layer(importer):
+        return layer(imported) > layer(importer)
+    return cluster_layer(importer) < cluster_layer(imported) < len(CLUSTER_LAYERS)
 
 
 def dotted(path: Path) -> str:
@@ -118,14 +122,10 @@ def dependencies(path: Path) -> list[tuple[str, int]]:
 @pytest.mark.parametrize("path", MODULES, ids=lambda p: str(p.relative_to(PACKAGE)))
 def test_imports_point_down_only(path: Path):
     if path == PACKAGE / "__init__.py":
-        pytest.skip("the public face names things of every floor, lazily; see the test below")
+        pytest.skip("the top-level package lazily exports names from every layer")
     here = dotted(path)
-    upward = [
-        f"line {line}: {name}"
-        for name, line in dependencies(path)
-        if floor(name) > floor(here) or (floor(name) == floor(here) and len(ROOMS) > room(name) > room(here))
-    ]
-    assert not upward, f"{dotted(path)} imports from above itself: {upward}"
+    upward = [f"line {line}: {name}" for name, line in dependencies(path) if is_above(name, here)]
+    assert not upward, f"{dotted(path)} imports from a higher layer: {upward}"
 
 
 def test_packages_import_each_other_without_cycles():
@@ -142,21 +142,21 @@ def test_packages_import_each_other_without_cycles():
     TopologicalSorter(graph).prepare()  # raises CycleError, which names the packages
 
 
-def test_the_imports_of_the_client_point_one_way():
+def test_client_imports_point_down_only():
     """Imports for types count too."""
-    layer = {name: number for number, names in enumerate(CLIENT_LAYERS, 1) for name in names}
+    level = {name: number for number, names in enumerate(CLIENT_LAYERS, 1) for name in names}
     prefix = "superlearner.cluster.client."
     graph = {
         path.stem: {name.removeprefix(prefix) for name, _ in dependencies(path) if name.startswith(prefix)}
         for path in (PACKAGE / "cluster" / "client").glob("*.py")
     }
-    assert layer.keys() <= graph.keys()
-    upward = [(a, b) for a in graph for b in graph[a] if layer.get(b, 0) > layer.get(a, 0)]
+    assert level.keys() <= graph.keys()
+    upward = [(a, b) for a in graph for b in graph[a] if level.get(b, 0) > level.get(a, 0)]
     assert not upward
     TopologicalSorter(graph).prepare()
 
 
-def test_the_private_modules_of_otp_are_reached_only_through_its_low_level_interface():
+def test_private_otp_modules_are_imported_only_via_lowlevel():
     private = [
         f"{dotted(path)}:{line} imports {name}"
         for path in MODULES
@@ -168,10 +168,10 @@ def test_the_private_modules_of_otp_are_reached_only_through_its_low_level_inter
 
 
 @pytest.mark.parametrize("path", sorted((PACKAGE / "testing").rglob("*.py")), ids=lambda p: p.stem)
-def test_the_test_kit_needs_neither_operations_nor_views(path: Path):
+def test_testing_imports_neither_arsenal_nor_views(path: Path):
     for name, line in dependencies(path):
         assert not name.startswith(("superlearner.arsenal", "superlearner.views")), (
-            f"testing/{path.name}:{line} imports {name}: it plays what is below them"
+            f"testing/{path.name}:{line} imports {name}: the test kit must work without operations and views"
         )
 
 
@@ -192,7 +192,7 @@ def test_core_imports_only_the_standard_library_and_itself(path: Path):
         allowed = top in sys.stdlib_module_names - effects or name.startswith(
             ("superlearner.core", "superlearner.errors", *PURE_UTILITIES)
         )
-        assert allowed, f"core/{path.name}:{line} imports {name}: core decides, it does nothing"
+        assert allowed, f"core/{path.name}:{line} imports {name}: core must be free of side effects"
 
 
 def loaded_by(statement: str) -> set[str]:
@@ -231,8 +231,6 @@ def test_importing_the_package_loads_nothing_heavy(statement: str):
 
 
 def test_importing_otp_needs_neither_dask_nor_jupyter():
-    if not (PACKAGE / "otp" / "__init__.py").exists():
-        pytest.skip("otp is not there yet")
     assert not loaded_by("import superlearner.otp") & HEAVY
 
 
@@ -248,12 +246,12 @@ def test_importing_otp_needs_neither_dask_nor_jupyter():
         "superlearner.cluster.node.agent",
     ],
 )
-def test_what_runs_in_a_browser_is_imported_without_what_is_missing_there(module: str):
+def test_browser_modules_import_without_unavailable_dependencies(module: str):
     assert "superlearner" in loaded_by(f"{without(*MISSING, 'yaml')}\nimport {module}")
 
 
-def test_every_test_module_has_a_name_of_its_own():
-    """They are imported by it: two that share one cannot be collected together."""
+def test_test_module_names_are_unique():
+    """pytest imports test modules by file name, so two with the same name cannot be collected together."""
     modules = (path for path in (ROOT / "tests").rglob("*.py") if path.parent.parents[1].name != "solutions")
     names = [path.name for path in modules if path.name != "conftest.py"]
     assert len(names) == len(set(names)), sorted(name for name in set(names) if names.count(name) > 1)

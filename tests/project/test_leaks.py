@@ -1,4 +1,4 @@
-"""The leak fixture itself: a net is only worth something if it holds."""
+"""The leak check detects each kind of leak."""
 
 from __future__ import annotations
 

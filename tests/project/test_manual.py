@@ -1,4 +1,4 @@
-"""The README and the manual: examples run, links lead somewhere, limits are the code's, and lists are complete."""
+"""The README and the manual: examples run, links resolve, limits match the code, and lists are complete."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def rows(page: Path, heading: str = "") -> list[str]:
 @pytest.mark.parametrize(
     "page", [page for page in PAGES if blocks(page, "pycon") and not needs_cluster(page)], ids=name_of
 )
-def test_the_examples_answer_as_they_say(page: Path):
+def test_examples_produce_documented_output(page: Path):
     failed, tried = run_examples(page)
     assert (failed, tried > 0) == (0, True)
 
@@ -155,7 +155,7 @@ def has(file: Path, name: str) -> bool:
 
 
 @each_page
-def test_a_file_has_what_a_link_to_it_names(page: Path):
+def test_linked_file_contains_the_named_symbol(page: Path):
     """As in ``[`ControlPlane.send_start`](...)``."""
     links = re.findall(r"\[`([\w./]+)`\]\(([^)\s]+\.py)\)", prose(page))
     assert [name for name, path in links if not has((page.parent / path).resolve(), name)] == []
@@ -342,7 +342,7 @@ def test_every_fault_is_listed():
     assert [name for name in vars(Chaos) if not name.startswith("_") and f"`{name}(" not in listed] == []
 
 
-def test_errors_say_what_the_manual_says_of_them():
+def test_errors_match_the_manual():
     found = re.findall(
         r"^\| (`\w+`.*?) \| (True|False) \|", (DOCS / "guarantees.md").read_text("utf-8"), re.MULTILINE
     )

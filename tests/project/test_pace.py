@@ -1,4 +1,4 @@
-"""Time limits that are scaled by the speed of the machine still end what hangs."""
+"""Timeouts that are scaled to the machine's speed still stop a hanging test."""
 
 from __future__ import annotations
 

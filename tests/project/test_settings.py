@@ -1,4 +1,4 @@
-"""Settings are judged as a full implementation of JSON Schema judges them, and every wrong one is named."""
+"""Validation of settings agrees with a full JSON Schema implementation and names every invalid setting."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ values = (
 
 
 @given(st.sampled_from(sorted(names(SCHEMA))), values)
-def test_a_value_is_wrong_if_json_schema_says_so(name, value):
+def test_validation_matches_json_schema(name, value):
     setting = value
     for part in reversed(name.split(".")):
         setting = {part: setting}
@@ -65,7 +65,7 @@ def test_a_cluster_never_starts_with_a_setting_that_it_cannot_use(name, value):
             assert not list(wrong(settings, SCHEMA, "superlearner"))
 
 
-def test_a_setting_that_does_not_exist_is_named_without_a_line_of_ours():
+def test_unknown_setting_is_reported_without_traceback():
     with (
         dask.config.set({"superlearner.nodse": 3}),
         pytest.warns(
@@ -110,6 +110,6 @@ def test_a_value_in_the_place_of_a_section_is_refused(name):
     assert f"{name} is 5, but must be of type object." in done.stderr
 
 
-def test_a_section_that_has_only_comments_is_as_good_as_none():
+def test_empty_section_is_ignored():
     with dask.config.set({"superlearner": None}):
         assert config.everything()["lease"] == 3.0

@@ -1,6 +1,6 @@
-"""Whatever an application does by accident harms its own sandbox alone, and its end names the cause.
+"""An application's accidents harm only its own sandbox, and the exit reason names the cause.
 
-During each abuse a neighbour, another sandbox of the same node and fork server, goes on answering.
+During each accident, another sandbox of the same node and fork server keeps replying.
 """
 
 from __future__ import annotations
@@ -213,7 +213,7 @@ assert ENDS.keys() > USUAL
 @pytest.mark.parametrize(
     "abuse", [pytest.param(one, marks=[pytest.mark.slow] * (one not in USUAL)) for one in ENDS]
 )
-def test_what_ends_a_sandbox_is_named_and_ends_it_alone(abuse):
+def test_fatal_accident_is_named_and_affects_only_its_sandbox(abuse):
     function, options, reason = ENDS[abuse]
 
     @on_a_node
@@ -387,7 +387,7 @@ GOES_ON = {
 
 
 @pytest.mark.parametrize("abuse", GOES_ON, ids=lambda abuse: abuse.__name__)
-def test_what_a_sandbox_survives_harms_at_most_one_process_of_it(abuse):
+def test_survivable_accident_affects_at_most_one_process(abuse):
     @on_a_node
     async def check(node):
         box = await node.start(resources=Resources(processes=8, memory="64 MiB", disk="16 MiB"))
@@ -417,7 +417,7 @@ def cancel_every_task():
 
 
 @on_a_node
-async def test_a_clock_that_was_replaced_stops_no_timeouts(node):
+async def test_patched_clock_does_not_stop_timeouts(node):
     class Patient(Counter):
         async def handle_call(self, request, sender, state):
             patch_the_clocks()
@@ -429,7 +429,7 @@ async def test_a_clock_that_was_replaced_stops_no_timeouts(node):
 
 
 @on_a_node
-async def test_what_breaks_the_machinery_of_a_host_is_named(node):
+async def test_damage_to_host_internals_is_reported(node):
     def break_it():
         asyncio.get_running_loop().set_task_factory(lambda *_, **__: 1 / 0)
 
@@ -449,7 +449,7 @@ class Leaving:
 
 
 @on_a_node
-async def test_a_value_that_leaves_while_it_is_pickled_is_answered_for(node):
+async def test_reply_that_exits_during_pickling_fails_the_call(node):
     box = await node.start(checkpoint=Checkpoint(every=None))
     with pytest.raises(SystemExit):
         await box.do(Leaving)
@@ -457,7 +457,7 @@ async def test_a_value_that_leaves_while_it_is_pickled_is_answered_for(node):
 
 
 @on_a_node
-async def test_a_state_that_leaves_while_it_is_pickled_costs_its_checkpoint_alone(node):
+async def test_state_that_exits_during_pickling_fails_only_the_checkpoint(node):
     class Keeping(Counter):
         def init(self, start=0):
             return Leaving()
@@ -473,7 +473,7 @@ async def test_a_state_that_leaves_while_it_is_pickled_costs_its_checkpoint_alon
 
 
 @on_a_node
-async def test_a_clean_up_of_all_tasks_ends_the_host_that_has_lost_its_root(node):
+async def test_cancelling_all_tasks_stops_the_host(node):
     box = await node.start(checkpoint=Checkpoint(every=None))
     await beside_a_neighbour(node, box.do(cancel_every_task))
     assert "CancelledError" in (await node.heard("instance_restarted"))["reason"]
@@ -494,7 +494,7 @@ async def test_a_fork_bomb_stops_at_the_limit(node):
 
 
 @on_a_node
-async def test_a_storm_of_events_is_cut_short_and_counted(node):
+async def test_event_flood_is_truncated_and_counted(node):
     class Storm(Counter):
         async def handle_call(self, request, sender, state):
             if request == "value":

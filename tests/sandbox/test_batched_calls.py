@@ -71,7 +71,7 @@ def later_app():
 
 
 @on_a_node
-async def test_they_are_answered_in_order_and_together(node):
+async def test_replies_are_ordered_and_batched(node):
     box = await node.start()
     asked = Asked(box, ["increment"] * (2 * MAX_BATCH + 3))
     assert await asked.answers() == [(n, n + 1) for n in range(2 * MAX_BATCH + 3)]
@@ -80,7 +80,7 @@ async def test_they_are_answered_in_order_and_together(node):
 
 
 @on_a_node
-async def test_order_is_kept_between_them_and_what_comes_alone(node):
+async def test_batched_and_single_calls_stay_in_order(node):
     box = await node.start()
     first = Asked(box, ["increment", "increment"])
     box.ask("cast", "counter", 10)
@@ -92,7 +92,7 @@ async def test_order_is_kept_between_them_and_what_comes_alone(node):
 
 
 @on_a_node
-async def test_an_answer_that_is_large_or_cannot_travel_is_nobody_elses_affair(node):
+async def test_large_or_unpicklable_reply_does_not_affect_the_batch(node):
     box = await node.start()
     large = lambda: bytes(2 * MAX_BATCHED_SIZE)
     unfit = lambda: (n for n in ())
@@ -103,7 +103,7 @@ async def test_an_answer_that_is_large_or_cannot_travel_is_nobody_elses_affair(n
 
 
 @on_a_node
-async def test_an_answer_above_the_limit_is_refused_also_when_it_is_small(node):
+async def test_small_reply_above_the_limit_is_rejected(node):
     import dask
 
     with dask.config.set({"superlearner.message-limit": 1000}):
@@ -114,7 +114,7 @@ async def test_an_answer_above_the_limit_is_refused_also_when_it_is_small(node):
 
 
 @on_a_node
-async def test_a_crash_fails_the_call_that_caused_it_and_those_behind_it_after_its_events(node):
+async def test_crash_fails_current_and_queued_calls_after_its_events(node):
     class Fragile(Counter):
         def handle_call(self, request, sender, state):
             if request == "crash":
@@ -132,7 +132,7 @@ async def test_a_crash_fails_the_call_that_caused_it_and_those_behind_it_after_i
 
 
 @on_a_node
-async def test_those_without_an_answer_in_time_say_so_and_are_not_owed_any_more(node):
+async def test_timed_out_calls_are_reported_and_released(node):
     box = await node.start(later_app())
     answers = await Asked(box, ["one", "two"], "later", timeout=0.05).answers()
     assert kinds(answers) == [CallTimeout, CallTimeout]
@@ -142,7 +142,7 @@ async def test_those_without_an_answer_in_time_say_so_and_are_not_owed_any_more(
 
 
 @on_a_node
-async def test_one_that_is_answered_later_gets_its_answer_and_the_others_time_goes_on(node):
+async def test_deferred_reply_does_not_affect_other_timeouts(node):
     box = await node.start(later_app())
     late = Asked(box, ["one", "two"], "later")
     assert await box.call("owing", target="later") == 2
@@ -152,14 +152,14 @@ async def test_one_that_is_answered_later_gets_its_answer_and_the_others_time_go
 
 
 @on_a_node
-async def test_nobody_there_is_told_to_each(node):
+async def test_missing_process_fails_each_call(node):
     box = await node.start()
     for nobody in ("nobody", ("nobody", 1), ("nobody", {})):
         assert kinds(await Asked(box, ["value", "value"], nobody).answers()) == [NoProcess, NoProcess]
 
 
 @on_a_node
-async def test_another_epoch_is_refused_to_each(node):
+async def test_wrong_epoch_fails_each_call(node):
     box = await node.start()
     answers = await Asked(box, ["increment", "increment"], epoch=2).answers()
     assert [refused.why[0] for _, refused in answers] == ["stale_epoch", "stale_epoch"]
@@ -167,7 +167,7 @@ async def test_another_epoch_is_refused_to_each(node):
 
 
 @on_a_node
-async def test_they_wait_for_a_new_host_each_with_its_own_time(node):
+async def test_calls_wait_for_new_host_with_individual_timeouts(node):
     box = await node.start(checkpoint=Checkpoint(every=None))
     os.kill((await box.instance.info())["pid"], signal.SIGKILL)
     await node.heard("host_exited")
@@ -176,7 +176,7 @@ async def test_they_wait_for_a_new_host_each_with_its_own_time(node):
 
 
 @on_a_node
-async def test_those_in_flight_learn_that_their_host_died(node):
+async def test_calls_in_flight_fail_when_host_dies(node):
     box = await node.start(later_app())
     asked = Asked(box, ["one", "two"], "later")
     assert await box.call("owing", target="later") == 2
@@ -185,7 +185,7 @@ async def test_those_in_flight_learn_that_their_host_died(node):
 
 
 @on_a_node
-async def test_a_checkpoint_by_count_has_their_effects(node):
+async def test_count_based_checkpoint_includes_batched_calls(node):
     box = await node.start(checkpoint=Checkpoint(every=None, messages=10))
     await Asked(box, ["increment"] * 12).answers()
     os.kill((await box.instance.info())["pid"], signal.SIGKILL)
@@ -194,7 +194,7 @@ async def test_a_checkpoint_by_count_has_their_effects(node):
 
 
 @on_a_node
-async def test_durable_ones_leave_when_their_effects_are_stored(node):
+async def test_durable_replies_are_sent_after_checkpoint(node):
     box = await node.start(checkpoint=Checkpoint(every=None, durability="reply"))
     assert await Asked(box, ["increment"] * 5).answers() == [(n, n + 1) for n in range(5)]
     os.kill((await box.instance.info())["pid"], signal.SIGKILL)
@@ -203,7 +203,7 @@ async def test_durable_ones_leave_when_their_effects_are_stored(node):
 
 
 @on_a_node
-async def test_many_lengths_of_timeouts_are_kept_too(node):
+async def test_many_distinct_timeouts_are_honoured(node):
     box = await node.start(later_app())
     for asked in [Asked(box, ["one", "two"], "later", timeout=0.01 * (n + 1)) for n in range(20)]:
         assert kinds(await asked.answers()) == [CallTimeout, CallTimeout]

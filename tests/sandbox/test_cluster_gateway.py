@@ -92,13 +92,13 @@ def do(box, function):
 
 
 @on_a_node
-async def test_a_call_of_a_process_elsewhere_comes_from_its_own_pid(node):
+async def test_remote_call_carries_the_callers_pid(node):
     shop, _ = await a_pair(node)
     assert await do(shop, lambda: call("bank/talker", "who")) == await shop.command("whereis", "talker")
 
 
 @on_a_node
-async def test_the_pid_of_a_caller_leads_back_to_it(node):
+async def test_callers_pid_is_a_valid_address(node):
     shop, bank = await a_pair(node)
 
     async def greet():
@@ -114,7 +114,7 @@ async def test_the_pid_of_a_caller_leads_back_to_it(node):
 
 
 @on_a_node
-async def test_a_call_that_is_answered_later_is_answered_across_the_wall(node):
+async def test_deferred_reply_crosses_sandboxes(node):
     shop, bank = await a_pair(node)
     asked = do(shop, lambda: call("bank/talker", "later"))
     task = asyncio.ensure_future(asked)
@@ -132,7 +132,7 @@ async def failure_of(target, request, timeout=5.0):
 
 
 @on_a_node
-async def test_a_call_fails_as_one_of_the_same_sandbox_does(node):
+async def test_remote_call_fails_like_a_local_one(node):
     shop, bank = await a_pair(node)
 
     def fail(*what):
@@ -147,7 +147,7 @@ async def test_a_call_fails_as_one_of_the_same_sandbox_does(node):
 
 
 @on_a_node
-async def test_a_message_that_cannot_leave_is_refused_where_it_is_sent(node):
+async def test_unpicklable_message_raises_in_the_sender(node):
     shop, bank = await a_pair(node)
 
     async def refused():
@@ -167,7 +167,7 @@ async def test_a_message_that_cannot_leave_is_refused_where_it_is_sent(node):
 
 
 @on_a_node
-async def test_monitors_tell_how_a_process_elsewhere_ended(node):
+async def test_monitors_report_remote_exit_reason(node):
     shop, _ = await a_pair(node)
 
     async def ends():
@@ -207,7 +207,7 @@ async def watched(bank):
 
 
 @on_a_node
-async def test_a_killed_host_is_a_lost_connection_and_a_stopped_one_ends_its_processes(node):
+async def test_monitors_distinguish_killed_from_stopped_host(node):
     shop, bank = await a_pair(node)
     end = asyncio.ensure_future(do(shop, end_of_the_bank))
     await watched(bank)
@@ -221,7 +221,7 @@ async def test_a_killed_host_is_a_lost_connection_and_a_stopped_one_ends_its_pro
 
 
 @on_a_node
-async def test_a_watch_ends_with_its_demonitor_and_with_its_watcher(node):
+async def test_monitor_is_removed_on_demonitor_or_watcher_exit(node):
     shop, bank = await a_pair(node)
 
     async def watch_and_end():
@@ -246,7 +246,7 @@ async def _watch_for_ever():
 
 
 @on_a_node
-async def test_watches_do_not_keep_a_sandbox_from_moving(node):
+async def test_monitors_do_not_block_migration(node):
     shop, bank = await a_pair(node)
     end = asyncio.ensure_future(do(shop, end_of_the_bank))
     await watched(bank)
@@ -257,7 +257,7 @@ async def test_watches_do_not_keep_a_sandbox_from_moving(node):
 
 
 @on_a_node
-async def test_a_dead_host_closes_its_ways_and_the_next_one_opens_its_own(node):
+async def test_restarted_host_opens_new_connections(node):
     shop, _ = await a_pair(node)
     await do(shop, lambda: call("bank/talker", "who"))
     os.kill(shop.instance._host.pid, signal.SIGKILL)
@@ -275,21 +275,21 @@ async def test_a_lookup_whose_connection_is_lost_names_the_process(node):
         await lost
 
 
-class TestTheLastWordOfAProcess:
+class TestExitReasons:
     def told(self, status, body):
         heard = []
         _report_down(lambda pid, reason: heard.append((pid, reason)), status, body)
         return heard[0]
 
     @pytest.mark.parametrize("reason", ["normal", ("shutdown", {"why": 1}), None, 7])
-    def test_a_plain_reason_travels_as_it_is(self, reason):
+    def test_plain_reason_is_sent_unchanged(self, reason):
         assert self.told(0, _dump_exit(None, reason)) == (None, reason)
 
-    def test_what_cannot_travel_is_told_by_its_text(self):
+    def test_unpicklable_reason_is_sent_as_string(self):
         assert self.told(0, _dump_exit(None, threading.Lock()))[1].startswith("<unlocked")
         assert "x" in self.told(0, _dump_exit(None, "x" * 5_000_000))[1]
 
-    def test_what_cannot_even_be_shown_is_told_by_its_class(self):
+    def test_unprintable_reason_is_sent_as_class_name(self):
         class Mute:
             def __str__(self):
                 raise RuntimeError("broken")
@@ -299,7 +299,7 @@ class TestTheLastWordOfAProcess:
 
         assert self.told(0, _dump_exit(None, Mute())) == (None, "<Mute, whose str failed>")
 
-    def test_what_cannot_be_rebuilt_is_told_by_its_text(self):
+    def test_unloadable_reason_is_sent_as_string(self):
         pid, text, _ = loads(_dump_exit(None, "tired"))
         assert self.told(0, dumps((pid, text, b"no pickle"))) == (None, "tired")
 
@@ -311,5 +311,5 @@ class TestTheLastWordOfAProcess:
             (CallTimeout("the control plane"), "noconnection"),
         ],
     )
-    def test_a_refusal_is_told_as_otp_does(self, error, reason):
+    def test_refusal_maps_to_otp_reason(self, error, reason):
         assert self.told(1, dumps_error(error)) == (None, reason)

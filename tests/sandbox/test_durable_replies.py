@@ -125,7 +125,7 @@ async def value(answer):
 
 
 @on_a_node
-async def test_an_answer_waits_for_its_checkpoint(node):
+async def test_reply_waits_for_its_checkpoint(node):
     box = await node.start(tally(), checkpoint=REPLY, peers=PEERS)
     disk = Disk(node)
     answer = ask(box, "add")
@@ -138,7 +138,7 @@ async def test_an_answer_waits_for_its_checkpoint(node):
 
 
 @on_a_node
-async def test_answers_that_come_meanwhile_share_the_next_checkpoint(node):
+async def test_concurrent_replies_share_the_next_checkpoint(node):
     box = await node.start(tally(), checkpoint=REPLY, peers=PEERS)
     disk = Disk(node)
     first = ask(box, "add")
@@ -156,7 +156,7 @@ async def test_answers_that_come_meanwhile_share_the_next_checkpoint(node):
 
 
 @on_a_node
-async def test_an_answer_given_before_its_effect_waits_for_the_effect(node):
+async def test_early_reply_waits_for_its_effect(node):
     box = await node.start(tally(), checkpoint=REPLY, peers=PEERS)
     disk = Disk(node)
     answer = ask(box, "answer before the effect")
@@ -167,7 +167,7 @@ async def test_an_answer_given_before_its_effect_waits_for_the_effect(node):
 
 
 @on_a_node
-async def test_an_answer_given_later_waits_too(node):
+async def test_deferred_reply_waits_for_checkpoint(node):
     box = await node.start(tally(), checkpoint=REPLY, peers=PEERS)
     disk = Disk(node)
     later = ask(box, "later")
@@ -199,7 +199,7 @@ async def test_an_error_waits_too(node):
         (Replication(("beta",), in_directory=False, trouble="the disk is full"), "the disk is full"),
     ],
 )
-def test_what_cannot_be_stored_is_refused_and_the_next_may_go_well(copies, why):
+def test_failed_store_fails_only_that_call(copies, why):
     @on_a_node
     async def test(node):
         box = await node.start(tally(), checkpoint=REPLY, peers=PEERS)
@@ -219,7 +219,7 @@ def test_what_cannot_be_stored_is_refused_and_the_next_may_go_well(copies, why):
 
 
 @on_a_node
-async def test_the_registry_is_told_first_of_a_copy_that_is_missing(node):
+async def test_registry_learns_of_missing_replica_first(node):
     box = await node.start(tally(), checkpoint=REPLY, peers=PEERS)
     disk = Disk(node)
     told = []
@@ -253,7 +253,7 @@ async def test_a_state_that_cannot_be_saved_is_not_durable(node):
 
 
 @on_a_node
-async def test_a_host_that_dies_while_its_checkpoint_is_on_its_way_answers_nothing(node):
+async def test_host_death_during_checkpoint_sends_no_reply(node):
     box = await node.start(tally(), checkpoint=REPLY, peers=PEERS)
     disk = Disk(node)
     answer = ask(box, "add")
@@ -277,7 +277,7 @@ async def test_a_host_that_dies_while_its_checkpoint_is_on_its_way_answers_nothi
     assert await value(count) == 1
 
 
-def test_what_is_answered_after_the_checkpoint_of_a_move_stays_back(monkeypatch):
+def test_replies_after_migration_checkpoint_are_withheld(monkeypatch):
     monkeypatch.setattr(quiescing, "QUIESCE_TIMEOUT", 0.05)
     monkeypatch.setattr(quiescing, "LONG_REQUESTS", 0.05)
     answers_late()
@@ -306,7 +306,7 @@ async def answers_late(node):
 
 
 @on_a_node
-async def test_without_any_other_place_an_answer_survives_the_host(node):
+async def test_reply_survives_host_without_replicas(node):
     box = await node.start(tally(), checkpoint=REPLY)
     for number in range(1, 6):
         assert await value(ask(box, "add")) == number
@@ -321,7 +321,7 @@ async def test_without_any_other_place_an_answer_survives_the_host(node):
 
 
 @on_a_node
-async def test_a_repeated_request_is_answered_from_memory(node):
+async def test_repeated_request_gets_cached_reply(node):
     box = await node.start(tally(), checkpoint=BY_HAND)
     assert [await value(once(box, "a", "add")) for _ in range(3)] == [1, 1, 1]
     assert await value(once(box, "b", "add")) == 2
@@ -330,7 +330,7 @@ async def test_a_repeated_request_is_answered_from_memory(node):
 
 
 @on_a_node
-async def test_one_that_is_under_way_is_joined(node):
+async def test_repeated_request_joins_the_one_in_flight(node):
     box = await node.start(tally(), checkpoint=BY_HAND)
     several = [once(box, "a", "later") for _ in range(3)]
     with pytest.raises(Exception, match=r"within 0\.05 s"):
@@ -341,7 +341,7 @@ async def test_one_that_is_under_way_is_joined(node):
 
 
 @on_a_node
-async def test_the_memory_goes_with_the_state(node):
+async def test_reply_cache_is_saved_with_the_state(node):
     box = await node.start(tally(), checkpoint=BY_HAND)
     assert await value(once(box, "kept", "add")) == 1
     await box.instance.checkpoint()
@@ -354,7 +354,7 @@ async def test_the_memory_goes_with_the_state(node):
 
 
 @on_a_node
-async def test_what_was_owed_is_answered_after_a_restore(node):
+async def test_pending_request_is_answered_after_restore(node):
     box = await node.start(tally(), checkpoint=BY_HAND)
     owed = once(box, "a", "later")
     assert await value(ask(box, "count")) == 1
@@ -370,7 +370,7 @@ async def test_what_was_owed_is_answered_after_a_restore(node):
 
 
 @on_a_node
-async def test_the_memory_has_no_answer_whose_effect_the_state_has_not(node):
+async def test_reply_cache_never_runs_ahead_of_state(node):
     box = await node.start(tally(), checkpoint=BY_HAND)
     answer = once(box, "a", "answer before the effect")
     await asyncio.sleep(0)
@@ -386,7 +386,7 @@ async def test_the_memory_has_no_answer_whose_effect_the_state_has_not(node):
 
 
 @on_a_node
-async def test_a_crash_is_an_answer_and_nobody_there_is_none(node):
+async def test_crash_is_cached_but_no_process_is_not(node):
     box = await node.start(tally(), checkpoint=BY_HAND)
     for _ in range(2):
         with pytest.raises(ProcessDied) as died:
@@ -398,7 +398,7 @@ async def test_a_crash_is_an_answer_and_nobody_there_is_none(node):
 
 
 @on_a_node
-async def test_what_died_in_the_mailbox_is_carried_out_when_it_is_repeated(node):
+async def test_request_lost_in_mailbox_runs_on_retry(node):
     box = await node.start(tally(), checkpoint=BY_HAND)
     await box.command("suspend", "tally")
     waiting = once(box, "a", "add")
@@ -409,7 +409,7 @@ async def test_what_died_in_the_mailbox_is_carried_out_when_it_is_repeated(node)
 
 
 @on_a_node
-async def test_equal_requests_are_one_whatever_their_parts_share(node):
+async def test_request_equality_ignores_object_sharing(node):
     box = await node.start(tally(), checkpoint=BY_HAND)
     word, same_again = (pickle.loads(pickle.dumps("a word")) for _ in range(2))
     one, other = (word, word), (word, same_again)
@@ -432,7 +432,7 @@ async def test_a_call_to_another_sandbox_may_have_an_id(node):
 
 
 @on_a_node
-async def test_ids_and_durable_answers_go_together(node):
+async def test_request_ids_work_with_durable_replies(node):
     box = await node.start(tally(), checkpoint=REPLY, peers=PEERS)
     disk = Disk(node)
     answer = once(box, "a", "add")

@@ -83,7 +83,7 @@ async def test_the_fork_server_imports_only_what_every_host_needs(node):
 
 @pytest.mark.slow
 @on_a_node
-async def test_a_dead_fork_server_ends_its_hosts_and_is_started_again(node):
+async def test_dead_fork_server_kills_its_hosts_and_is_restarted(node):
     box = await node.start()
     host = (await box.instance.info())["pid"]
     *children, _ = await box.do(breed)
@@ -104,7 +104,7 @@ async def test_killing_a_group_twice_is_harmless(node):
 
 
 @on_a_node
-async def test_a_host_ends_when_its_instance_lets_go_of_it(node):
+async def test_host_exits_when_its_instance_releases_it(node):
     host = await node.fork_server.host()
     host.release()
     assert (await asyncio.wait_for(host.exited, 10)).code == 214
@@ -128,7 +128,7 @@ WORKER = """
 
 
 @pytest.mark.slow
-def test_the_death_of_the_worker_ends_all_of_its_hosts():
+def test_worker_death_kills_its_hosts():
     program = textwrap.dedent(WORKER.format(path=sys.path))
     with subprocess.Popen([sys.executable, "-c", program], stdout=subprocess.PIPE, text=True) as worker:
         *pids, folder = worker.stdout.readline().split()
@@ -140,7 +140,7 @@ def test_the_death_of_the_worker_ends_all_of_its_hosts():
     assert not Path(folder).parent.exists()
 
 
-def test_what_lies_in_the_working_folder_does_not_come_before_the_nodes_own_path(tmp_path, monkeypatch):
+def test_working_directory_does_not_shadow_node_path(tmp_path, monkeypatch):
     (tmp_path / "msgpack.py").write_text("raise ImportError('the wrong one')\n")
     monkeypatch.chdir(tmp_path)
 

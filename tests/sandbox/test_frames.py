@@ -48,7 +48,7 @@ def test_frames_of_every_size_arrive_in_order(run, size):
     run(check)
 
 
-def test_a_frame_above_the_limit_is_refused_and_the_stream_goes_on(run):
+def test_oversized_frame_is_rejected_and_stream_stays_open(run):
     async def check():
         sender, receiver, inbox, _ = await pair(limit=1000)
         with pytest.raises(FrameError, match="split it into smaller ones"):
@@ -64,7 +64,7 @@ def test_a_frame_above_the_limit_is_refused_and_the_stream_goes_on(run):
 @pytest.mark.parametrize(
     "rubbish", [b"\xff\xff\xff\xff", b"\0\0\0\2\xc1\xc1"], ids=["too large", "no msgpack"]
 )
-def test_rubbish_closes_the_stream_with_its_reason(run, rubbish):
+def test_garbage_closes_the_stream_with_a_reason(run, rubbish):
     async def check():
         left, right = socket.socketpair()
         closed = asyncio.get_running_loop().create_future()

@@ -1,4 +1,4 @@
-"""A sandbox that fills the disk hurts nobody who is not writing to it."""
+"""A sandbox that fills the disk affects only those that write to it."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def fill():
         (folder / f"{number}").touch()
 
 
-def test_neighbours_start_and_restart_and_only_the_writer_suffers(small_disk):
+def test_full_disk_affects_only_the_writer(small_disk):
     @on_a_node
     async def check(node):
         node.fork_server = ForkServer()  # on that disk
@@ -67,7 +67,7 @@ def test_neighbours_start_and_restart_and_only_the_writer_suffers(small_disk):
     assert not list(small_disk.iterdir())
 
 
-def test_a_node_that_cannot_even_start_its_fork_server_again_says_so(monkeypatch):
+def test_fork_server_restart_failure_is_reported(monkeypatch):
     def refuse(*_, **__):
         raise OSError(errno.ENOSPC, "No space left on device")
 

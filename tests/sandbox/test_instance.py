@@ -1,4 +1,4 @@
-"""What a sandbox promises when things die, through real processes."""
+"""A sandbox's guarantees when processes die, tested with real processes."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ BY_HAND = Checkpoint(every=None)
 
 
 @on_a_node
-async def test_a_sandbox_starts_answers_and_stops(node):
+async def test_sandbox_starts_replies_and_stops(node):
     box = await node.start()
     assert await box.call("increment") == 1
     assert await box.call("increment") == 2
@@ -43,7 +43,7 @@ async def test_a_sandbox_starts_answers_and_stops(node):
 
 
 @on_a_node
-async def test_a_killed_host_answers_again_with_its_checkpointed_state(node):
+async def test_killed_host_restores_its_checkpoint(node):
     box = await node.start(checkpoint=BY_HAND)
     for _ in range(3):
         await box.call("increment")
@@ -59,7 +59,7 @@ async def test_a_killed_host_answers_again_with_its_checkpointed_state(node):
 
 
 @on_a_node
-async def test_state_on_self_is_lost_with_the_host_and_told_before(node):
+async def test_attributes_on_self_warn_and_are_lost_with_the_host(node):
     class Total(Counter):
         def init(self):
             self.total, self.rate = 0, 10
@@ -82,7 +82,7 @@ async def test_state_on_self_is_lost_with_the_host_and_told_before(node):
 
 
 @on_a_node
-async def test_an_application_that_comes_down_is_not_checkpointed_without_its_states(node):
+async def test_stopping_application_is_not_checkpointed_without_states(node):
     class TakesLeave(Counter):
         trap_exit = True
 
@@ -102,7 +102,7 @@ async def test_an_application_that_comes_down_is_not_checkpointed_without_its_st
 
 
 @on_a_node
-async def test_a_sandbox_whose_root_gave_up_says_because_of_whom(node):
+async def test_root_failure_names_the_failing_child(node):
     app = supervisor([child(Counter, id="till", name="counter")], max_restarts=0)
     box = await node.start(app, max_restarts=0)
     with pytest.raises(ProcessDied):
@@ -115,7 +115,7 @@ async def test_a_sandbox_whose_root_gave_up_says_because_of_whom(node):
 
 
 @on_a_node
-async def test_a_request_that_comes_as_the_application_has_ended_waits_for_the_next_host(node):
+async def test_request_after_application_exit_waits_for_next_host(node):
     box = await node.start(supervisor([child(Counter, id="till", name="counter")], max_restarts=0))
     on_ending, late = box.instance.on_ending, []
 
@@ -131,7 +131,7 @@ async def test_a_request_that_comes_as_the_application_has_ended_waits_for_the_n
 
 
 @on_a_node
-async def test_an_application_that_is_still_starting_is_not_checkpointed_without_those_to_come(node):
+async def test_starting_application_is_not_partially_checkpointed(node):
     class Slow(Counter):
         async def init(self, start=0):
             await asyncio.sleep(0.2)
@@ -158,7 +158,7 @@ async def test_an_application_that_is_still_starting_is_not_checkpointed_without
 
 
 @on_a_node
-async def test_a_request_in_flight_learns_that_its_host_died(node):
+async def test_request_in_flight_fails_when_host_dies(node):
     box = await node.start()
     with pytest.raises(Refused) as refused:
         await box.do(lambda: os._exit(3))
@@ -177,7 +177,7 @@ async def test_requests_wait_for_the_new_host_and_keep_their_order(node):
 
 
 @on_a_node
-async def test_a_request_that_waits_too_long_did_certainly_not_happen(node):
+async def test_request_that_times_out_in_queue_is_not_executed(node):
     box = node.box()
     answer = await box.ask("call", "counter", "increment", timeout=0.01)
     assert answer[1] == 2
@@ -212,7 +212,7 @@ async def test_a_poisoned_checkpoint_falls_back_to_the_one_before(node):
 
 
 @on_a_node
-async def test_a_node_that_holds_what_is_known_to_be_stored_asks_nobody(node):
+async def test_node_with_newest_checkpoint_fetches_nothing(node):
     stored = await (await node.start(checkpoint=BY_HAND)).instance.checkpoint()
     asked = node.fetched
     box = await node.start(epoch=2, checkpoint=BY_HAND, expects=(stored["epoch"], stored["seq"]))
@@ -220,7 +220,7 @@ async def test_a_node_that_holds_what_is_known_to_be_stored_asks_nobody(node):
 
 
 @on_a_node
-async def test_when_its_own_are_poisoned_a_node_takes_what_others_hold_before_it_starts_fresh(node):
+async def test_poisoned_local_checkpoints_fall_back_to_replicas(node):
     box = await node.start(checkpoint=BY_HAND)
     await box.call("increment")
     await box.instance.checkpoint()
@@ -234,7 +234,7 @@ async def test_when_its_own_are_poisoned_a_node_takes_what_others_hold_before_it
 
 
 @on_a_node
-async def test_a_checkpoint_is_not_to_blame_for_a_host_that_is_killed_while_it_starts(node):
+async def test_kill_during_start_does_not_poison_checkpoint(node):
     class Slow(Counter):
         async def init(self, start=0):
             await asyncio.sleep(0.3)
@@ -305,7 +305,7 @@ class Connects(GenServer):
 
 
 @on_a_node
-async def test_what_was_answered_durably_waits_for_a_start_that_accepts_it(node):
+async def test_durable_state_is_kept_until_a_start_accepts_it(node):
     with tempfile.TemporaryDirectory() as folder:
         database = Database(folder)
         app = supervisor([child(Connects, database, name="counter")])
@@ -325,13 +325,13 @@ class Broken(Counter):
 
 
 @on_a_node
-async def test_an_application_that_does_not_start_says_why(node):
+async def test_start_failure_reports_the_reason(node):
     with pytest.raises(StartFailed, match="no shelf"):
         await node.start(supervisor([child(Broken, id="broken")]))
 
 
 @on_a_node
-async def test_an_application_that_kills_its_host_at_the_start_says_how(node):
+async def test_host_death_during_start_reports_the_cause(node):
     class Mortal(Counter):
         def init(self, start=0):
             print("farewell")  # noqa: T201
@@ -355,7 +355,7 @@ async def test_past_its_intensity_the_instance_gives_up(node):
 
 
 @on_a_node
-async def test_a_transient_sandbox_whose_root_ends_normally_stays_down(node):
+async def test_transient_sandbox_stays_down_after_normal_exit(node):
     app = supervisor(
         [child(Counter, id="counter", name="counter", restart="transient", significant=True)],
         auto_shutdown="any_significant",
@@ -386,7 +386,7 @@ async def test_pids_never_repeat_over_restarts(node):
 
 
 @on_a_node
-async def test_an_instance_on_trial_stores_nothing_until_it_is_told_that_it_is_the_owner(node):
+async def test_trial_instance_stores_nothing_until_confirmed(node):
     owner = await node.start(peers=[("beta", "b")])
     await owner.instance.checkpoint()
     trial = await node.start(epoch=2, peers=[("beta", "b")], tentative=True)
@@ -403,7 +403,7 @@ async def test_an_instance_on_trial_stores_nothing_until_it_is_told_that_it_is_t
 
 
 @on_a_node
-async def test_a_request_of_its_own_epoch_tells_an_instance_that_it_is_the_owner(node):
+async def test_request_with_its_epoch_confirms_trial_instance(node):
     trial = await node.start(epoch=2, tentative=True)
     stale = await trial.ask("call", "counter", "value", epoch=1)
     assert stale[1] == 2
@@ -415,7 +415,7 @@ async def test_a_request_of_its_own_epoch_tells_an_instance_that_it_is_the_owner
 
 
 @on_a_node
-async def test_an_instance_on_trial_whose_host_dies_starts_again_from_what_it_began_with(node):
+async def test_trial_instance_restarts_from_its_initial_checkpoint(node):
     owner = await node.start(checkpoint=BY_HAND)
     await owner.call("increment")
     await owner.instance.checkpoint()
@@ -441,7 +441,7 @@ async def test_a_quiesced_instance_refuses_until_it_resumes(node):
 
 
 @pytest.mark.parametrize("ends", ["resume", "stop"])
-def test_the_node_of_a_move_gets_the_last_checkpoint_and_the_others_when_it_is_over(ends):
+def test_migration_target_gets_final_checkpoint_before_other_replicas(ends):
     @on_a_node
     async def check(node):
         box = await node.start(checkpoint=BY_HAND, peers=(("beta", "tcp://b"), ("gamma", "tcp://g")))
@@ -460,14 +460,14 @@ def test_the_node_of_a_move_gets_the_last_checkpoint_and_the_others_when_it_is_o
 
 
 @on_a_node
-async def test_answers_that_wait_for_copies_get_all_of_them_before_a_move(node):
+async def test_pending_replies_are_replicated_before_migration(node):
     durable = Checkpoint(every=None, durability="reply")
     box = await node.start(checkpoint=durable, peers=(("beta", "tcp://b"), ("gamma", "tcp://g")))
     assert (await box.instance.quiesce("gamma"))["nodes"] == ["alpha", "beta", "gamma"]
 
 
 @on_a_node
-async def test_the_new_instance_of_a_move_asks_nobody_for_what_its_node_has(node):
+async def test_migration_target_does_not_refetch_local_checkpoint(node):
     asked = []
     fetch = node.fetch
 
@@ -486,7 +486,7 @@ async def test_the_new_instance_of_a_move_asks_nobody_for_what_its_node_has(node
 
 
 @on_a_node
-async def test_what_was_cast_before_a_move_is_in_the_checkpoint(node):
+async def test_casts_before_migration_are_in_the_checkpoint(node):
     box = await node.start(checkpoint=BY_HAND)
     for _ in range(100):
         box.instance.request(["cast", None, 1, "counter", dumps(1), None], pytest.fail)
@@ -497,7 +497,7 @@ async def test_what_was_cast_before_a_move_is_in_the_checkpoint(node):
 
 
 @on_a_node
-async def test_answers_leave_again_when_a_move_is_given_up_before_all_is_at_rest(node):
+async def test_replies_resume_when_migration_aborts_before_quiescence(node):
     box = await node.start(checkpoint=Checkpoint(every=None, durability="reply"))
     under_way = box.ask("call", "counter", ("do", lambda: time.sleep(0.3)))
     quiescing = asyncio.ensure_future(box.instance.quiesce())
@@ -522,7 +522,7 @@ class Late(GenServer):
 
 
 @pytest.mark.parametrize("moves_away", [False, True])
-def test_nothing_is_answered_that_the_last_checkpoint_lacks(moves_away, tmp_path, monkeypatch):
+def test_no_reply_is_newer_than_final_checkpoint(moves_away, tmp_path, monkeypatch):
     monkeypatch.setattr(moves, "LAST_REQUESTS", 0.01)
     monkeypatch.setattr(moves, "QUIESCE_TIMEOUT", 0.01)
     monkeypatch.setattr(moves, "LONG_REQUESTS", 0.01)
@@ -578,7 +578,7 @@ async def test_a_restart_keeps_the_state(node):
 
 
 @on_a_node
-async def test_checkpoints_are_numbered_in_the_order_in_which_they_were_made(node):
+async def test_checkpoints_are_numbered_in_order(node):
     box = await node.start(checkpoint=BY_HAND)
     link = box.instance._host
     asked = asyncio.ensure_future(box.instance.checkpoint())
@@ -592,7 +592,7 @@ async def test_checkpoints_are_numbered_in_the_order_in_which_they_were_made(nod
 
 
 @on_a_node
-async def test_checkpoints_are_taken_by_time_only_when_something_was_handled(node):
+async def test_interval_checkpoints_skip_idle_periods(node):
     box = await node.start(checkpoint=Checkpoint(every=0.05))
     await box.call("increment")
     assert (await node.heard("checkpoint_stored"))["seq"] == 1
@@ -617,7 +617,7 @@ async def test_new_peers_get_the_newest_checkpoint(node):
 
 
 @on_a_node
-async def test_a_reply_that_cannot_travel_harms_nobody(node):
+async def test_unpicklable_reply_fails_only_its_call(node):
     box = await node.start()
     with pytest.raises(NotSerializable, match="the reply"):
         await box.do(threading.Lock)
@@ -638,7 +638,7 @@ def _missing_shelf():
 
 
 @on_a_node
-async def test_a_huge_exception_is_cut(node):
+async def test_huge_exception_is_truncated(node):
     def shout():
         raise ValueError("x" * 10_000_000)
 
@@ -649,7 +649,7 @@ async def test_a_huge_exception_is_cut(node):
 
 
 @on_a_node
-async def test_leaving_the_interpreter_from_a_task_does_not_end_the_host(node):
+async def test_sys_exit_in_task_does_not_stop_host(node):
     async def leave():
         raise SystemExit(1)
 
@@ -710,7 +710,7 @@ def _look_around():
 
 
 @on_a_node
-async def test_a_fenced_instance_ends_at_once_and_refuses(node):
+async def test_fenced_instance_stops_immediately_and_refuses_requests(node):
     box = await node.start(shutdown=60.0)
     pid = await box.do(os.getpid)
     await box.instance.fence()
@@ -728,7 +728,7 @@ async def test_a_host_that_will_not_stop_is_killed(node):
     assert (await busy)[1] == 2
 
 
-def test_a_group_that_will_not_die_is_not_waited_for_without_end(monkeypatch):
+def test_wait_for_unkillable_group_is_bounded(monkeypatch):
     @on_a_node
     async def check(node):
         box = await node.start()
@@ -744,13 +744,13 @@ def test_a_group_that_will_not_die_is_not_waited_for_without_end(monkeypatch):
 
 
 @on_a_node
-async def test_an_application_of_the_kits_own_module_travels(node):
+async def test_application_from_kit_module_is_shipped(node):
     box = await node.start(counter_app(strategy="rest_for_one"))
     assert await box.call("increment") == 1
 
 
 @on_a_node
-async def test_a_host_that_is_killed_while_it_is_being_restarted_is_started_once(node):
+async def test_host_killed_during_restart_starts_once(node):
     box = await node.start(checkpoint=BY_HAND, peers=(("beta", "tcp://b"),))
     await box.call("increment")
     copying, go_on = asyncio.Event(), asyncio.Event()
@@ -774,7 +774,7 @@ async def test_a_host_that_is_killed_while_it_is_being_restarted_is_started_once
 
 
 @on_a_node
-async def test_the_checkpoints_of_a_destroyed_sandbox_of_the_same_name_are_left_alone(node):
+async def test_checkpoints_of_destroyed_namesake_are_ignored(node):
     before = await node.start(checkpoint=BY_HAND)
     await before.call("increment")
     await before.instance.checkpoint()
@@ -787,7 +787,7 @@ async def test_the_checkpoints_of_a_destroyed_sandbox_of_the_same_name_are_left_
 
 
 @on_a_node
-async def test_an_instance_does_not_start_without_the_checkpoint_that_is_known_to_be_stored(node):
+async def test_start_requires_the_last_stored_checkpoint(node):
     node.checkpoints.put(CheckpointVersion.of("shop", 1, 4, b"older"))
     box = node.box(epoch=2, expects=(1, 5))
     with pytest.raises(StartFailed, match="checkpoint 5 of epoch 1 is on nodes that cannot be reached"):
@@ -797,7 +797,7 @@ async def test_an_instance_does_not_start_without_the_checkpoint_that_is_known_t
 
 
 @on_a_node
-async def test_a_host_that_dies_before_its_first_checkpoint_does_not_come_back_with_an_older_one(node):
+async def test_early_host_death_does_not_restore_older_checkpoint(node):
     first = await node.start(checkpoint=BY_HAND)
     await first.call("increment")
     await first.instance.checkpoint()

@@ -83,7 +83,7 @@ async def test_a_large_state_is_a_file_and_survives_its_host(node):
 
 
 @with_files
-async def test_a_state_that_is_not_large_may_be_a_file_and_keeps_all_its_versions(node):
+async def test_small_state_in_a_file_keeps_all_versions(node):
     box = await node.start(checkpoint=BY_HAND)
     await box.call(("set", b"x" * FILED))
     for _ in range(3):
@@ -104,7 +104,7 @@ async def test_a_damaged_file_falls_back_to_the_version_before(node):
 
 
 @with_files
-async def test_a_host_that_may_not_write_such_a_file_sends_the_state(node):
+async def test_host_sends_state_if_it_cannot_write_the_file(node):
     box = await node.start(checkpoint=BY_HAND, resources=Resources(disk=LARGE // 2))
     await box.call(("set", b"x" * LARGE))
     await box.instance.checkpoint()
@@ -112,7 +112,7 @@ async def test_a_host_that_may_not_write_such_a_file_sends_the_state(node):
 
 
 @with_files
-async def test_what_is_missing_here_is_taken_from_elsewhere(node):
+async def test_missing_file_is_fetched_from_replica(node):
     box = await node.start(checkpoint=BY_HAND)
     await box.call(("set", b"x" * LARGE))
     await box.instance.checkpoint()
@@ -128,7 +128,7 @@ async def test_what_is_missing_here_is_taken_from_elsewhere(node):
 
 
 @with_files
-async def test_without_room_for_a_file_a_very_large_state_is_not_stored(node):
+async def test_very_large_state_is_not_stored_without_disk_space(node):
     box = await node.start(checkpoint=BY_HAND, resources=Resources(disk=LARGE))
     await box.call("increment")
     await box.instance.checkpoint()
@@ -140,7 +140,7 @@ async def test_without_room_for_a_file_a_very_large_state_is_not_stored(node):
 
 
 @with_files
-async def test_what_a_host_was_writing_at_its_end_is_deleted(node):
+async def test_partial_file_is_deleted_when_host_exits(node):
     box = await node.start(checkpoint=BY_HAND)
     pid = box.instance._host.pid
     (Path(node.states.path) / f"host-{pid}-1").write_bytes(b"half a sta")
@@ -148,7 +148,7 @@ async def test_what_a_host_was_writing_at_its_end_is_deleted(node):
     assert await box.call("value") == 0
 
 
-def test_a_version_with_a_file_is_that_with_the_bytes(tmp_path):
+def test_file_version_equals_in_memory_version(tmp_path):
     folder = StateFolder(str(tmp_path))
     with folder.new() as writer:
         writer.write(b"state")
@@ -160,7 +160,7 @@ def test_a_version_with_a_file_is_that_with_the_bytes(tmp_path):
     assert not as_bytes.large
 
 
-def test_a_copy_that_is_not_what_was_sent_is_deleted(tmp_path):
+def test_corrupt_replica_is_deleted(tmp_path):
     folder = StateFolder(str(tmp_path))
     with folder.new() as writer:
         writer.write(b"stale")
@@ -206,7 +206,7 @@ async def saved_after_a_call(node, box, seq):
 
 
 @with_files
-async def test_a_forked_child_takes_the_checkpoints_that_would_hold_up_the_host(node):
+async def test_slow_checkpoints_run_in_forked_child(node):
     box = await node.start(checkpoint=Checkpoint(every=0.02))
     await box.call(("do", forking()))
     await box.call(("set", Large()))
@@ -230,7 +230,7 @@ def resting():
 
 
 @with_files
-async def test_a_small_state_that_is_slow_to_save_is_saved_as_often_as_its_policy_says(node):
+async def test_slow_small_state_follows_its_checkpoint_policy(node):
     box = await node.start(checkpoint=Checkpoint(every=0.02))
     await box.call(("do", resting))
     await box.call(("set", Slow()))
@@ -251,7 +251,7 @@ async def test_a_child_that_hangs_is_killed_and_the_host_takes_the_checkpoint(no
 
 
 @with_files
-async def test_a_checkpoint_that_is_asked_for_replaces_that_of_a_child(node):
+async def test_requested_checkpoint_supersedes_forked_one(node):
     box = await node.start(checkpoint=Checkpoint(every=None, messages=1))
     await box.call(("do", forking()))
     await box.call(("set", Large(hangs=True)))

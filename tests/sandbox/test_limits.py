@@ -1,4 +1,4 @@
-"""Each limit is broken once, and the reason of death names it."""
+"""Each limit is exceeded once, and the exit reason names it."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ async def death(box, function):
 
 
 @on_a_node
-async def test_too_much_memory_in_a_handler_ends_that_process_alone(node):
+async def test_memory_error_in_handler_stops_only_that_process(node):
     box = await node.start(resources=Resources(memory="64 MiB"))
     pid = (await box.instance.info())["pid"]
     with pytest.raises(ProcessDied, match="MemoryError: memory limit 64 MiB"):
@@ -46,7 +46,7 @@ async def test_too_much_memory_in_a_handler_ends_that_process_alone(node):
 
 @pytest.mark.slow
 @on_a_node
-async def test_memory_that_no_allocation_refuses_ends_the_host_by_name(node):
+async def test_memory_overuse_kills_host_and_names_the_limit(node):
     def share():
         shared = mmap.mmap(-1, 128 * MIB)
         for _ in range(96):
@@ -59,7 +59,7 @@ async def test_memory_that_no_allocation_refuses_ends_the_host_by_name(node):
 
 
 @on_a_node
-async def test_a_host_whose_own_machinery_runs_out_of_memory_is_named_too(node):
+async def test_memory_error_in_host_internals_names_the_limit(node):
     def starve():
         def break_down():
             raise MemoryError
@@ -78,7 +78,7 @@ async def test_a_host_whose_own_machinery_runs_out_of_memory_is_named_too(node):
 
 
 @on_a_node
-async def test_whatever_a_reply_lacks_memory_for_the_limit_is_named(node):
+async def test_memory_error_in_reply_names_the_limit(node):
     box = await node.start(resources=Resources(memory="128 MiB"), max_restarts=10)
     said = []
     for size in range(50, 150, 15):  # handling, pickling and sending it each need some
@@ -91,7 +91,7 @@ async def test_whatever_a_reply_lacks_memory_for_the_limit_is_named(node):
 
 
 @on_a_node
-async def test_processor_time_is_limited(node):
+async def test_cpu_time_is_limited(node):
     def burn():
         while True:
             pass
@@ -129,7 +129,7 @@ async def test_child_processes_are_refused_at_the_limit(node):
 
 @pytest.mark.slow
 @on_a_node
-async def test_child_processes_of_other_programs_end_the_host_by_name(node):
+async def test_excess_grandchildren_kill_host_and_name_the_limit(node):
     def breed():
         subprocess.run(["sh", "-c", "sleep 60 & sleep 60 & sleep 60 & wait"], check=False)
 
@@ -153,7 +153,7 @@ class StuckAtStart(Counter):
     [supervisor([child(SlowToStart)]), supervisor([child(StuckAtStart)]), "never_imported:app"],
     ids=["async init", "plain init", "import"],
 )
-def test_the_time_to_start_is_limited(app, tmp_path, monkeypatch):
+def test_start_time_is_limited(app, tmp_path, monkeypatch):
     (tmp_path / "never_imported.py").write_text("import time\ntime.sleep(60)")
     monkeypatch.syspath_prepend(tmp_path)
 
@@ -179,7 +179,7 @@ async def test_limits_hold_while_the_sandbox_starts(node):
 
 @pytest.mark.slow
 @on_a_node
-async def test_what_children_share_with_their_host_counts_once(node):
+async def test_memory_shared_with_children_counts_once(node):
     def share():
         kept = bytearray(20 * MIB)
         children = [
@@ -196,7 +196,7 @@ async def test_what_children_share_with_their_host_counts_once(node):
 
 
 @on_a_node
-async def test_programs_that_have_ended_do_not_count(node):
+async def test_exited_programs_do_not_count(node):
     def detach():
         # Their parent leaves them, so they come to the host, which does not wait for them.
         for _ in range(20):
@@ -208,7 +208,7 @@ async def test_programs_that_have_ended_do_not_count(node):
 
 @pytest.mark.slow
 @on_a_node
-async def test_a_million_empty_files_are_too_many_too(node):
+async def test_empty_files_count_against_disk_limit(node):
     def litter():
         for number in range(5000):
             Path(os.environ["TMPDIR"], f"{number}").touch()
@@ -220,7 +220,7 @@ async def test_a_million_empty_files_are_too_many_too(node):
 
 @pytest.mark.slow
 @on_a_node
-async def test_a_sandbox_has_a_limit_on_child_processes_unless_it_is_told_otherwise(node):
+async def test_child_processes_are_limited_by_default(node):
     def breed():
         threads = []
         for _ in range(1000):
@@ -238,7 +238,7 @@ def oom_score(pid):
 
 
 @on_a_node
-async def test_a_machine_without_memory_ends_a_sandbox_rather_than_its_node(node):
+async def test_oom_killer_prefers_sandbox_to_node(node):
     box = await node.start()
     assert await box.do(lambda: oom_score("self")) == 1000
     assert oom_score(node.fork_server.pid) == oom_score("self") < 1000
@@ -257,7 +257,7 @@ def test_a_signal_is_named(name):
     check()
 
 
-def test_what_the_kernel_gives_page_by_page_is_read_to_its_end():
+def test_proc_files_are_read_completely():
     """The children of a process are given so: a fork bomb beyond the first page was not seen."""
     lines = usage._read("/proc/self/maps").splitlines()
     assert len(lines) > 100

@@ -56,7 +56,7 @@ def test_a_flood_of_output_is_slowed_down_and_bounded(kind):
 
 
 @on_a_node
-async def test_the_last_words_of_a_host_stay_readable_after_its_restart(node):
+async def test_final_output_survives_restart(node):
     box = await node.start(checkpoint=Checkpoint(every=None))
 
     def die():
@@ -89,7 +89,7 @@ async def test_the_last_words_of_a_host_stay_readable_after_its_restart(node):
 
 
 @on_a_node
-async def test_all_that_was_written_before_the_end_is_read(node):
+async def test_all_output_is_read_before_exit(node):
     box = await node.start(max_restarts=0)
 
     def shout_and_leave():
@@ -105,7 +105,7 @@ async def test_all_that_was_written_before_the_end_is_read(node):
 
 
 @on_a_node
-async def test_an_exception_of_ten_megabytes_stays_small_wherever_it_is_told(node):
+async def test_huge_exception_is_truncated_everywhere(node):
     box = await node.start()
 
     def shout():
@@ -119,7 +119,7 @@ async def test_an_exception_of_ten_megabytes_stays_small_wherever_it_is_told(nod
     assert len(str(node.reports)) < 2**21
 
 
-def test_of_former_hosts_a_part_is_kept_and_of_the_present_one_the_rest():
+def test_output_buffer_is_shared_between_old_and_current_hosts():
     past = b""
     for number in range(50):
         past = with_exit_line(past, b"z" * 1000, number, "exit code 1")

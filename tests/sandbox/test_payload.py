@@ -35,12 +35,12 @@ def test_plain_values_and_library_objects_go_by_reference(value):
     assert dumps(value) == pickle.dumps(value, 5)
 
 
-def test_what_has_no_class_is_sent_without_a_search_for_local_modules(monkeypatch):
+def test_plain_data_skips_local_module_search(monkeypatch):
     monkeypatch.setattr(payload, "_local_module_pattern", None)
     assert loads(dumps({"ids": [1, "__main__"]})) == {"ids": [1, "__main__"]}
 
 
-def test_what_is_defined_beside_the_notebook_can_be_read_where_its_module_is_missing():
+def test_local_module_is_loadable_where_it_is_missing():
     program = "import sys, pickle; print(pickle.load(sys.stdin.buffer)(21))"
     done = subprocess.run(
         [sys.executable, "-c", program], input=dumps(double), capture_output=True, check=True
@@ -48,11 +48,11 @@ def test_what_is_defined_beside_the_notebook_can_be_read_where_its_module_is_mis
     assert done.stdout == b"42\n"
 
 
-def test_a_class_that_travelled_by_value_comes_home_as_itself():
+def test_class_pickled_by_value_round_trips():
     assert type(loads(dumps(Shelf([1])))) is Shelf
 
 
-def test_what_cannot_travel_says_what_and_why():
+def test_pickling_error_names_object_and_cause():
     with pytest.raises(NotSerializable, match=r"the request.*lock"):
         dumps(threading.Lock())
     with pytest.raises(NotSerializable, match="cannot be unpickled here: ModuleNotFoundError"):
@@ -87,7 +87,7 @@ class Mute(Exception):
         raise RuntimeError("broken")
 
 
-def test_an_error_that_cannot_be_rebuilt_travels_as_its_text():
+def test_unloadable_error_is_sent_as_string():
     back = loads(dumps_error(Picky("1 and 2")))
     assert type(back) is SuperlearnerError
     assert "Picky: 1 and 2" in str(back)
@@ -105,13 +105,13 @@ def test_an_error_whose_init_takes_other_arguments_keeps_its_class():
 @pytest.mark.parametrize(
     "error", [Mute(), ValueError(threading.Lock()), KeyError("x" * 10_000_000)], ids=type
 )
-def test_every_error_can_travel(error):
+def test_every_error_is_picklable(error):
     data = dumps_error(error)
     assert isinstance(loads(data), BaseException)
     assert len(data) < 4 * LONGEST_TEXT
 
 
-def test_a_long_error_keeps_its_class_and_says_once_that_somebody_died():
+def test_long_error_keeps_class_and_reports_exit_once():
     error = ProcessDied(Exit(ValueError("x" * 10_000_000), "..."), "counter")
     error.__cause__ = error.reason.reason
     back = loads(dumps_error(error))
@@ -122,11 +122,11 @@ def test_a_long_error_keeps_its_class_and_says_once_that_somebody_died():
     assert len(str(back.__cause__)) < 2 * LONGEST_TEXT
 
 
-def test_our_own_errors_travel_as_they_are():
+def test_library_errors_round_trip():
     assert str(loads(dumps_error(NoProcess("shop/counter")))) == str(NoProcess("shop/counter"))
 
 
-def test_a_module_of_a_folder_that_was_put_on_the_path_travels_by_value(tmp_path, monkeypatch):
+def test_module_on_added_path_is_pickled_by_value(tmp_path, monkeypatch):
     (tmp_path / "elsewhere_module.py").write_text("def triple(x):\n    return 3 * x\n")
     monkeypatch.syspath_prepend(tmp_path)
     triple = importlib.import_module("elsewhere_module").triple
@@ -137,7 +137,7 @@ def test_a_module_of_a_folder_that_was_put_on_the_path_travels_by_value(tmp_path
     assert done.stdout == b"42\n"
 
 
-def test_wrapped_functions_of_a_notebook_travel_with_their_wrapping():
+def test_wrapped_notebook_functions_keep_their_wrappers():
     program = """
 import functools, sys
 from superlearner.sandbox.pickling.payload import dumps
@@ -171,7 +171,7 @@ def test_code_of_another_python_is_refused_with_both_versions(monkeypatch):
         loads(data)
 
 
-def test_a_sandbox_finds_a_module_with_a_lock_by_its_folder_and_no_other_process_does(tmp_path, monkeypatch):
+def test_module_with_lock_is_importable_only_in_its_sandbox(tmp_path, monkeypatch):
     (tmp_path / "shop_with_a_lock.py").write_text(
         "import threading\nLOCK = threading.Lock()\ndef price():\n    with LOCK:\n        return 42\n"
     )
@@ -223,13 +223,13 @@ def in_a_sandbox(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("pickler", ["_snapshot.dumps", "payload.dumps"])
-def test_a_sandbox_pickles_what_came_by_value_with_its_modules_and_imports_none(in_a_sandbox, pickler):
+def test_sandbox_repickles_by_value_without_importing(in_a_sandbox, pickler):
     program = f"print(payload.loads({pickler}(shop)).price(), 'shop_beside' in sys.modules)"
     assert in_a_sandbox(program) == ["1", "False"]
 
 
 @pytest.mark.parametrize("pickler", ["_snapshot.dumps", "payload.dumps"])
-def test_a_module_that_holds_a_lock_by_now_is_pickled_by_name(in_a_sandbox, pickler):
+def test_module_that_gained_a_lock_is_pickled_by_name(in_a_sandbox, pickler):
     program = f"""
 import threading
 type(shop).price.__globals__["prices_beside"].LOCK = threading.Lock()

@@ -58,7 +58,7 @@ class Standing:
 
 
 @on_a_node
-async def test_a_start_takes_a_host_that_stands_by(node):
+async def test_start_uses_a_spare_host(node):
     standing = Standing(node, 2)
     await node.fork_server.start()
     spares = await standing.by(2)
@@ -72,7 +72,7 @@ async def test_a_start_takes_a_host_that_stands_by(node):
 
 
 @on_a_node
-async def test_a_host_loads_the_application_before_its_sandbox_comes_and_is_ended_if_that_does_not(node):
+async def test_spare_preloads_application_and_exits_if_unused(node):
     standing = Standing(node, 0)
     await node.fork_server.start()
     box = node.box()
@@ -93,7 +93,7 @@ async def test_a_host_loads_the_application_before_its_sandbox_comes_and_is_ende
 
 
 @on_a_node
-async def test_an_application_that_cannot_be_loaded_in_advance_fails_when_it_starts(node):
+async def test_preload_failure_surfaces_at_start(node):
     await node.fork_server.start()
     box = node.box(Unloadable())
     await node.fork_server.prepare(load_frame(box.instance.spec))
@@ -102,7 +102,7 @@ async def test_an_application_that_cannot_be_loaded_in_advance_fails_when_it_sta
 
 
 @on_a_node
-async def test_a_host_that_loads_an_application_may_be_taken_or_killed(node):
+async def test_preloading_host_can_be_taken_or_killed(node):
     standing = Standing(node, 0)
     server = standing.server
     await server.start()
@@ -135,7 +135,7 @@ async def test_a_host_that_loads_an_application_may_be_taken_or_killed(node):
 
 
 @on_a_node
-async def test_a_start_brings_the_next_one(node):
+async def test_start_replenishes_the_spares(node):
     standing = Standing(node, 1)
     await node.fork_server.start()
     before = await standing.by(1)
@@ -146,7 +146,7 @@ async def test_a_start_brings_the_next_one(node):
 
 
 @on_a_node
-async def test_the_limits_and_the_name_are_those_of_the_sandbox(node):
+async def test_spare_takes_limits_and_name_of_sandbox(node):
     standing = Standing(node, 1)
     await node.fork_server.start()
     await standing.by(1)
@@ -157,7 +157,7 @@ async def test_the_limits_and_the_name_are_those_of_the_sandbox(node):
 
 
 @on_a_node
-async def test_those_that_are_too_many_end(node):
+async def test_surplus_spares_exit(node):
     standing = Standing(node, 3)
     await node.fork_server.start()
     before = descriptors()
@@ -172,7 +172,7 @@ async def test_those_that_are_too_many_end(node):
 
 
 @on_a_node
-async def test_one_that_has_died_is_not_handed_out(node):
+async def test_dead_spare_is_not_used(node):
     standing = Standing(node, 2)
     await node.fork_server.start()
     victim, other = await standing.by(2)
@@ -184,7 +184,7 @@ async def test_one_that_has_died_is_not_handed_out(node):
 
 
 @on_a_node
-async def test_they_end_with_the_server(node):
+async def test_spares_exit_with_the_server(node):
     standing = Standing(node, 2)
     await node.fork_server.start()
     spares = await standing.by(2)

@@ -410,7 +410,7 @@ def test_timers_are_found_on_a_real_event_loop():
     assert asyncio.run(find()) == ["task find", "timer ring"]
 
 
-def test_a_checkpoint_that_does_not_load_names_the_ways_out(cluster):
+def test_unloadable_checkpoint_lists_remedies(cluster):
     shop = cluster.create_sandbox("shop", child(Unrestorable, name="hall"), checkpoint=REPLY)
     shop.call("hall", "sell")
     cluster.chaos.kill_sandbox("shop")

@@ -1,4 +1,4 @@
-"""The template: fork servers that it forks serve their nodes as those do that are new interpreters."""
+"""Fork servers forked from the template behave like those started as new interpreters."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def running(monkeypatch):
 
 
 @pytest.mark.slow
-def test_a_template_forks_the_servers_of_nodes_until_it_is_killed(running, tmp_path, monkeypatch):
+def test_template_forks_node_servers_until_killed(running, tmp_path, monkeypatch):
     (tmp_path / "beside.py").write_text("answer = 42")
     monkeypatch.syspath_prepend(tmp_path)
     monkeypatch.setenv("LC_TIME", "C")
@@ -54,6 +54,6 @@ def test_a_template_forks_the_servers_of_nodes_until_it_is_killed(running, tmp_p
     check()
 
 
-def test_a_template_ends_with_those_who_could_ask_it(running):
+def test_template_exits_with_its_clients(running):
     template._requests.close()
     assert running.wait(30) == 0

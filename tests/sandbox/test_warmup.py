@@ -9,7 +9,7 @@ import psutil
 from superlearner.sandbox.spawn.warmup import warm_up
 
 
-def test_a_rehearsal_leaves_nothing_behind():
+def test_warmup_leaks_nothing():
     warm_up()  # what is made once stays: caches, and what asyncio makes at its first use
     me = psutil.Process()
     before = (me.num_fds(), threading.active_count(), me.children())

@@ -19,7 +19,7 @@ BY_HAND = Checkpoint(every=None)
 
 
 @on_a_node
-async def test_the_restart_brings_the_checkpointed_state_back(node):
+async def test_restart_restores_checkpoint(node):
     box = await node.start(checkpoint=BY_HAND, **HASTY)
     await box.call("increment")
     stored = await box.instance.checkpoint()
@@ -43,7 +43,7 @@ async def test_the_restarts_count_against_the_intensity(node):
 
 
 @on_a_node
-async def test_a_temporary_sandbox_is_not_started_again(node):
+async def test_temporary_sandbox_is_not_restarted(node):
     box = await node.start(restart="temporary", **HASTY)
     with pytest.raises(Refused):
         await box.do(lambda: time.sleep(60))
@@ -52,7 +52,7 @@ async def test_a_temporary_sandbox_is_not_started_again(node):
 
 
 @on_a_node
-async def test_reporting_is_all_that_happens_by_default(node):
+async def test_default_is_to_report_only(node):
     box = await node.start(unresponsive_after=0.5)
     pid = (await box.instance.info())["pid"]
     os.kill(pid, signal.SIGSTOP)
@@ -90,7 +90,7 @@ async def test_the_output_shows_which_handler_blocks(node):
 
 @pytest.mark.slow
 @on_a_node
-async def test_a_node_that_was_frozen_itself_does_not_blame_its_hosts(node):
+async def test_frozen_node_does_not_blame_its_hosts(node):
     box = await node.start(**HASTY)
     pid = (await box.instance.info())["pid"]
     for _ in range(2):
@@ -102,14 +102,14 @@ async def test_a_node_that_was_frozen_itself_does_not_blame_its_hosts(node):
 
 @pytest.mark.slow
 @on_a_node
-async def test_a_long_handler_within_the_time_is_left_alone(node):
+async def test_slow_handler_within_limit_is_not_restarted(node):
     box = await node.start(on_unresponsive="restart", unresponsive_after=3.0)
     assert await box.do(lambda: time.sleep(1.5)) is None
     assert not node.told("sandbox_unresponsive")
 
 
 @on_a_node
-async def test_a_frozen_host_is_stopped_and_restarted_by_hand_too(node):
+async def test_frozen_host_can_be_stopped_and_restarted_manually(node):
     box = await node.start(unresponsive_after=0.5, shutdown=0.2)
     await box.call("increment")
     await box.instance.checkpoint()
@@ -123,7 +123,7 @@ async def test_a_frozen_host_is_stopped_and_restarted_by_hand_too(node):
         await box.instance.stop()
 
 
-def test_the_hosts_of_a_node_are_checked_at_the_same_times():
+def test_hosts_of_a_node_are_checked_together():
     due = []
 
     async def start(spec):

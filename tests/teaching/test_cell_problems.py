@@ -37,7 +37,7 @@ def test_a_mistake_is_named_with_its_line(tmp_path, right, wrong, said):
     assert any(said in problem and f"{LESSON.name}/lesson.md:" in problem for problem in found), found
 
 
-def test_an_exercise_that_defines_nothing_is_no_mistake(tmp_path):
+def test_exercise_may_define_nothing(tmp_path):
     folder = tmp_path / "lessons" / LESSON.name
     shutil.copytree(LESSON.folder, folder)
     checks = (folder / "check.py").read_text("utf-8")
@@ -46,7 +46,7 @@ def test_an_exercise_that_defines_nothing_is_no_mistake(tmp_path):
     assert problems(Lesson(folder)) == []
 
 
-def test_a_fence_that_nothing_closes_is_named(tmp_path):
+def test_unclosed_fence_is_reported(tmp_path):
     folder = tmp_path / "lessons" / LESSON.name
     shutil.copytree(LESSON.folder, folder)
     (folder / "lesson.md").write_text(

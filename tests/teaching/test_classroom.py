@@ -37,7 +37,7 @@ def files(tmp_path, progress_file):
     return written
 
 
-def test_each_step_tells_who_has_done_it_and_which_wrong_answer_is_common(files):
+def test_step_shows_completion_and_most_common_mistake(files):
     steps = {step.question: step for step in Classroom(files).steps()}
     assert set(steps) == {"late", "hall"}, "what nobody has tried is left out"
     late, hall = steps["late"], steps["hall"]
@@ -56,7 +56,7 @@ def test_names_are_shown_only_on_request_and_are_escaped(files):
     assert "<eve>" not in named.to_html()
 
 
-def test_the_quiz_counts_and_a_lesson_that_is_not_here_keeps_its_ids(tmp_path):
+def test_quiz_counts_and_unknown_lesson_keeps_its_ids(tmp_path):
     Quiz().answer("killed", "unknown")
     Quiz(after=True).answer("killed", "zero")
     text = sl.progress().to_csv() + "77_elsewhere,mine,exercise,False,wrong,wrong,,1,0,False,slip\n"
@@ -66,7 +66,7 @@ def test_the_quiz_counts_and_a_lesson_that_is_not_here_keeps_its_ids(tmp_path):
     assert (before.mistake, after.mistake) == ("I do not know.", "")
 
 
-def test_a_file_of_the_first_release_has_no_wrong_answers_and_is_read(tmp_path):
+def test_first_release_file_is_readable(tmp_path):
     header = "lesson,question,kind,done,outcome,first,sure,tries,hints,solution_shown"
     (tmp_path / "a.csv").write_text(f"{header}\n{LESSON.name},late,prediction,True,wrong,wrong,,1,0,False\n")
     (step,) = Classroom([tmp_path / "a.csv"]).steps()
@@ -76,13 +76,13 @@ def test_a_file_of_the_first_release_has_no_wrong_answers_and_is_read(tmp_path):
 @pytest.mark.parametrize(
     "content", [b"", b"lesson;question\n1;2\n", b"\xff\xfe\x00", b"lesson,question\n02\n"]
 )
-def test_another_file_is_refused_with_the_way_to_a_right_one(content, tmp_path):
+def test_wrong_file_is_rejected_with_advice(content, tmp_path):
     (tmp_path / "a.csv").write_bytes(content)
     with pytest.raises(InvalidProgress, match=r"a\.csv .*sl\.progress\(\)\.to_csv"):
         Classroom([tmp_path / "a.csv"])
 
 
-def test_a_file_that_cannot_be_read_leaves_the_others_and_is_named(files, tmp_path):
+def test_unreadable_file_is_named_and_skipped(files, tmp_path):
     (tmp_path / "fay.csv").write_text("")
     classroom = Classroom([*files, tmp_path / "fay.csv"])
     assert len(list(classroom.steps())) == 2
@@ -91,7 +91,7 @@ def test_a_file_that_cannot_be_read_leaves_the_others_and_is_named(files, tmp_pa
         assert "fay.csv is empty." in shown
 
 
-def test_the_file_that_a_notebook_keeps_is_read_as_it_is(tmp_path):
+def test_notebook_progress_file_is_read_directly(tmp_path):
     progress = Progress(tmp_path / "progress.json")
     progress.checked(LESSON.name, "late", "wrong", mistake=next(iter(LESSON.questions()["late"].choices)))
     (step,) = Classroom([progress.path]).steps()

@@ -1,4 +1,4 @@
-"""Learners' copies: created whole or not at all, updated while untouched, and never written over their work."""
+"""Learners' copies are created atomically, updated while untouched, and never overwrite their work."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def test_a_copy_has_the_permissions_of_any_new_file(tmp_path):
     assert modes == {(tmp_path / "usual").stat().st_mode}
 
 
-def test_what_a_learner_wrote_stays_and_what_is_missing_comes_back(tmp_path):
+def test_edits_are_kept_and_missing_files_restored(tmp_path):
     copy_notebooks(tmp_path)
     (tmp_path / NAMES[0]).write_text("my answers")
     (tmp_path / NAMES[1]).unlink()
@@ -58,14 +58,14 @@ def test_what_a_learner_wrote_stays_and_what_is_missing_comes_back(tmp_path):
     assert copy_notebooks(tmp_path) == NotebookCopies()
 
 
-def test_a_link_that_leads_nowhere_is_not_followed(tmp_path):
+def test_dangling_symlink_is_not_followed(tmp_path):
     (tmp_path / "folder").mkdir()
     (tmp_path / "folder" / NAMES[0]).symlink_to(tmp_path / "unplugged")
     assert tmp_path / "folder" / NAMES[0] not in copy_notebooks(tmp_path / "folder").new
     assert not (tmp_path / "unplugged").exists()
 
 
-def test_a_name_that_is_taken_while_the_copy_is_written_is_left_to_its_owner(tmp_path, monkeypatch):
+def test_concurrently_created_file_is_not_overwritten(tmp_path, monkeypatch):
     def taken_meanwhile(_: int) -> None:
         (tmp_path / "a.ipynb").write_text("theirs")
 
@@ -82,7 +82,7 @@ def test_a_name_that_is_taken_while_the_copy_is_written_is_left_to_its_owner(tmp
         pytest.param(NotImplementedError("hardlink_to() is unsupported on this system"), id="browser"),
     ],
 )
-def test_a_place_without_hard_links_will_do(refusal, tmp_path, monkeypatch):
+def test_works_without_hard_links(refusal, tmp_path, monkeypatch):
     monkeypatch.setattr(Path, "hardlink_to", Mock(side_effect=refusal))
     copy_notebooks(tmp_path)
     (tmp_path / NAMES[0]).write_text("my answers")
@@ -139,7 +139,7 @@ def test_a_used_copy_is_kept_and_the_new_version_is_offered_once(old_copy, chang
 
 
 @pytest.mark.parametrize("damage", ["{", "[]", '{"a": 1}'])
-def test_a_damaged_manifest_costs_no_work(damage, tmp_path):
+def test_damaged_manifest_loses_no_work(damage, tmp_path):
     copy_notebooks(tmp_path)
     (tmp_path / NAMES[0]).write_text("my answers")
     (tmp_path / MANIFEST).write_text(damage)
@@ -166,12 +166,12 @@ def locked(tmp_path):
     os.seteuid(user)
 
 
-def test_a_folder_that_is_locked_is_named_with_a_way_out(locked):
+def test_read_only_folder_is_reported_with_advice(locked):
     with pytest.raises(CopyFailed, match=rf"{locked}.*Permission denied.*superlearner lab DIR"):
         copy_notebooks(locked / "new")
 
 
-def test_a_file_in_the_way_is_named_and_left_alone(tmp_path):
+def test_conflicting_file_is_reported_and_kept(tmp_path):
     (tmp_path / "mine").write_text("notes")
     for folder in (tmp_path / "mine", tmp_path / "mine" / "below"):
         with pytest.raises(
@@ -203,7 +203,7 @@ def test_a_full_disk_leaves_no_half_filled_folder(tmp_path):
 
 
 @pytest.mark.usefixtures("full_disk")
-def test_a_full_disk_costs_nothing_that_was_there(tmp_path):
+def test_full_disk_keeps_existing_files(tmp_path):
     (tmp_path / "notes.txt").write_text("mine")
     with pytest.raises(CopyFailed):
         copy_notebooks(tmp_path)
@@ -213,7 +213,7 @@ def test_a_full_disk_costs_nothing_that_was_there(tmp_path):
 # -- Where --------------------------------------------------------------------------------------------------
 
 
-def test_the_copies_belong_into_the_home_folder_but_not_into_a_clone(tmp_path, monkeypatch):
+def test_copies_go_to_home_folder_and_not_into_a_clone(tmp_path, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path))
     assert home_folder() == tmp_path / "superlearner"
     (tmp_path / "superlearner" / "superlearner").mkdir(parents=True)
@@ -240,7 +240,7 @@ def test_a_kernel_knows_the_folder_of_its_notebook(named: str, found: str, tmp_p
 # -- Anew ---------------------------------------------------------------------------------------------------
 
 
-def test_a_lesson_begins_anew_beside_the_old_ones(tmp_path):
+def test_reset_creates_fresh_copy_beside_old_ones(tmp_path):
     copy_notebooks(tmp_path)
     (tmp_path / "01_a_process_that_dies.ipynb").write_text("my answers")
     made = [fresh_copy(LESSON, tmp_path) for _ in range(2)]

@@ -11,7 +11,7 @@ from superlearner.teaching.lesson import Lesson, find_lesson
 from superlearner.teaching.ui.course_map import CourseMap
 
 
-def test_the_map_counts_what_is_done_and_what_was_predicted_rightly_at_once():
+def test_map_counts_completed_steps_and_correct_first_predictions():
     progress, name = Progress(), find_lesson("02").name
     progress.checked(name, "unwatched", "wrong", sure="certain")
     progress.checked(name, "unwatched", "passed")  # tried again

@@ -83,7 +83,7 @@ def lesson(tmp_path):
     return Lesson(folder)
 
 
-def test_a_prediction_is_compared_with_the_runs_of_its_experiment(lesson, capsys):
+def test_prediction_is_compared_with_experiment_runs(lesson, capsys):
     with VirtualCluster() as cluster:
         q = Questions(lesson, Progress(), cluster)
         q.predict("sent", "1")

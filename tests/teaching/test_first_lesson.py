@@ -126,7 +126,7 @@ COUNT = ("increment",) * 5
 @example([*COUNT, "kill_process", "ask", *COUNT, "ask"])
 @example([*COUNT, "kill_process", *COUNT, "ask"])
 @example([*COUNT, "checkpoint", "increment", "kill_program", "kill_process", "ask"])
-def test_a_verdict_is_never_false_in_whatever_order_the_cells_are_run(cells):
+def test_verdict_is_correct_in_any_cell_order(cells):
     notebook = play(*cells)
     for about, truth in TRUTH.items():
         for choice in QUESTIONS[about].choices:
@@ -160,7 +160,7 @@ def test_a_verdict_is_never_false_in_whatever_order_the_cells_are_run(cells):
         ),
     ],
 )
-def test_the_lesson_in_its_own_order_is_judged_with_its_evidence(about, cells, evidence):
+def test_lesson_run_in_order_is_judged_with_evidence(about, cells, evidence):
     notebook = play(*cells)
     verdict = notebook.verdict(about, TRUTH[about])
     assert verdict.outcome == "passed"
@@ -183,5 +183,5 @@ def test_the_lesson_in_its_own_order_is_judged_with_its_evidence(about, cells, e
         ("node", ["increment", "checkpoint", "kill_two_nodes_and_wait", "ask"]),
     ],
 )
-def test_what_the_record_does_not_show_for_certain_is_not_judged(about, cells):
+def test_inconclusive_record_is_not_judged(about, cells):
     assert play(*cells).verdict(about, TRUTH[about]).outcome == "not tried"

@@ -22,11 +22,11 @@ ALL = find_lessons(LESSONS)
 
 
 @pytest.mark.parametrize("lesson", ALL, ids=lambda lesson: lesson.name)
-def test_the_built_notebook_says_what_its_lesson_says(lesson):
+def test_built_notebook_matches_its_source(lesson):
     assert build.stale([lesson], NOTEBOOKS) == []
 
 
-def test_every_lesson_of_the_repository_is_sound():
+def test_every_lesson_passes_validation():
     assert build.check(LESSONS) == []
 
 
@@ -71,7 +71,7 @@ kernelspec:
 TEXT = HEAD + "\n# Two\n\n```{code-cell} ipython3\nx = 1\n```\n\n```{code-cell} ipython3\nx = 1\n```\n"
 
 
-def test_building_twice_changes_nothing_the_second_time(tmp_path):
+def test_build_is_idempotent(tmp_path):
     lesson = write_lesson(tmp_path, TEXT)
     assert build.stale([lesson]) == [tmp_path / "notebooks" / "02_two.ipynb"]
     assert build.build([lesson]) == [tmp_path / "notebooks" / "02_two.ipynb"]
@@ -81,7 +81,7 @@ def test_building_twice_changes_nothing_the_second_time(tmp_path):
     assert (tmp_path / "notebooks" / "02_two.ipynb").read_bytes() == first
 
 
-def test_a_new_cell_leaves_the_ids_of_the_others_as_they_were(tmp_path):
+def test_new_cell_keeps_other_cell_ids(tmp_path):
     before = {cell["id"] for cell in build.notebook(write_lesson(tmp_path, TEXT))["cells"]}
     more = TEXT.replace("# Two\n", "# Two\n\n```{code-cell} ipython3\nnew = True\n```\n")
     after = {cell["id"] for cell in build.notebook(write_lesson(tmp_path, more))["cells"]}
@@ -96,7 +96,7 @@ QUESTIONS = (Exercise("two", "Two", passed=found, praise="", mistakes=(
 """
 
 
-def test_what_an_author_forgot_is_told_in_sentences(tmp_path):
+def test_authoring_omissions_are_reported(tmp_path):
     lesson = write_lesson(
         tmp_path, TEXT + "\n```{code-cell} ipython3\n:tags: [exercise-three]\n\nx = 1\n```\n"
     )
@@ -110,7 +110,7 @@ def test_what_an_author_forgot_is_told_in_sentences(tmp_path):
     ]
 
 
-def test_an_exercise_without_a_solution_is_told(tmp_path):
+def test_missing_solution_is_reported(tmp_path):
     lesson = write_lesson(tmp_path, TEXT + "\n```{code-cell} ipython3\n:tags: [exercise-two]\n\nx = 1\n```\n")
     (lesson.folder / "check.py").write_text(CHECK)
     assert "02_two/lesson.md:25: the exercise two has no worked solution between markers." in problems(lesson)
@@ -126,11 +126,11 @@ def test_an_exercise_without_a_solution_is_told(tmp_path):
         (TEXT.replace("# Two", "#\u00a0Two"), "02_two/lesson.md:12: .*non-breaking space"),
     ],
 )
-def test_what_would_reach_the_learner_is_told_with_its_line(text, problem, tmp_path):
+def test_leaked_solution_is_reported_with_its_line(text, problem, tmp_path):
     assert re.match(problem, problems(write_lesson(tmp_path, text))[0])
 
 
-def test_a_lesson_whose_markers_are_broken_is_not_built_and_the_others_are(tmp_path):
+def test_broken_markers_skip_only_that_lesson(tmp_path):
     broken = write_lesson(tmp_path, TEXT.replace("x = 1", "# BEGIN SOLUTION", 1))
     fine = Lesson(tmp_path / "lessons" / "03_three")
     fine.folder.mkdir()
@@ -139,14 +139,14 @@ def test_a_lesson_whose_markers_are_broken_is_not_built_and_the_others_are(tmp_p
     assert "another tool" in build.unbuildable([broken, fine])[0]
 
 
-def test_one_lesson_can_be_checked_alone_and_an_empty_folder_is_told(tmp_path):
+def test_single_lesson_check_and_empty_folder(tmp_path):
     lesson = write_lesson(tmp_path, TEXT)
     build.build([lesson])
     assert build.check(lesson.folder) == []
     assert "contains no lesson" in build.check(tmp_path / "notebooks")[0]
 
 
-def test_an_exercise_that_was_pasted_twice_and_two_questions_with_one_id_are_told(tmp_path):
+def test_duplicate_exercises_and_question_ids_are_reported(tmp_path):
     cell = "\n```{code-cell} ipython3\n:tags: [exercise-two]\n\n### BEGIN SOLUTION\n### END SOLUTION\nx = 1\n```\n"
     lesson = write_lesson(tmp_path, TEXT + cell + cell)
     (lesson.folder / "check.py").write_text(CHECK)
@@ -155,7 +155,7 @@ def test_an_exercise_that_was_pasted_twice_and_two_questions_with_one_id_are_tol
     assert problems(lesson) == ["02_two/check.py:3: there are two questions with the id 'two'."]
 
 
-def test_a_new_lesson_is_sound_and_gets_the_next_number(tmp_path):
+def test_new_lesson_is_valid_and_gets_next_number(tmp_path):
     write_lesson(tmp_path, TEXT)
     folder = create_lesson("A queue: full!", tmp_path)
     assert folder == tmp_path / "lessons" / "25_a_queue_full"
@@ -165,7 +165,7 @@ def test_a_new_lesson_is_sound_and_gets_the_next_number(tmp_path):
     assert complaints(Lesson(folder)) == []
 
 
-def test_the_first_lesson_of_a_teacher_goes_into_a_folder_of_their_own(tmp_path):
+def test_teachers_first_lesson_gets_its_own_folder(tmp_path):
     assert create_lesson("One", tmp_path) == tmp_path / "lessons" / "25_one"
 
 
@@ -175,7 +175,7 @@ def test_a_preview_shows_both_sides(tmp_path):
     assert "return Reply(..., sold)" in page
 
 
-def test_a_notebook_that_somebody_has_worked_in_is_kept_under_another_name(tmp_path):
+def test_edited_notebook_is_backed_up(tmp_path):
     lesson = write_lesson(tmp_path, TEXT)
     (path,) = build.build([lesson])
     worked = path.read_text().replace("x = 1", "x = 42", 1)
@@ -185,7 +185,7 @@ def test_a_notebook_that_somebody_has_worked_in_is_kept_under_another_name(tmp_p
     assert build.stale([lesson]) == []
 
 
-def test_a_notebook_that_was_only_run_is_built_over(tmp_path):
+def test_unedited_notebook_is_overwritten(tmp_path):
     lesson = write_lesson(tmp_path, TEXT)
     (path,) = build.build([lesson])
     path.write_text(path.read_text().replace('"execution_count": null', '"execution_count": 7'))

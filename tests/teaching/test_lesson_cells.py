@@ -37,7 +37,7 @@ def right_places(lesson) -> list[tuple[int, int]]:
     return found
 
 
-def test_the_place_of_a_choice_does_not_tell_whether_it_is_right():
+def test_choice_position_does_not_reveal_answer():
     places = {lesson.name: right_places(lesson) for lesson in LESSONS}
     of_three = Counter(place for found in places.values() for number, place in found if number == 3)
     assert all(0.2 < of_three[place] / of_three.total() < 0.5 for place in range(3)), of_three
@@ -54,7 +54,7 @@ def parses(source: str) -> bool:
 
 
 @pytest.mark.parametrize("lesson", LESSONS, ids=lambda lesson: lesson.name)
-def test_a_line_of_code_runs_when_only_its_hash_is_taken_away(lesson):
+def test_commented_code_runs_when_uncommented(lesson):
     for cell in cells_of(lesson, solution=False):
         lines = cell.splitlines()
         for place, line in enumerate(lines):
@@ -65,7 +65,7 @@ def test_a_line_of_code_runs_when_only_its_hash_is_taken_away(lesson):
 
 
 @pytest.mark.parametrize("module", [module for module, _ in STAGES])
-def test_the_shop_of_a_stage_opens_as_often_as_a_notebook_asks(module):
+def test_shop_can_be_opened_repeatedly(module):
     source = inspect.getsource(import_module(f"superlearner.examples.{module}"))
     notebook, opened = (
         run_source(source, f"<{module}>"),

@@ -1,4 +1,4 @@
-"""A lesson has the nodes that it needs, whatever somebody has done to the cluster before."""
+"""A lesson gets the nodes that it needs, whatever was done to the cluster before."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def questions(lesson: str, cluster) -> Questions:
 
 
 @pytest.mark.parametrize("drained", [NODES[1:2], NODES[:2]], ids=len)
-def test_a_drained_node_is_back_before_the_next_experiment(drained, cluster, capsys):
+def test_drained_node_returns_before_next_experiment(drained, cluster, capsys):
     q = questions("08", cluster)
     for node in drained:
         cluster.drain(node)
@@ -48,7 +48,7 @@ def test_a_node_that_was_killed_is_waited_for(cluster):
         assert {node.status for node in cluster.nodes()} == {"up"}
 
 
-def test_a_result_that_another_node_has_changed_names_that_node(cluster, capsys):
+def test_result_affected_by_another_node_names_it(cluster, capsys):
     q = questions("08", cluster)
     cluster.add_node("delta")
     with q.experiment("copies"):
@@ -59,7 +59,7 @@ def test_a_result_that_another_node_has_changed_names_that_node(cluster, capsys)
     assert 'cluster.drain("delta")' in capsys.readouterr().out
 
 
-def test_a_node_that_a_fault_holds_is_named(cluster, capsys):
+def test_node_under_fault_is_named(cluster, capsys):
     q = questions("01", cluster)
     with cluster.chaos.pause_node("beta"):
         cluster.wait(threading.Event(), 5.0)  # longer than its lease

@@ -35,7 +35,7 @@ y = 2
 z = 3"""
 
 
-def test_the_starter_takes_the_place_of_the_solution():
+def test_starter_replaces_solution():
     assert starter(CELL) == "x = 1\ny = ...\n\n# a remark\nz = 3"
     assert solved(CELL) == "x = 1\ny = 2\nz = 3"
 
@@ -54,7 +54,7 @@ def test_a_cell_without_markers_is_left_as_it_is():
         "### BEGIN STARTER\nx = 1\n### END STARTER",
     ],
 )
-def test_markers_that_do_not_fit_are_refused(source):
+def test_mismatched_markers_are_rejected(source):
     with pytest.raises(InvalidLesson):
         starter(source)
 
@@ -65,7 +65,7 @@ def make_lesson(folder: Path, name: str = "07_seven") -> Path:
     return folder
 
 
-def test_lessons_are_found_from_a_folder_below_the_one_that_holds_them(tmp_path):
+def test_lessons_are_found_from_a_subfolder(tmp_path):
     folder = make_lesson(tmp_path / "lessons")
     (tmp_path / "notebooks" / "deeper").mkdir(parents=True)
     assert lessons_folder(tmp_path / "notebooks" / "deeper") == folder
@@ -81,13 +81,13 @@ def test_the_environment_variable_wins(tmp_path, monkeypatch):
     assert find_lesson("07_seven", ROOT).folder == tmp_path / "elsewhere" / "07_seven"
 
 
-def test_a_variable_that_names_no_lessons_is_told_by_its_name(tmp_path, monkeypatch):
+def test_variable_without_lessons_is_named_in_error(tmp_path, monkeypatch):
     monkeypatch.setenv(LESSONS_VARIABLE, str(tmp_path))
     with pytest.raises(LessonNotFound, match=LESSONS_VARIABLE):
         lessons_folder()
 
 
-def test_remote_operations_the_lessons_of_the_package_are_found(tmp_path):
+def test_packaged_lessons_are_found(tmp_path):
     assert lessons_folder(tmp_path) == LESSONS
     assert find_lesson("01", tmp_path).folder == LESSONS / "01_a_process_that_dies"
 
@@ -97,19 +97,19 @@ def write_text_of_another_course(folder: Path) -> None:
     (folder / "lesson.md").write_text("# Variables\n\nA variable is a name for a value.\n")
 
 
-def test_the_lessons_of_another_course_above_are_passed_over(tmp_path):
+def test_other_course_in_parent_folder_is_skipped(tmp_path):
     write_text_of_another_course(tmp_path / "lessons" / "variables")
     (tmp_path / "superlearner").mkdir()
     assert lessons_folder(tmp_path / "superlearner") == LESSONS
 
 
-def test_a_numbered_lesson_of_another_course_hides_none_that_is_asked_for_by_name(tmp_path):
+def test_other_course_does_not_shadow_lesson_requested_by_name(tmp_path):
     write_text_of_another_course(tmp_path / "lessons" / "01_variables")
     assert lessons_folder(tmp_path) == tmp_path / "lessons"
     assert find_lesson("01_a_process_that_dies", tmp_path).folder.parent == LESSONS
 
 
-def test_an_incomplete_installation_says_where_it_was_looked_and_what_to_do(tmp_path, monkeypatch):
+def test_incomplete_installation_lists_searched_paths(tmp_path, monkeypatch):
     monkeypatch.setitem(lessons_folder.__globals__, "course_folder", lambda: tmp_path / "package")
     with pytest.raises(LessonNotFound, match=r"above .*set SUPERLEARNER_LESSONS"):
         lessons_folder(tmp_path)
@@ -149,13 +149,13 @@ def test_importing_the_lessons_loads_none_of_the_lab():
     assert not {"jupytext", "nbformat", "IPython", "ipywidgets"} & set(done.stdout.split())
 
 
-def test_the_title_is_the_first_heading_and_no_comment_of_the_code(tmp_path):
+def test_title_is_first_heading_and_not_a_code_comment(tmp_path):
     folder = make_lesson(tmp_path) / "07_seven"
     (folder / "lesson.md").write_text("---\n# a: b\n---\n```{code-cell}\n# install\n```\n\n#  Eight \n")
     assert Lesson(folder).title == "Eight"
 
 
-def test_a_lesson_in_another_encoding_is_named_and_hides_no_other(tmp_path):
+def test_wrongly_encoded_lesson_is_reported_and_skipped(tmp_path):
     folder = make_lesson(tmp_path) / "07_seven"
     (folder / "lesson.md").write_text("# Zähler\n", encoding="cp1252")
     assert "07_seven/lesson.md:1: this is not UTF-8" in describe(Lesson(folder))["title"]
@@ -170,7 +170,7 @@ def test_a_mistake_in_a_check_module_is_named_with_its_line(tmp_path):
     assert "07_seven/check.py:3: SyntaxError" in describe(lesson)["title"]
 
 
-def test_a_check_module_may_import_what_lies_beside_it(tmp_path):
+def test_check_module_can_import_its_siblings(tmp_path):
     for name in ("07_seven", "08_eight"):
         make_lesson(tmp_path, name)
         (tmp_path / name / "shared.py").write_text(f"NAME = {name!r}\n")

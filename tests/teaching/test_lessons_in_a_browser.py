@@ -56,7 +56,7 @@ def cluster():
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_it_gets_the_verdict_that_its_author_meant(case, cluster):
+def test_solution_gets_expected_verdict(case, cluster):
     unshrunk = replace(case.exercise, simpler=lambda _steps: ())  # it takes longer; the corpus is shrunk
     seen = replace(case, exercise=unshrunk).observe(cluster)
     assert case.complaint(judge(case.exercise, seen)) is None
@@ -107,5 +107,5 @@ def test_a_prediction_counts_after_the_simulated_clock_has_fallen_behind(play, m
 
 @each_lesson
 @pytest.mark.full_after(2)
-def test_an_untouched_lesson_runs_to_its_end_and_says_not_tried(lesson, play):
+def test_untouched_lesson_completes_with_not_tried(lesson, play):
     assert verdicts(play(cells_of(lesson, solution=False))) == [(id, "not tried") for id in to_try(lesson)]

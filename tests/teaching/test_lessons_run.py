@@ -22,7 +22,7 @@ LESSONS = find_lessons(ROOT / "lessons")
 CELL_TIMEOUT = 60
 #: Those that ask something. The other notebooks are the same for a learner and solved.
 COURSE = [lesson for lesson in LESSONS if lesson.questions()]
-#: Those whose exercises need a cluster: `test_lessons_prove_themselves` has the others.
+#: Those whose exercises need a cluster: `test_lesson_self_checks` has the others.
 ON_A_CLUSTER = [lesson for lesson in COURSE if any(case.exercise.needs_cluster for case in cases(lesson))]
 
 
@@ -53,7 +53,7 @@ def play(sources: list[str], **options) -> list[tuple[str, str]]:
 @pytest.mark.usefixtures("running_cluster")
 @pytest.mark.parametrize("lesson", LESSONS, ids=lambda lesson: lesson.name)
 @pytest.mark.full
-def test_an_untouched_lesson_runs_to_its_end_and_says_not_tried(lesson):
+def test_untouched_lesson_completes_with_not_tried(lesson):
     assert verdicts(play(cells_of(lesson, solution=False))) == [(id, "not tried") for id in to_try(lesson)]
 
 
@@ -61,7 +61,7 @@ def test_an_untouched_lesson_runs_to_its_end_and_says_not_tried(lesson):
 @pytest.mark.usefixtures("running_cluster")
 @pytest.mark.parametrize("lesson", ON_A_CLUSTER, ids=lambda lesson: lesson.name)
 @pytest.mark.full
-def test_a_lesson_proves_itself_on_a_cluster(lesson):
+def test_lesson_passes_self_check_on_cluster(lesson):
     import superlearner as sl
 
     cluster = sl.connect()
@@ -102,7 +102,7 @@ def false_verdicts(played: list[tuple[str, str]], deserved: dict[str, str]) -> l
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("running_cluster")
-def test_a_check_says_that_the_cell_above_it_failed_instead_of_judging_what_was_there_before():
+def test_check_reports_failed_cell_instead_of_judging_stale_code():
     setup, counter = cells_of(FIRST, solution=True)[:2]
     check = 'q.check("counter", Counter)'
     broken = counter.replace("def init(self, start=0):", "def init(self, start=0)")
@@ -120,7 +120,7 @@ def test_a_check_says_that_the_cell_above_it_failed_instead_of_judging_what_was_
 @pytest.mark.usefixtures("running_cluster")
 @pytest.mark.parametrize("lesson", COURSE, ids=lambda lesson: lesson.name)
 @pytest.mark.full
-def test_no_verdict_is_false_in_any_order_of_the_cells(lesson):
+def test_verdict_is_correct_in_any_cell_order(lesson):
     rng = random.Random(lesson.name)
     cells, deserved = guessing(lesson, rng)
     setup, rest = cells[:4], cells[4:-1]

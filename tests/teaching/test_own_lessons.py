@@ -129,7 +129,7 @@ def test_check_names_the_line_in_an_imported_module(lesson):
 
 
 @pytest.mark.slow
-def test_a_sound_lesson_runs_with_its_modules_and_records_no_progress(lesson):
+def test_valid_lesson_runs_with_its_modules_and_records_no_progress(lesson):
     lessons("build")
     checked = lessons("check", "--run")
     assert (checked.exit_code, checked.stdout) == (0, "")
@@ -178,7 +178,7 @@ def test_crash_in_a_helper_module_is_reported_at_its_line(lesson):
 
 
 @pytest.mark.slow
-def test_a_cell_that_never_ends_is_stopped(lesson, monkeypatch):
+def test_endless_cell_is_stopped(lesson, monkeypatch):
     monkeypatch.setattr(dry_run, "STEP_LIMIT", 5)
     change(lesson / "lesson.md", "import superlearner as sl", "while True: pass")
     [problem] = dry_run.simulated_complaints([Lesson(lesson)])

@@ -9,13 +9,13 @@ import pytest
 from superlearner.teaching.progress import PROGRESS_VARIABLE, Entry, Progress, default_path
 
 
-def test_the_file_is_private_from_its_first_moment(progress_file):
+def test_file_is_created_private(progress_file):
     Progress().checked("01", "counter", "wrong")
     assert stat.S_IMODE(progress_file.stat().st_mode) == 0o600
     assert stat.S_IMODE(progress_file.parent.stat().st_mode) == 0o700
 
 
-def test_what_has_passed_once_stays_passed():
+def test_passed_stays_passed():
     progress = Progress()
     progress.checked("01", "counter", "not tried")
     progress.checked("01", "counter", "wrong")
@@ -25,7 +25,7 @@ def test_what_has_passed_once_stays_passed():
     assert first.passed_at is not None
 
 
-def test_a_file_of_the_first_release_that_went_back_is_read_as_passed(progress_file):
+def test_regressed_first_release_entry_reads_as_passed(progress_file):
     entry = {"outcome": "not tried", "tries": 2, "hints": 1, "revealed": False, "passed_at": 12.5}
     progress_file.parent.mkdir(parents=True)
     progress_file.write_text(json.dumps({"version": 1, "lessons": {"01": {"counter": entry}}}))
@@ -33,7 +33,7 @@ def test_a_file_of_the_first_release_that_went_back_is_read_as_passed(progress_f
     assert Progress().checked("01", "counter", "wrong").outcome == "passed"
 
 
-def test_hints_and_the_solution_are_noted():
+def test_hints_and_solution_are_recorded():
     progress = Progress()
     progress.hinted("01", "counter", 2)
     progress.hinted("01", "counter", 1)
@@ -41,7 +41,7 @@ def test_hints_and_the_solution_are_noted():
     assert progress.entries("01") == {"counter": Entry(hints=2, revealed=True)}
 
 
-def test_two_notebooks_may_write_at_once():
+def test_two_notebooks_can_write_concurrently():
     def note(number):
         return Progress().checked("01", f"exercise-{number % 4}", "wrong")
 
@@ -50,7 +50,7 @@ def test_two_notebooks_may_write_at_once():
     assert [entry.tries for entry in Progress().entries("01").values()] == [10] * 4
 
 
-def test_a_file_that_cannot_be_read_is_put_aside_and_kept(progress_file):
+def test_unreadable_file_is_backed_up(progress_file):
     progress_file.parent.mkdir(parents=True)
     progress_file.write_text("{ not json")
     Progress().checked("01", "counter", "passed")
@@ -58,7 +58,7 @@ def test_a_file_that_cannot_be_read_is_put_aside_and_kept(progress_file):
     assert json.loads(progress_file.read_text())["lessons"]["01"]["counter"]["outcome"] == "passed"
 
 
-def test_a_write_that_fails_leaves_the_old_file_and_no_rest(progress_file, monkeypatch):
+def test_failed_write_keeps_old_file_and_leaves_no_temporary(progress_file, monkeypatch):
     Progress().checked("01", "counter", "passed")
     before = progress_file.read_text()
 
@@ -81,7 +81,7 @@ def test_a_lesson_can_be_forgotten():
     assert list(progress.entries("02")) == ["ring"]
 
 
-def test_the_file_lies_among_the_users_data_by_default(tmp_path, monkeypatch):
+def test_default_location_is_user_data_directory(tmp_path, monkeypatch):
     monkeypatch.delenv(PROGRESS_VARIABLE)
     monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
     assert default_path() == tmp_path / "superlearner" / "progress.json"

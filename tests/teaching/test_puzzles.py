@@ -80,7 +80,7 @@ def progress(tmp_path):
 
 
 @each_puzzle
-def test_its_par_breaks_the_invariant_and_not_the_fixed_version(puzzle, progress):
+def test_par_solution_breaks_only_the_faulty_version(puzzle, progress):
     player = Player(puzzle.id, progress)
     assert ("The fix" in player.text, "Try the fix" in player.buttons()) == (False, False)
     assert not player.press(*puzzle.solution)
@@ -100,7 +100,7 @@ def test_a_short_search_finds_nothing_in_the_fixed_version(puzzle):
 
 @each_puzzle
 @pytest.mark.full
-def test_a_search_that_breaks_it_neither_beats_par_nor_breaks_the_fixed_version(puzzle):
+def test_search_neither_beats_par_nor_breaks_fixed_version(puzzle):
     runs = {"deposed": 200, "recount": 1000, "lock": 2000}.get(puzzle.id, 100)
     steps = explore(network_of(puzzle), runs=runs, seed=0).counterexample.run.steps
     # A search delivers a message again in one step; with buttons, it has to be duplicated first.

@@ -96,7 +96,7 @@ def test_a_passed_check_shows_the_evidence_as_text_and_as_html(q):
     assert "<b>boom" not in bundle["text/html"]
 
 
-def test_a_known_mistake_earns_its_own_hint_before_the_general_ones(q):
+def test_known_mistake_gets_its_hint_first(q):
     assert "q.hint()" in repr(q.check("double", six=9))
     shown = [repr(q.hint()) for _ in range(4)]
     assert "Twice, not thrice." in shown[0]
@@ -126,7 +126,7 @@ def test_hints_and_the_replay_can_be_clicked(q):
     assert q.check("double", six=6).widget is None
 
 
-def test_the_hint_for_a_mistake_is_given_again_when_another_came_between(q):
+def test_mistake_hint_repeats_after_another_mistake(q):
     for six in (9, 5, 9):
         q.check("double", six=six)
         shown = repr(q.hint())
@@ -142,7 +142,7 @@ def test_hint_without_any_question_asks_which_one(q):
         q.hint()
 
 
-def test_the_solution_is_shown_only_when_it_is_really_wanted(q):
+def test_solution_needs_confirmation(q):
     first = q.solution("double")
     assert "return 2 * n" not in repr(first)
     assert 'q.solution("double", reveal=True)' in repr(first)
@@ -163,7 +163,7 @@ def test_a_prediction_is_asked_answered_and_compared(q):
     assert q.check("next", events=[AGAIN]).outcome == "passed"
 
 
-def test_only_what_the_lessons_own_code_leads_to_counts_for_the_progress(q):
+def test_only_results_of_lesson_code_count_as_progress(q):
     own = TEXT + '\n```{code-cell} ipython3\nq.predict("next", "gone")\n```\n'
     (q.lesson.folder / "lesson.md").write_text(own)
     q.predict("next", "back")
@@ -173,7 +173,7 @@ def test_only_what_the_lessons_own_code_leads_to_counts_for_the_progress(q):
     assert Progress().entry("09_nine", "next").outcome == "not tried"
 
 
-def test_a_prediction_has_no_solution_but_the_cluster(q):
+def test_prediction_has_no_stored_solution(q):
     assert "cluster itself" in repr(q.solution("next", reveal=True))
 
 
@@ -203,7 +203,7 @@ class FakeCluster:
         return answer
 
 
-def test_an_event_that_is_still_on_its_way_is_waited_for(q):
+def test_check_waits_for_event_in_flight(q):
     q.predict("next", "back")
     cluster = FakeCluster([replace(event, at=time.time()) for event in (DIED, AGAIN)])
     assert q.check("next", cluster=cluster, sandbox="shop").outcome == "passed"
@@ -223,7 +223,7 @@ def test_a_choice_that_was_made_after_the_result_does_not_count(q):
     assert Progress().entry("09_nine", "next").outcome == "wrong"
 
 
-def test_a_first_choice_after_the_result_is_told_what_happened_and_not_judged(q):
+def test_late_first_choice_shows_result_without_verdict(q):
     cluster = FakeCluster([])
     cluster.recorded = [replace(AGAIN, at=time.time())]
     q.predict("next", "back")
@@ -253,14 +253,14 @@ def test_a_choice_can_be_clicked(q):
 @pytest.mark.parametrize(
     ("said", "refused"), [({"choice": "banana"}, "banana"), ({"sure": "very"}, "very"), ({"choice": 7}, "7")]
 )
-def test_a_word_that_is_no_choice_is_refused_also_above_the_buttons(said, refused, q):
+def test_invalid_choice_is_rejected_above_the_buttons(said, refused, q):
     shown = q.predict("next", **said)
     for text in (repr(shown), shown.widget.children[0].children[-1].value):
         assert refused in text
         assert "is not one of" in text
 
 
-def test_how_sure_one_is_may_be_clicked_first_and_outlives_another_choice(q):
+def test_confidence_can_be_set_first_and_survives_new_choice(q):
     choices, certainty = q.predict("next").widget.children
     certainty.children[0].children[3].click()
     for button in choices.children[1:-1]:
@@ -269,7 +269,7 @@ def test_how_sure_one_is_may_be_clicked_first_and_outlives_another_choice(q):
     assert Progress().entry("09_nine", "next").sure == "certain"
 
 
-def test_how_sure_one_was_is_not_said_of_the_next_prediction(q):
+def test_confidence_does_not_carry_over(q):
     def run() -> str:
         seen = Observation((replace(AGAIN, at=time.time()),))
         return repr(predictions.show_comparison(q._context, q.lesson.questions()["next"], seen))
@@ -283,7 +283,7 @@ def test_how_sure_one_was_is_not_said_of_the_next_prediction(q):
     assert Progress().predictions("09_nine", notebook.own_name())["next"]["sure"] is None
 
 
-def test_a_prediction_outlives_its_kernel_but_is_not_that_of_another_copy(q, monkeypatch):
+def test_prediction_survives_kernel_restart_but_is_per_copy(q, monkeypatch):
     q.predict("next", "back", sure="fairly")
 
     def in_a_new_kernel() -> Questions:
@@ -297,12 +297,12 @@ def test_a_prediction_outlives_its_kernel_but_is_not_that_of_another_copy(q, mon
     assert in_a_new_kernel().check("next", events=again).outcome == "not tried"
 
 
-def test_a_kept_prediction_that_the_lesson_no_longer_offers_is_left_out(q, monkeypatch):
+def test_obsolete_stored_prediction_is_ignored(q, monkeypatch):
     Progress().predicted("09_nine", notebook.own_name(), "next", key="maybe", at=1.0, sure="perhaps")
     assert Questions(q.lesson, Progress()).check("next", events=[AGAIN]).outcome == "not tried"
 
 
-def test_a_choice_after_the_result_is_not_sent_to_find_out(q):
+def test_late_choice_is_not_prompted_to_run_experiment(q):
     assert "Now find out." in repr(q.predict("next", "gone"))
     q.check("next", events=[AGAIN])
     assert "The experiment has already run" in repr(q.predict("next", "back"))
@@ -318,7 +318,7 @@ class Array:
 
 
 @pytest.mark.parametrize("odd", [Array(), [Array()], ["back"], {"back"}, 7])
-def test_whatever_is_handed_in_is_answered_with_a_verdict_or_a_note(q, odd):
+def test_any_submission_gets_a_verdict_or_note(q, odd):
     assert "not one of the choices" in repr(q.predict("next", odd))
     assert q.check("double", six=odd).outcome == "wrong"
 
@@ -332,14 +332,14 @@ def test_whatever_is_handed_in_is_answered_with_a_verdict_or_a_note(q, odd):
         ("shop = dict(\n    a=1 / 0,\n)\nx = 1", {"shop", "x"}),
     ],
 )
-def test_what_a_cell_had_defined_before_its_error_is_not_taken_for_missing(cell, missing):
+def test_names_defined_before_cell_error_are_not_missing(cell, missing):
     with pytest.raises(ZeroDivisionError) as caught:
         exec(compile(cell, "<cell>", "exec"), {})
     caught.value.__traceback__ = caught.value.__traceback__.tb_next  # the frames begin with the cell's
     assert undefined(cell, caught.value) == missing
 
 
-def test_the_lesson_goes_on_with_the_worked_one_until_the_own_one_has_passed(q, capsys):
+def test_worked_solution_is_used_until_own_one_passes(q, capsys):
     def mine(n):
         return n
 
@@ -382,7 +382,7 @@ def test_without_own_work_the_worked_solution_is_used(q, capsys):
     assert capsys.readouterr().out == ""
 
 
-def test_a_question_that_the_lesson_does_not_have_names_those_it_has(q):
+def test_unknown_question_lists_known_ones(q):
     for ask in (q.check, q.predict, q.solution, q.hint):
         with pytest.raises(NoQuestion, match="double, next"):
             ask("treble")
@@ -422,7 +422,7 @@ def test_only_a_cell_that_failed_leaves_its_names_undefined(q):
     assert "Double" not in NOTEBOOK.failed
 
 
-def test_a_cell_that_makes_something_else_is_not_judged_by_what_it_made_before():
+def test_rerun_cell_is_not_judged_by_stale_definitions():
     notebook = Notebook()
     notebook._cell_ended(Cell("class Counter: pass", cell_id="mine"))
     notebook._cell_ended(Cell('Counter = q.use("counter", Counter)', cell_id="lent"))
@@ -437,12 +437,12 @@ def test_a_cell_that_makes_something_else_is_not_judged_by_what_it_made_before()
     assert "Counter" not in notebook.failed
 
 
-def test_a_function_where_a_class_is_asked_for_is_named():
+def test_function_instead_of_class_is_reported():
     q = Questions(find_lesson("01", Path(__file__).parents[2] / "lessons"), Progress())
     assert "Counter must be a class." in repr(q.check("counter", lambda state: state))
 
 
-def test_behind_the_last_hint_stands_the_way_to_the_solution(q):
+def test_last_hint_points_to_solution(q):
     shown = [repr(q.hint("double")) for _ in range(2)]
     assert ['q.solution("double")' in text for text in shown] == [False, True]
 
@@ -465,7 +465,7 @@ def test_an_unknown_name_is_explained_where_the_lesson_knows_it(name, said, q, c
     assert said in out if said else not out
 
 
-def test_a_copy_of_an_earlier_notebook_can_still_ask_what_its_lesson_no_longer_has(q):
+def test_old_notebook_can_ask_removed_questions(q):
     (q.lesson.folder / "check.py").write_text(CHECK + "EARLIER, QUESTIONS = QUESTIONS[:1], QUESTIONS[1:]\n")
     newer = Questions(q.lesson, Progress())
     assert newer.check("double", six=6).outcome == "passed"
@@ -473,7 +473,7 @@ def test_a_copy_of_an_earlier_notebook_can_still_ask_what_its_lesson_no_longer_h
     assert "0 of 1 done" in repr(newer.progress())
 
 
-def test_what_was_learned_earlier_is_asked_and_answered_at_once(q):
+def test_recall_question_is_answered_immediately(q):
     (q.lesson.folder / "check.py").write_text(
         "from superlearner.teaching import Recall\n"
         'QUESTIONS = (Recall("sum", "1 + 1?", {"two": "2", "three": "3"}, right="two", why="Count."),)\n'
@@ -489,7 +489,7 @@ def test_what_was_learned_earlier_is_asked_and_answered_at_once(q):
         q.recall("product")
 
 
-def test_two_learners_of_one_cluster_keep_their_sandboxes_and_their_labels_apart(tmp_path, monkeypatch):
+def test_learners_on_one_cluster_are_isolated(tmp_path, monkeypatch):
     lesson = find_lesson("08", Path(__file__).parents[2] / "lessons")
     apart = {"labels": {"job": "pay"}, "anti_affinity": {"job": "pay"}}
     with VirtualCluster() as cluster:
@@ -503,7 +503,7 @@ def test_two_learners_of_one_cluster_keep_their_sandboxes_and_their_labels_apart
         assert len(cluster.sandboxes()) == 3
 
 
-def test_what_other_lessons_have_left_is_removed_on_request_and_nothing_else(tmp_path, monkeypatch):
+def test_cleanup_removes_only_other_lessons_sandboxes(tmp_path, monkeypatch):
     lessons = Path(__file__).parents[2] / "lessons"
     for name in ("05.ipynb", "06.ipynb"):
         (tmp_path / name).write_text("")

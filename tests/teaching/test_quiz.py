@@ -35,7 +35,7 @@ def test_the_length_of_a_choice_does_not_give_the_answer_away(after, pick):
     assert sum(guessed) <= 8
 
 
-def test_nothing_is_said_about_the_answers_before_the_course():
+def test_pretest_reveals_no_answers():
     assert Quiz().answer("killed", "kept", sure="certain") == "Saved. You have answered 1 of 10 questions."
     assert Quiz(after=True).answer("killed", "zero").startswith("Right.")
     gains = [gain[1:] for gain in Quiz().gains()]
@@ -65,12 +65,12 @@ def test_the_map_shows_the_gain_for_each_question_that_was_answered_again():
 
 
 @pytest.mark.parametrize("given", [("kiled", "zero"), ("killed", "0"), ("killed", "zero", "very")])
-def test_a_word_that_is_not_known_is_not_noted(given):
+def test_invalid_answer_is_not_recorded(given):
     assert "Nothing was saved" in Quiz().answer(*given)
     assert not Progress().entries(ROUNDS[0])
 
 
-def test_it_can_be_clicked_and_an_instructor_gets_its_answers():
+def test_quiz_is_clickable_and_answers_are_exported():
     bundle = Quiz()._repr_mimebundle_()
     assert 'quiz.answer("killed", ...)' in bundle["text/plain"]
     choices, sure = Quiz()._widget(quiz_questions()[0]).children

@@ -33,7 +33,7 @@ def test_every_experiment_of_a_lesson_is_recorded():
 
 
 @each_experiment
-def test_of_all_choices_only_what_happened_passes(lesson, about):
+def test_only_the_observed_choice_passes(lesson, about):
     prediction, seen = lesson.questions()[about], RECORDED[lesson][about]
     outcomes = {choice: compare(prediction, choice, seen).outcome for choice in prediction.choices}
     assert outcomes == dict.fromkeys(prediction.choices, "wrong") | {lesson.usual_choice(about): "passed"}
@@ -61,7 +61,7 @@ WITHOUT_ANSWERS = {"linked", "beside", "patience", "alarm", "empty", "copies", "
 
 
 @each_experiment
-def test_where_nobody_could_be_reached_no_outcome_is_stated(lesson, about):
+def test_unreachable_cluster_gives_no_outcome(lesson, about):
     seen = RECORDED[lesson][about]
     cut_off = replace(
         seen,
@@ -75,7 +75,7 @@ def test_where_nobody_could_be_reached_no_outcome_is_stated(lesson, about):
     assert (verdict.outcome, bool(verdict.evidence)) == (("passed", True) if judged else ("not tried", False))
 
 
-def test_a_hall_that_is_opened_again_where_it_was_says_nothing_about_the_larger_side():
+def test_hall_reopened_in_place_says_nothing_about_majority():
     lesson = next(lesson for lesson in RECORDED if "cable" in RECORDED[lesson])
     prediction, seen = lesson.questions()["cable"], RECORDED[lesson]["cable"]
     at_home = tuple(replace(e, node="alpha") if e.kind == "sandbox_restarted" else e for e in seen.events)
@@ -90,7 +90,7 @@ def test_a_node_that_was_lost_but_not_replaced_is_not_called_replaced():
     assert compare(prediction, "replaced", replace(seen, events=closed)).outcome == "not tried"
 
 
-def test_a_storm_is_judged_by_its_end_and_not_by_a_count_that_was_read_before():
+def test_storm_is_judged_by_final_count():
     lesson = next(lesson for lesson in RECORDED if "patience" in RECORDED[lesson])
     prediction, seen = lesson.questions()["patience"], RECORDED[lesson]["patience"]
     early = replace(seen, calls=tuple(replace(c, value=c.value[:40]) for c in seen.calls))
@@ -118,7 +118,7 @@ class NoCluster:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("lesson", RECORDED, ids=lambda lesson: lesson.name)
-def test_no_order_of_predictions_experiments_and_checks_earns_a_false_verdict(lesson, tmp_path, monkeypatch):
+def test_verdict_is_correct_in_any_order_of_steps(lesson, tmp_path, monkeypatch):
     questions, seen = lesson.questions(), RECORDED[lesson]
     right = {about: lesson.usual_choice(about) for about in seen}
     predict = st.sampled_from([(about, choice) for about in seen for choice in questions[about].choices])

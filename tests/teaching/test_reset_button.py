@@ -29,7 +29,7 @@ def html(widget) -> str:
     return widget.children[1].outputs[0]["data"]["text/html"]
 
 
-def test_it_says_what_it_will_do_also_as_text(notebook):
+def test_button_describes_its_action_in_text(notebook):
     widget = ResetButton(LESSON)
     said = "[Get a fresh copy of this lesson] The copy is saved next to this notebook, which is not changed."
     assert widget.text() == said
@@ -47,7 +47,7 @@ def test_a_click_makes_a_fresh_copy_and_links_to_it(notebook):
     assert widget.text().endswith(f"Your fresh copy: {copy}")
 
 
-def test_a_second_click_makes_another_one_only_when_the_first_was_used(notebook):
+def test_second_click_copies_only_if_first_copy_was_used(notebook):
     widget = ResetButton(LESSON)
     widget.button.click()
     widget.button.click()
@@ -57,7 +57,7 @@ def test_a_second_click_makes_another_one_only_when_the_first_was_used(notebook)
     assert notebook.with_name("01_a_process_that_dies_3.ipynb").read_text() == render(LESSON)
 
 
-def test_a_failure_is_said_below_the_button(notebook, monkeypatch):
+def test_error_appears_below_button(notebook, monkeypatch):
     def full(_: int) -> None:
         raise OSError(28, "No space left on device")
 
@@ -68,7 +68,7 @@ def test_a_failure_is_said_below_the_button(notebook, monkeypatch):
     assert "<a " not in html(widget)
 
 
-def test_it_links_to_the_version_that_an_update_has_offered(notebook):
+def test_button_links_to_updated_version(notebook):
     offer = notebook.with_stem(f"{LESSON.name}_updated")
     offer.write_text(render(LESSON))
     assert f'the new version is in <a href="{offer.name}"' in html(ResetButton(LESSON))

@@ -69,7 +69,7 @@ BROKEN = [
 
 
 @pytest.mark.parametrize(("replaced", "message", "fault"), BROKEN)
-def test_a_shop_that_breaks_a_promise_gets_the_simplest_fault_and_its_replay(q, replaced, message, fault):
+def test_violation_shows_simplest_fault_and_replay(q, replaced, message, fault):
     shown = q.check("shop", shop(replaced))
     assert message in shown.text
     assert "What was recorded (simulated)" in shown.text
@@ -117,7 +117,7 @@ SHOPS = {
 
 
 @pytest.mark.parametrize(("replaced", "outcome", "mistake"), SHOPS.values(), ids=SHOPS)
-def test_a_shop_is_judged_by_its_promises_however_it_is_built(replaced, outcome, mistake):
+def test_shop_is_judged_by_guarantees_and_not_implementation(replaced, outcome, mistake):
     with VirtualCluster() as cluster:
         verdict = judge(SHOP, run_solution(SHOP, shop(*replaced), cluster))
     assert (verdict.outcome, verdict.mistake) == (outcome, mistake), verdict
@@ -157,7 +157,7 @@ def test_a_story_shows_both_buyers_of_a_seat_and_the_fault_between_them(cluster)
     assert fault.detail["carries"] == {fault.node: ["hall"]}
 
 
-def test_the_picture_of_a_failure_is_as_new_as_its_headline(q):
+def test_failure_snapshot_matches_its_headline(q):
     told = q.check("shop", shop(('"pay", timeout=20, request_id=order', '"pay", timeout=20'))).text
     assert "more payments than orders" in told
     steps, shown = (
@@ -169,7 +169,7 @@ def test_the_picture_of_a_failure_is_as_new_as_its_headline(q):
     assert f"Hall: {paid - 1}," in shown
 
 
-def test_a_fault_of_a_node_names_all_that_it_struck():
+def test_node_fault_names_all_affected_sandboxes():
     events = (
         Event("sandbox_started", at=1.0, sandbox="hall", node="alpha", epoch=1),
         Event("sandbox_started", at=1.0, sandbox="payments", node="alpha", epoch=1),
@@ -189,7 +189,7 @@ def test_a_fault_of_a_node_names_an_unnamed_sandbox_once():
     assert said == "the node of the sandbox and the hall is killed"
 
 
-def test_a_loop_that_begins_after_a_fault_is_ended_and_named(monkeypatch):
+def test_loop_after_fault_is_stopped_and_named(monkeypatch):
     monkeypatch.setattr("superlearner.teaching.schedules.STEP_TIMEOUT", 0.5)
     given = shop((BOTH, f"{RESCUED}while True: pass\n"))
     seen = play(SHOP, ("order 1", Fault("freeze", "payments"), "order 2"), given, None, "check")
@@ -197,7 +197,7 @@ def test_a_loop_that_begins_after_a_fault_is_ended_and_named(monkeypatch):
     assert "never end?" in seen.aborted
 
 
-def test_one_interrupt_ends_a_loop_in_a_simulated_night(monkeypatch):
+def test_one_interrupt_stops_simulated_loop(monkeypatch):
     given = shop((BOTH, f"{RESCUED}while True: pass\n"))
     press = threading.Timer(3, signal.raise_signal, [signal.SIGINT])
     monkeypatch.setattr("superlearner.teaching.schedules.STEP_TIMEOUT", 60)
@@ -206,20 +206,20 @@ def test_one_interrupt_ends_a_loop_in_a_simulated_night(monkeypatch):
         play(SHOP, ("order 1", Fault("freeze", "payments"), "order 2"), given, None, "check")
 
 
-def test_who_was_never_started_again_is_not_said_to_have_forgotten(q):
+def test_unrestarted_process_is_not_blamed_for_lost_state(q):
     pay = '"pay", timeout=20, request_id='
     shown = q.check("shop", shop((f"{pay}order", f'{pay}"pay"')))
     assert "fewer payments than orders" in shown.text
     assert "forgotten nothing" in q.hint().text
 
 
-def test_nobody_is_said_to_have_paid_whose_payment_failed(q):
+def test_failed_payment_is_not_reported_as_paid(q):
     shown = q.check("shop", shop((BOTH, f'{RESCUED}ticket = "Please try again."\n')))
     assert "neither a seat nor an error" in shown.text
     assert "customer has paid" not in shown.text
 
 
-def test_what_breaks_without_faults_is_told_with_the_two_orders_that_show_it(q):
+def test_fault_free_failure_shows_both_orders(q):
     shown = q.check("shop", shop(("return Reply(ticket, shop)", 'return Reply("seat 1", shop)')))
     assert "two customers have the same seat" in shown.text
     assert [call.argument for call in shown.verdict.evidence] == ["order 1", "order 2"]
@@ -228,7 +228,7 @@ def test_what_breaks_without_faults_is_told_with_the_two_orders_that_show_it(q):
 @pytest.mark.parametrize(
     ("number", "id", "returned"), [("08", "services", 'return "open"'), ("12", "shop", "return start(")]
 )
-def test_a_function_whose_value_nothing_needs_passes_without_a_return(number, id, returned):
+def test_unused_return_value_is_optional(number, id, returned):
     lesson = find_lesson(number, LESSONS)
     exercise, source = lesson.questions()[id], standalone(lesson, id)
     assert returned in source
@@ -254,7 +254,7 @@ EVENING = find_lesson("06", LESSONS)
     ],
     ids=["any order", "stored after the answer"],
 )
-def test_of_two_evenings_only_the_one_that_stores_before_it_answers_passes(replaced, mistake):
+def test_only_store_before_reply_passes(replaced, mistake):
     source, exercise = standalone(EVENING, "evening"), EVENING.questions()["evening"]
     for right, wrong in replaced.items():
         assert right in source
@@ -264,7 +264,7 @@ def test_of_two_evenings_only_the_one_that_stores_before_it_answers_passes(repla
     assert (verdict.outcome, verdict.mistake) == ("wrong" if mistake else "passed", mistake), verdict
 
 
-def test_a_board_that_compares_clocks_within_an_epoch_is_praised_for_what_it_does():
+def test_board_comparing_clocks_within_epoch_gets_accurate_praise():
     lesson = find_lesson("10", LESSONS)
     source, exercise = standalone(lesson, "board"), lesson.questions()["board"]
     by_both = source.replace(
@@ -278,14 +278,14 @@ def test_a_board_that_compares_clocks_within_an_epoch_is_praised_for_what_it_doe
     assert "Between two halls the epoch decides" in verdict.message
 
 
-def test_an_exit_and_the_restart_that_it_led_to_are_one_step():
+def test_exit_and_its_restart_are_one_step():
     kinds = ("process_exited", "restart_scheduled")
     events = [Event(kind, at=float(at), name=f"part {at}") for at in range(7) for kind in kinds]
     assert list(story(Observation(), events[:12])) == events[:12]
     assert [step.name for step in story(Observation(), events)][:2] == ["part 1", "part 1"]
 
 
-def test_the_restart_after_an_exit_is_told_with_it():
+def test_restart_is_reported_with_its_exit():
     again, other, final = (Event("process_exited", at=at, name=name) for at, name in enumerate("aba"))
     restart = Event("restart_scheduled", at=0.5, name="a")
     seen = Observation((again, restart, other, final))

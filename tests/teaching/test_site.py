@@ -35,14 +35,14 @@ LESSONS = find_lessons(ROOT / "lessons")
 SIXTH = LESSONS[6]
 
 
-def test_a_folder_with_something_in_it_is_left_alone(tmp_path):
+def test_nonempty_folder_is_left_alone(tmp_path):
     (tmp_path / "mine").write_text("mine")
     with pytest.raises(SiteNotBuilt, match="nothing was written"):
         site.build_site(tmp_path, LESSONS)
     assert [path.name for path in tmp_path.iterdir()] == ["mine"]
 
 
-def test_what_is_not_pyodide_is_refused(tmp_path):
+def test_invalid_pyodide_is_rejected(tmp_path):
     (tmp_path / "pyodide.tgz").write_text("no archive")
     (tmp_path / "package").mkdir()
     for number, (source, told) in enumerate(
@@ -52,7 +52,7 @@ def test_what_is_not_pyodide_is_refused(tmp_path):
             unpack_runtime(tmp_path / str(number), tmp_path / source, "1.0")
 
 
-def test_bytecode_is_loaded_without_a_look_at_its_source(tmp_path, monkeypatch):
+def test_bytecode_loads_without_source_check(tmp_path, monkeypatch):
     """As Pyodide does it: wheels are unpacked, the standard library is not."""
     monkeypatch.setattr(sys, "pycache_prefix", str(tmp_path / "elsewhere"))
     packages, library = bytecode._PACKAGES, bytecode._STANDARD_LIBRARY
@@ -86,7 +86,7 @@ def test_without_node_the_site_has_no_bytecode_and_says_why(tmp_path, monkeypatc
         add_bytecode(tmp_path, ["import superlearner"])
 
 
-def test_each_notebook_says_first_that_it_is_simulated():
+def test_each_notebook_starts_with_simulation_notice():
     made = notebook(LESSONS[0], simulated=True)
     assert made["cells"][0]["source"][0].startswith("> **Simulated.**")
     assert made["metadata"]["kernelspec"]["name"] == "python"

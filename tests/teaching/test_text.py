@@ -1,4 +1,4 @@
-"""A lesson's text has the cells that jupytext finds in it, with which authors may open it as a notebook."""
+"""A lesson's text has the same cells as in jupytext, which authors can use to open it as a notebook."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ TEXTS = {lesson.name: lesson.text() for lesson in find_lessons(LESSONS)} | {
 
 
 @pytest.mark.parametrize("text", TEXTS.values(), ids=TEXTS)
-def test_its_cells_are_those_of_jupytext(text):
+def test_cells_match_jupytext(text):
     jupytext = pytest.importorskip("jupytext")
     cells = list(read_cells(text))
     assert [(cell.kind, cell.source, cell.tags) for cell in cells] == [
@@ -43,7 +43,7 @@ def test_its_cells_are_those_of_jupytext(text):
         )
 
 
-def test_options_that_cannot_be_read_are_named(tmp_path):
+def test_unreadable_options_are_reported(tmp_path):
     (tmp_path / "lesson.md").write_text("```{code-cell}\n:tags: [a\nx\n```")
     with pytest.raises(InvalidLesson, match="options of this cell"):
         Lesson(tmp_path).cells()

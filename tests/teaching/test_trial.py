@@ -1,4 +1,4 @@
-"""What a script can do to a learner's work, and what is recorded of it."""
+"""What a check script can do with a learner's code, and what it records."""
 
 from __future__ import annotations
 
@@ -68,7 +68,7 @@ def test_several_sandboxes_are_recorded_under_their_own_names(manager):
     assert manager.sandboxes() == []
 
 
-def test_an_error_is_told_with_the_learners_own_line_and_a_hint(manager):
+def test_error_shows_learners_line_and_hint(manager):
     hall = run_source(HALL, "<the learner's cell>")["Hall"]
 
     def script(trial):
@@ -83,7 +83,7 @@ def test_an_error_is_told_with_the_learners_own_line_and_a_hint(manager):
     linecache.clearcache()
 
 
-def test_a_function_of_the_learners_that_raises_is_told_with_its_line(manager):
+def test_error_in_learners_function_shows_its_line(manager):
     source = "def shop():\n    seats = []\n    return seats[0]\n"
     shop = run_source(source, "<the learner's function>")["shop"]
     verdict = judge(EXERCISE, observe(lambda trial: trial.start(trial.run(trial.given)), shop, manager))
@@ -91,19 +91,19 @@ def test_a_function_of_the_learners_that_raises_is_told_with_its_line(manager):
 
 
 @pytest.mark.parametrize("label", [None, "tickets"])
-def test_a_function_without_a_return_is_told_so(manager, label):
+def test_missing_return_is_reported(manager, label):
     given = run_source("def evening():\n    1 + 1\n", "<the learner's evening>")["evening"]
     verdict = judge(EXERCISE, observe(lambda trial: trial.run(trial.given, label=label), given, manager))
     assert verdict.outcome == "wrong"
     assert verdict.message.startswith("Your function returned nothing.")
 
 
-def test_what_is_waited_for_in_vain_is_named(manager):
+def test_timed_out_wait_names_its_condition(manager):
     seen = observe(lambda trial: trial.wait("node_lost", timeout=0.01), manager=manager)
     assert seen.aborted == "Within 0.01 s nothing was recorded of node lost."
 
 
-def test_of_two_deaths_that_of_the_learners_process_is_told(manager):
+def test_learners_crash_is_reported_among_two(manager):
     hall = run_source(HALL, "<the learner's hall>")["Hall"]
 
     class Planned(GenServer):
@@ -121,7 +121,7 @@ def test_of_two_deaths_that_of_the_learners_process_is_told(manager):
     assert "hall died: KeyError" in judge(EXERCISE, observe(script, hall, manager)).message
 
 
-def test_an_error_in_a_function_that_is_kept_as_an_answer_has_its_line(manager):
+def test_error_in_stored_answer_function_has_its_line(manager):
     source = "def evening(orders):\n    return orders[8]\n"
     evening = run_source(source, "<the learner's evening>")["evening"]
     seen = observe(lambda trial: trial.run(trial.given, [], label="tickets"), evening, manager)
@@ -130,7 +130,7 @@ def test_an_error_in_a_function_that_is_kept_as_an_answer_has_its_line(manager):
     assert "tickets: IndexError" in verdict.message
 
 
-def test_a_call_of_the_learners_that_waits_too_briefly_is_no_endless_loop(manager):
+def test_short_call_timeout_is_not_an_endless_loop(manager):
     def ask(_hall):
         raise CallTimeout("hall", 0.1)
 
@@ -175,7 +175,7 @@ def questions(checks, manager, tmp_path):
     return Questions(Lesson(folder), Progress(), manager)
 
 
-def test_a_check_is_replayed_at_the_moment_that_has_decided(manager, tmp_path):
+def test_replay_opens_at_deciding_moment(manager, tmp_path):
     q = questions(KILLED, manager, tmp_path)
     assert "nothing to show yet" in repr(q.replay())
     shown = q.check("hall", run_source(HALL, "<the learner's hall>")["Hall"])
@@ -187,7 +187,7 @@ def test_a_check_is_replayed_at_the_moment_that_has_decided(manager, tmp_path):
     assert "'still there?'" in later[-1]["text"], "it can be played to its end, without the clean-up"
 
 
-def test_the_picture_of_a_check_that_broke_does_not_say_that_all_is_well(manager, tmp_path):
+def test_broken_check_is_not_shown_as_healthy(manager, tmp_path):
     q = questions(KILLED.replace('seen.of("process_exited")', "None"), manager, tmp_path)
     broken = HALL.replace("return Reply", "return Reply(1 / 0, state) or Reply")
     shown = q.check("hall", run_source(broken, "<a broken hall>")["Hall"])
@@ -212,7 +212,7 @@ QUESTIONS = (
 """
 
 
-def test_what_became_of_a_prediction_stands_beside_its_process(manager):
+def test_prediction_outcome_is_shown_beside_its_process(manager):
     lesson = find_lesson("01_a_process_that_dies")
     q = Questions(lesson, Progress(), manager)
     counter = run_source(standalone(lesson, "counter"), "<a counter>")
@@ -232,7 +232,7 @@ def test_what_became_of_a_prediction_stands_beside_its_process(manager):
 
 
 @pytest.mark.slow
-def test_an_experiment_waits_for_an_event_and_puts_it_into_words(manager):
+def test_experiment_waits_for_event_and_describes_it(manager):
     q = Questions(find_lesson("01_a_process_that_dies"), Progress(), manager)
     with q.experiment("process") as seen:
         q.start(child(GenServer, id="counter", name="counter")).kill("counter")
@@ -242,7 +242,7 @@ def test_an_experiment_waits_for_an_event_and_puts_it_into_words(manager):
 
 
 @pytest.mark.slow
-def test_an_experiment_leaves_out_what_an_earlier_step_has_left_behind(manager):
+def test_experiment_ignores_leftovers_of_earlier_step(manager):
     q = Questions(find_lesson("01_a_process_that_dies"), Progress(), manager)
     old, used = q.start(Hall, "old"), q.start(Hall, "used")
     with q.experiment("process") as seen:
@@ -261,7 +261,7 @@ def test_an_interrupted_experiment_says_so_in_one_line(manager):
     assert caught.value._render_traceback_() == ["Interrupted: nothing was judged."]
 
 
-def test_the_story_of_a_notebook_is_that_of_what_runs_now(manager):
+def test_notebook_story_covers_current_run(manager):
     q = Questions(find_lesson("01_a_process_that_dies"), Progress(), manager)
     for name in ("ann", "bob"):
         q.start(child(GenServer, id=name, name=name), "shop")
@@ -271,7 +271,7 @@ def test_the_story_of_a_notebook_is_that_of_what_runs_now(manager):
     assert "nothing has happened yet" in q.story()
 
 
-def test_customers_buy_until_the_end_of_a_block_and_count_what_went_wrong(manager):
+def test_customers_buy_during_block_and_count_failures(manager):
     hall = manager.create_sandbox("hall", Hall)
     with Customers(hall) as customers:
         customers.wait_for(5)
@@ -281,7 +281,7 @@ def test_customers_buy_until_the_end_of_a_block_and_count_what_went_wrong(manage
     assert f"errors: {customers.errors}" in str(customers)
 
 
-def test_a_name_from_a_cell_that_was_left_out_is_explained(manager):
+def test_name_from_skipped_cell_is_explained(manager):
     q = Questions(find_lesson("04_who_else_must_fall"), Progress(), manager)
     source = "def shop():\n    return Receipt\n"
     shown = q.check("shop", run_source(source, "<the learner's shop>")["shop"])

@@ -40,7 +40,7 @@ def test_every_observation_has_one_of_four_outcomes(seen, outcome):
     assert judge(EXERCISE, seen).outcome == outcome
 
 
-def test_a_known_mistake_is_told_and_earns_its_own_hint():
+def test_known_mistake_gets_its_own_hint():
     verdict = judge(EXERCISE, Observation((), {"said": 1}))
     assert (verdict.outcome, verdict.mistake, verdict.hint) == ("wrong", "one", "One more.")
 
@@ -51,19 +51,19 @@ def test_a_crash_names_what_was_raised_and_shows_who_exited():
     assert verdict.evidence == (EXIT,)
 
 
-def test_a_text_in_place_of_a_dictionary_is_traced_to_the_state():
+def test_string_instead_of_dict_is_traced_to_state():
     reason = "TypeError: string indices must be integers, not 'str'"
     died = Event("process_exited", name="board", reason=reason, detail={"traceback": ""})
     assert "keeps as the state" in judge(EXERCISE, Observation((died,))).hint
 
 
-def test_who_made_a_known_mistake_and_died_of_it_has_crashed():
+def test_fatal_known_mistake_counts_as_crash():
     died = replace(EXIT, reason="TypeError: Reply.__init__() missing 1 required positional argument")
     dies = Mistake("part", lambda seen: seen.of("process_exited") or None, "One part.", "Two parts.")
     assert judge(replace(EXERCISE, mistakes=(dies,)), Observation((died,))).outcome == "crashed"
 
 
-def test_an_unknown_wrong_answer_is_shown_as_it_was_seen():
+def test_unknown_wrong_answer_is_shown_as_observed():
     assert "said = 'three'" in judge(EXERCISE, Observation((), {"said": "three"})).message
 
 
@@ -78,7 +78,7 @@ def test_an_unknown_wrong_answer_is_shown_as_it_was_seen():
         ),
     ],
 )
-def test_a_bad_return_is_told_before_all_that_comes_of_it(returned, said):
+def test_bad_return_is_reported_before_its_consequences(returned, said):
     reason = f"superlearner.errors.BadReturn: Hall.handle_info returned {returned}: return the new state."
     died = Event("process_exited", name="hall", reason=reason)
     for answer in (1, 2, 3):  # a known mistake, the right answer, any other
@@ -110,7 +110,7 @@ def test_a_prediction_is_compared_with_the_record(predicted, events, outcome):
     assert compare(PREDICTION, predicted, Observation(events)).outcome == outcome
 
 
-def test_a_wrong_prediction_is_told_both_what_was_thought_and_what_came():
+def test_wrong_prediction_shows_expected_and_actual():
     verdict = compare(PREDICTION, "gone", Observation((EXIT,)))
     assert (
         verdict.message == "You predicted: It is gone. What happened: It comes back. Its supervisor saw it."
@@ -118,34 +118,34 @@ def test_a_wrong_prediction_is_told_both_what_was_thought_and_what_came():
     assert verdict.evidence == (EXIT,)
 
 
-def test_what_only_changed_code_leads_to_is_not_explained_with_the_lessons_reason():
+def test_outcome_of_changed_code_gets_no_stock_explanation():
     verdict = compare(PREDICTION, "gone", Observation((EXIT,)), usual="gone")
     assert verdict.message.endswith(
         "It comes back. The lesson's original code gives a different result. Did you change a cell?"
     )
 
 
-def test_what_a_repair_leads_to_is_called_repaired():
+def test_outcome_of_fix_is_reported_as_repaired():
     mended = replace(PREDICTION, repaired=("back",))
     verdict = compare(mended, "back", Observation((EXIT,)), usual="gone")
     assert "Repaired" in verdict.message
     assert (verdict.outcome, verdict.changed) == ("passed", True)
 
 
-def test_a_forgotten_await_is_told_before_all_that_comes_of_it():
+def test_missing_await_is_reported_before_its_consequences():
     line = 'call("hall", "buy")'
     verdict = judge(EXERCISE, Observation((EXIT,), {"said": 1}, unawaited=line))
     assert (verdict.outcome, verdict.mistake, verdict.line) == ("wrong", None, line)
     assert judge(EXERCISE, Observation((EXIT,), {"said": 2}, unawaited=line)).outcome == "passed"
 
 
-def test_without_a_prediction_what_happened_is_told_all_the_same():
+def test_outcome_is_shown_without_prediction():
     verdict = compare(PREDICTION, None, Observation((EXIT,)))
     assert "What happened: It comes back. Its supervisor saw it." in verdict.message
     assert "next time, choose an answer above before you run this cell" in verdict.message
     assert verdict.evidence == (EXIT,)
 
 
-def test_what_came_after_an_event_leaves_it_out():
+def test_after_excludes_the_event_itself():
     later = Event("process_restarted", seq=2, name="counter")
     assert Observation((EXIT, later)).after(EXIT).events == (later,)

@@ -150,6 +150,6 @@ def test_the_first_wrong_reply_is_the_marked_step(q):
     assert [(step.argument, step.value) for step in steps] == [("increment", 1), ("increment", 1)]
 
 
-def test_the_counter_that_stands_in_for_a_wrong_one_does_not_pass_as_the_learners(q):
+def test_fallback_counter_does_not_pass_as_learners(q):
     _, forgetful = edited("counter", {INCREMENT: "Reply(state + 1, state)"})
     assert q.check("counter", q.use("counter", forgetful)).outcome == "not tried"

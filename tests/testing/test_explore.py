@@ -112,7 +112,7 @@ def test_a_counterexample_is_shrunk_to_the_earliest_boundary():
     assert {token.rpartition(".")[2] for token in tokens} == {"1"}
 
 
-def test_a_token_that_the_scenario_never_reaches_is_no_pass():
+def test_unreached_token_does_not_pass():
     report = explore(counting(durable=True), replay="0,kill_node:alpha@00000000.1")
     assert (report.ok, report.outcome) == (False, "nothing_explored")
 
@@ -166,7 +166,7 @@ def test_a_finite_search_ends_before_its_budget():
     assert (report.ok, report.runs, report.coverage.pairs) == (True, 4, 1)
 
 
-def test_a_budget_in_seconds_is_kept():
+def test_time_budget_is_respected():
     report = explore(counting(durable=True), seconds=0.001)
     assert (report.ok, report.runs) == (True, 3)
 
@@ -289,7 +289,7 @@ def test_time_and_randomness_of_the_scenario_are_simulated():
     assert random.getstate() == state
 
 
-def test_a_scenario_without_an_explored_block_is_no_pass():
+def test_scenario_without_explored_block_does_not_pass():
     report = explore(lambda cluster: cluster.status())
     assert (report.ok, report.outcome) == (False, "nothing_explored")
     assert "cluster.chaos.explored()" in str(report)
@@ -362,7 +362,7 @@ def test_a_sandbox_killed_while_it_calls_an_actor_does_not_keep_its_run_alive():
     assert not worlds
 
 
-def test_it_runs_inside_a_running_event_loop_as_in_a_notebook():
+def test_runs_inside_a_running_event_loop():
     async def with_actor(cluster):
         counter = await cluster.actor(Counter, durable=True)
         async with cluster.chaos.explored():
@@ -491,7 +491,7 @@ def test_a_plan_is_simplified_to_one_early_simple_fault():
     assert simplest == (Injection(process, Moment(0, 3)),)
 
 
-def test_misspelled_target_is_answered_with_the_valid_ones():
+def test_misspelled_target_lists_valid_ones():
     report = explore(counting(durable=True), faults=["kill_sandbox:conter"])
     assert report.outcome == "nothing_explored"
     assert "counter" in str(report).partition("Its targets:")[2]

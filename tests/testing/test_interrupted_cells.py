@@ -14,7 +14,7 @@ def interrupt() -> None:
     interrupts._interrupted(2, sys._getframe())
 
 
-def test_a_cell_that_computes_is_ended():
+def test_busy_cell_is_interrupted():
     def run_code():
         interrupt()
 
@@ -22,7 +22,7 @@ def test_a_cell_that_computes_is_ended():
         run_code()
 
 
-def test_what_runs_between_two_cells_goes_on():
+def test_work_between_cells_is_not_interrupted():
     interrupt()
 
 
@@ -37,5 +37,5 @@ async def cancelled() -> bool:
     return task.cancelled()
 
 
-def test_a_cell_that_sleeps_is_woken():
+def test_sleeping_cell_is_interrupted():
     assert asyncio.run(cancelled())

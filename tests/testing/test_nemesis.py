@@ -48,7 +48,7 @@ def verdict(trial: NemesisReport, promise: str) -> Verdict:
 # -- Schedules
 
 
-def test_a_seed_always_gives_the_same_schedule_and_others_give_others():
+def test_schedule_is_determined_by_seed():
     assert FaultSchedule.generate(3) == FaultSchedule.generate(3)
     assert len({FaultSchedule.generate(seed) for seed in range(20)}) == 20
 
@@ -76,7 +76,7 @@ def test_the_table_has_every_method_of_chaos_with_its_clusters():
     assert all({"real", "virtual"} & {*FAULTS[name].clusters} == {"virtual"} for name in virtual - real)
 
 
-def test_the_model_translates_its_verbs_into_the_faults_that_the_table_lists_for_it():
+def test_model_maps_its_verbs_to_listed_faults():
     common = {name for name, kind in FAULTS.items() if "model" in kind.clusters}
     verbs = ["crash", "crash_all", "kill", "raise_", "pause", "block", "hold_up", "poison", "cut"]
     assert {getattr(Faults, verb).__name__ for verb in verbs} == common
@@ -110,7 +110,7 @@ def test_a_schedule_on_a_virtual_cluster_may_have_its_own_faults():
         assert cluster.chaos.faults() == []
 
 
-def test_only_the_chosen_faults_are_drawn_in_time_and_the_scheduler_dies_once():
+def test_schedule_has_only_chosen_faults_and_one_scheduler_kill():
     schedule = FaultSchedule.generate(5, seconds=60.0, faults=["kill_node", "kill_scheduler"])
     verbs = [step.verb for step in schedule.steps]
     assert set(verbs) == {"kill_node", "kill_scheduler"}
@@ -119,7 +119,7 @@ def test_only_the_chosen_faults_are_drawn_in_time_and_the_scheduler_dies_once():
     assert FaultSchedule.generate(5, seconds=60.0, faults=["kill_scheduler"]).steps[1:] == ()
 
 
-def test_a_fault_that_there_is_not_is_refused():
+def test_unknown_fault_is_rejected():
     with pytest.raises(InvalidSpec, match=r"no fault 'burn'; nothing was run\. Valid faults: kill_process"):
         FaultSchedule.generate(1, faults=["burn"])
 
@@ -138,7 +138,7 @@ def test_processes_read_a_stepped_clock():
 
 
 @pytest.mark.slow
-def test_a_killed_sandbox_and_a_killed_node_break_no_promise(tmp_path: Path):
+def test_killed_sandbox_and_node_violate_no_guarantee(tmp_path: Path):
     steps = (Step(0.3, "kill_sandbox", (workload.REGISTER,)), Step(0.6, "kill_node", ("beta",)))
     trial = play(FaultSchedule(1, seconds=1.5, steps=steps))
     assert trial.verdict is True, str(trial)
@@ -156,7 +156,7 @@ def test_a_killed_sandbox_and_a_killed_node_break_no_promise(tmp_path: Path):
 
 
 @pytest.mark.slow
-def test_writes_that_are_acknowledged_before_they_are_stored_are_found_to_be_lost(monkeypatch):
+def test_premature_acknowledgement_is_detected_as_lost_write(monkeypatch):
     create = workload.create
 
     async def careless(cluster, name):
@@ -231,7 +231,7 @@ def test_state_goes_backwards_only_without_recover(recover: bool, monkeypatch):
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(20))
 @pytest.mark.full_after(3)
-def test_no_promise_is_broken_whatever_breaks(seed: int):
+def test_no_fault_violates_a_guarantee(seed: int):
     trial = play(FaultSchedule.generate(seed))
     assert trial.verdict is True, f"{trial}\nReproduce: superlearner nemesis --seed {seed}"
 
@@ -268,7 +268,7 @@ def told(*verdicts: Verdict) -> NemesisReport:
     return NemesisReport(schedule, verdicts, done, 0.0, (read,), (), (), ())
 
 
-def test_a_broken_promise_is_told_with_its_schedule_its_history_and_how_to_run_it_again(monkeypatch, runner):
+def test_violation_reports_schedule_history_and_rerun_command(monkeypatch, runner):
     monkeypatch.setattr(
         command.Plan, "play", lambda *_: told(Verdict(NOTHING_LOST, holds=False, why="write(3) is gone"))
     )
@@ -284,7 +284,7 @@ def test_a_broken_promise_is_told_with_its_schedule_its_history_and_how_to_run_i
     assert "Runs with lost writes: 1, with two owners: 0" in done.stdout
 
 
-def test_the_exit_code_tells_the_verdict(monkeypatch, runner):
+def test_exit_code_reflects_verdict(monkeypatch, runner):
     monkeypatch.setattr(command.Plan, "play", lambda *_: told(Verdict("a", holds=True)))
     assert runner("nemesis", "--seeds", "2").exit_code == 0
     monkeypatch.setattr(command.Plan, "play", lambda *_: told(Verdict("a", holds=None, why="too long")))
@@ -293,13 +293,13 @@ def test_the_exit_code_tells_the_verdict(monkeypatch, runner):
     assert json.loads(done.stdout)["verdict"] is None
 
 
-def test_a_fault_that_there_is_not_is_refused_by_the_command(runner):
+def test_command_rejects_unknown_fault(runner):
     done = runner("nemesis", "--faults", "burn")
     assert done.exit_code == 2
     assert "'burn' is not one of: kill_process" in done.stderr
 
 
-def test_no_disk_is_filled_that_others_need(tmp_path: Path, monkeypatch, runner):
+def test_shared_disk_is_never_filled(tmp_path: Path, monkeypatch, runner):
     monkeypatch.setattr(command, "MAX_DISK", 1)
     done = runner("nemesis", "--disk", str(tmp_path))
     assert done.exit_code == 2
@@ -333,7 +333,7 @@ def test_the_chaos_demo_fails_unless_every_check_of_the_nemesis_holds(holds: boo
 
 
 @pytest.mark.slow
-def test_the_machine_tells_what_is_left_of_a_sandbox_and_of_a_cluster():
+def test_machine_reports_leftovers_of_sandbox_and_cluster():
     with sl.Cluster(nodes=3) as cluster:
         connection = cluster._session.connection_info
         before = leftovers.descriptors(connection)

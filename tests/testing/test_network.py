@@ -209,7 +209,7 @@ def test_members_share_classes_but_no_variables():
     assert (STARTS, TOTAL, Hoarder.everyone, hasattr(Hoarder, "last")) == ([], 0, set(), False)
 
 
-def test_asking_has_no_effect():
+def test_inspecting_has_no_effect():
     def meddle(state):
         cast("beta", "hello")
         send_after(self_(), "ring", 0.1)
@@ -398,7 +398,7 @@ def test_an_interrupt_leaves_the_run_as_it_was():
     assert time.monotonic is monotonic
 
 
-def test_it_runs_inside_an_event_loop_and_an_abandoned_run_is_silent(capsys):
+def test_runs_inside_event_loop_and_abandoned_run_is_silent(capsys):
     async def wait(_state):
         try:
             await asyncio.sleep(9)

@@ -238,7 +238,7 @@ def test_messages_that_multiply_are_a_flood():
     assert explore(Network(Chatter, max_rate=600), runs=2).counterexample.run.violation.property == "flood"
 
 
-def test_a_pass_that_may_mean_little_says_so():
+def test_weak_pass_is_flagged():
     class Misspelt(Sender):
         def handle_info(self, number, state):
             cast("betta", number)

@@ -23,7 +23,7 @@ CAUGHT_WITHIN = 200
     "first", [pytest.param(n, marks=[pytest.mark.slow] * (n > 0)) for n in range(0, SEEDS, 40)]
 )
 @pytest.mark.full_after(3)
-def test_every_promise_is_kept_whatever_breaks(first: int):
+def test_guarantees_hold_under_all_faults(first: int):
     for seed in range(first, first + 40):
         report = simulate(seed)
         assert report.ok, f"{report}\nReplay: superlearner simulate --seed {seed}"
@@ -32,7 +32,7 @@ def test_every_promise_is_kept_whatever_breaks(first: int):
 @pytest.mark.slow
 @pytest.mark.timeout(300)
 @pytest.mark.full
-def test_every_promise_is_kept_by_a_thousand_nodes():
+def test_guarantees_hold_with_a_thousand_nodes():
     # With 100,000 sandboxes it takes minutes: `superlearner simulate --nodes 1000 --sandboxes 100000 --seed 1`.
     report = simulate(Schedule.generate(1, 1_000, 10_000))
     assert report.ok, str(report)
@@ -42,7 +42,7 @@ def test_every_promise_is_kept_by_a_thousand_nodes():
 
 
 @pytest.mark.slow
-def test_the_faults_reach_what_they_are_for():
+def test_faults_reach_their_target_situations():
     kinds, outcomes = set(), set()
     for seed in range(60):
         report = simulate(seed)
@@ -69,7 +69,7 @@ LATE = "an answer leaves before it is stored"
 @pytest.mark.parametrize(
     "mistake", [*sorted(undone.FENCES.keys() - {LATE}), pytest.param(LATE, marks=pytest.mark.slow)]
 )
-def test_a_fence_that_is_taken_away_is_missed(mistake: str):
+def test_removed_fence_is_detected(mistake: str):
     for seed in range(CAUGHT_WITHIN):
         report = simulate(seed, undone.FENCES[mistake])
         if not report.ok:
@@ -279,7 +279,7 @@ FOUND = [
 
 
 @pytest.mark.parametrize(("mistake", "broken", "schedule"), FOUND)
-def test_what_was_found_stays_fixed(mistake, broken, schedule, monkeypatch):
+def test_regression_schedules_pass(mistake, broken, schedule, monkeypatch):
     report = simulate(schedule)
     assert report.ok, str(report)
     mistake(monkeypatch)
@@ -291,7 +291,7 @@ def test_what_was_found_stays_fixed(mistake, broken, schedule, monkeypatch):
 @pytest.mark.slow
 @settings(max_examples=60, deadline=None, derandomize=True)
 @given(schedules())
-def test_every_promise_is_kept_on_schedules_that_hypothesis_draws(schedule: Schedule):
+def test_guarantees_hold_on_hypothesis_schedules(schedule: Schedule):
     report = simulate(schedule)
     assert report.ok, str(report)
 
@@ -326,13 +326,13 @@ def test_the_same_seed_gives_the_same_trace():
     assert one.trace != simulate(12, trace=True).trace
 
 
-def test_a_printed_schedule_is_one_that_can_be_played():
+def test_printed_schedule_is_replayable():
     schedule = Schedule.generate(3)
     again = eval(repr(schedule), {"Schedule": Schedule, "Step": Step})
     assert simulate(again, trace=True) == simulate(3, trace=True)
 
 
-def test_a_failing_schedule_is_made_as_short_as_it_can_be():
+def test_failing_schedule_is_shrunk():
     parts = undone.FENCES["a node is replaced when it is suspected"]
     schedule = Schedule.generate(0)
     tries = []
@@ -345,12 +345,12 @@ def test_a_failing_schedule_is_made_as_short_as_it_can_be():
     assert tries[-1] == len(short.steps)
 
 
-def test_a_schedule_that_breaks_nothing_is_left_as_it_is():
+def test_passing_schedule_is_not_shrunk():
     schedule = Schedule.generate(0)
     assert shrink(schedule) is schedule
 
 
-def test_a_sandbox_that_does_not_come_back_is_noticed(monkeypatch):
+def test_unrecovered_sandbox_is_detected(monkeypatch):
     monkeypatch.setattr(StandaloneRestarter, "start_due", lambda _alone, _work, _event: None)
     create = Step(0.6, "create", ("ann", "shop", "alpha", "permanent", 2))
     schedule = Schedule(1, steps=(create, Step(2.0, "crash", ("alpha", 1.0))))
@@ -358,7 +358,7 @@ def test_a_sandbox_that_does_not_come_back_is_noticed(monkeypatch):
     assert report.broken in {invariants.LIVENESS, invariants.CONSISTENT}
 
 
-def test_a_cluster_may_be_played_by_hand():
+def test_cluster_can_be_driven_manually():
     cluster = SimulatedCluster(
         Schedule(1, steps=(Step(1.0, "create", ("ann", "shop", "beta", "permanent", 1)),))
     )

@@ -1,4 +1,4 @@
-"""A whole cluster in one interpreter: what goes beyond the contract of all managers, for which see `tests/cluster`."""
+"""Features of `VirtualCluster` beyond the contract of all managers, which is tested in `tests/cluster`."""
 
 from __future__ import annotations
 
@@ -43,14 +43,14 @@ def now(cluster):
     return cluster._session.simulation.world.time.now
 
 
-def test_nobody_waits_for_what_takes_long(cluster):
+def test_long_waits_take_no_real_time(cluster):
     began, before = time.monotonic(), now(cluster)
     assert not cluster.wait(threading.Event(), 600.0)
     assert now(cluster) - before == pytest.approx(600.0)
     assert time.monotonic() - began < 60.0
 
 
-def test_a_run_is_the_same_each_time():
+def test_runs_are_deterministic():
     def run(seed):
         with VirtualCluster(seed=seed) as cluster:
             began = cluster.events()[0].at
@@ -64,7 +64,7 @@ def test_a_run_is_the_same_each_time():
     assert run(1) != run(2)
 
 
-def test_a_frozen_node_loses_its_sandbox_when_its_lease_has_run_out(cluster):
+def test_frozen_node_loses_sandbox_when_lease_expires(cluster):
     shop = cluster.create_sandbox("shop", Counter, node="alpha", checkpoint=sl.Checkpoint(durability="reply"))
     assert shop.call("Counter", "a visitor") == 1
     before = now(cluster)
@@ -94,7 +94,7 @@ def test_timers_in_a_sandbox_stall_only_if_it_freezes_with_its_node(cluster, san
     assert box.get_state("Ticker") - pause.at == pytest.approx(delay, abs=0.1)
 
 
-def test_a_node_that_is_cut_off_for_long_is_lost_and_joins_once():
+def test_long_partitioned_node_is_lost_and_rejoins_once():
     with VirtualCluster() as cluster:
         with cluster.chaos.partition([["scheduler", "alpha", "gamma"], ["beta"]]):
             cluster.wait(threading.Event(), 30)
@@ -119,7 +119,7 @@ def test_a_minority_of_the_nodes_creates_nothing(cluster):
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_the_first_call_after_the_end_of_a_node_finds_the_new_one(seed):
+def test_first_call_after_node_death_reaches_new_node(seed):
     with VirtualCluster(seed=seed) as cluster:
         shop = cluster.create_sandbox("shop", Counter, node="alpha")
         assert shop.call("Counter", "a visitor") == 1
@@ -127,7 +127,7 @@ def test_the_first_call_after_the_end_of_a_node_finds_the_new_one(seed):
         assert shop.call("Counter", "another", timeout=30) == 1
 
 
-def test_what_was_answered_survives_also_where_the_control_plane_has_kept_an_older_state():
+def test_acknowledged_state_wins_over_older_control_plane_copy():
     with VirtualCluster() as cluster:
         stored = sl.Checkpoint(copies=1, durability="reply")
         shop = cluster.create_sandbox("shop", Counter, node="alpha", checkpoint=stored)
@@ -150,7 +150,7 @@ def test_a_drained_node_that_is_added_again_stays(cluster):
     assert [event.kind for event in cluster.events() if event.node == "beta"][-1] == "node_joined"
 
 
-def test_a_lost_answer_leaves_the_caller_in_doubt(cluster):
+def test_lost_reply_gives_unknown_outcome(cluster):
     shop = cluster.create_sandbox("shop", Counter)
     shop.call("Counter", "value")
     with cluster.chaos.drop(shop.info().node, "client", 1.0, one_way=True), pytest.raises(sl.NoConnection):
@@ -158,7 +158,7 @@ def test_a_lost_answer_leaves_the_caller_in_doubt(cluster):
     assert shop.call("Counter", "value") == 1
 
 
-def test_what_its_code_prints_is_the_sandbox_s_own(cluster, capsys):
+def test_output_is_captured_per_sandbox(cluster, capsys):
     shop = cluster.create_sandbox("shop", Counter)
     shop.call("Counter", "a visitor")
     assert capsys.readouterr().out == ""
@@ -171,13 +171,13 @@ class Pids(GenServer):
             return Reply((os.getpid(), elsewhere.submit(os.getpid).result()), state)
 
 
-def test_threads_beside_it_keep_their_process_id(cluster):
+def test_other_threads_keep_their_pid(cluster):
     """That of ipykernel would drop what is printed."""
     own, beside = cluster.create_sandbox("pids", Pids).call("Pids", "all")
     assert own != beside == os.getpid()
 
 
-def test_it_says_that_it_is_simulated(cluster):
+def test_cluster_reports_being_simulated(cluster):
     shop = cluster.create_sandbox("shop", Counter)
     assert (cluster.real, shop.real) == (False, False)
     assert "(simulated)" in tree(shop.tree(), real=shop.real).text()
@@ -194,13 +194,13 @@ class Till:
         return self.total
 
 
-def test_an_actor_works_as_elsewhere(cluster):
+def test_actor_works_as_on_real_cluster(cluster):
     till = cluster.actor(Till, 40, name="till")
     assert till.add(2).result(timeout=3) == 42
     assert till.total == 42
 
 
-def test_an_actor_is_upgraded_with_its_attributes_or_stays_as_it_is(cluster):
+def test_actor_upgrade_is_atomic(cluster):
     class TillWithFee:
         fee = 1
 
@@ -245,7 +245,7 @@ def test_calls_of_an_actor_overlap_where_the_program_awaits():
     assert asyncio.run(program()) == [1, 2, 3]
 
 
-def test_a_handler_of_events_must_not_wait_for_the_cluster(cluster):
+def test_event_handler_must_not_block_on_cluster(cluster):
     caught = []
 
     def handler(_event):
@@ -265,7 +265,7 @@ def test_the_scheduler_is_not_killed(cluster):
         cluster.chaos.kill_scheduler()
 
 
-def test_a_live_one_follows_the_time_on_the_wall(monkeypatch):
+def test_live_cluster_follows_wall_clock(monkeypatch):
     wall = [1000.0]
     monkeypatch.setattr(hosted, "wall_clock", lambda: wall[0])
     with VirtualCluster(live=True) as cluster:
@@ -281,7 +281,7 @@ def test_a_live_one_follows_the_time_on_the_wall(monkeypatch):
 
 
 @pytest.mark.slow
-def test_a_live_one_goes_on_while_the_program_around_it_waits():
+def test_live_cluster_runs_while_program_waits():
     async def notebook():
         with VirtualCluster(live=True) as cluster:
             shop = cluster.create_sandbox("shop", Counter)
@@ -294,7 +294,7 @@ def test_a_live_one_goes_on_while_the_program_around_it_waits():
     asyncio.run(notebook())
 
 
-def test_a_browser_has_one_cluster_that_connect_finds_again():
+def test_browser_has_one_shared_cluster():
     cluster = browser.connect()
     try:
         cluster.create_sandbox("shop", Counter)
@@ -327,7 +327,7 @@ panel.close()
 """
 
 
-def test_it_needs_nothing_that_a_browser_lacks():
+def test_needs_no_module_that_browsers_lack():
     done = subprocess.run([sys.executable, "-c", IN_A_BROWSER], capture_output=True, text=True, check=False)
     assert done.stderr == ""
     assert "\nseat 1\nseat 1\n(simulated)" in done.stdout

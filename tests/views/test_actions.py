@@ -27,13 +27,13 @@ def reasons(chosen: Selection, *nodes: NodeInfo, faults=(), unreachable: str = "
     return {action.name: action.reason for action in offered}
 
 
-def test_with_everything_selected_and_well_all_buttons_work_save_that_there_is_nothing_to_heal():
+def test_all_buttons_but_heal_work_with_healthy_selection():
     said = reasons(Selection(COUNTER, SHOP, BETA), ALPHA, BETA)
     assert said.pop("heal") == "There are no active faults."
     assert not any(said.values())
 
 
-def test_with_nothing_selected_only_what_needs_no_target_works_and_the_others_say_what_to_select():
+def test_buttons_without_target_ask_for_selection():
     said = reasons(Selection(), ALPHA, BETA)
     said.pop("heal")
     assert said.pop("create") == said.pop("rebalance") == ""
@@ -42,7 +42,7 @@ def test_with_nothing_selected_only_what_needs_no_target_works_and_the_others_sa
     assert set(said.values()) == {"Select a sandbox first."}
 
 
-def test_a_fault_can_be_ended_alone_or_with_all_others_and_a_paused_node_is_not_paused_again():
+def test_faults_heal_singly_or_together_and_pause_is_not_repeated():
     said = reasons(Selection(node=BETA), ALPHA, BETA, faults=[PAUSE])
     assert said["heal"] == said["revert"] == said["partition"] == ""
     assert said["pause_node"] == "beta is already frozen."
@@ -50,7 +50,7 @@ def test_a_fault_can_be_ended_alone_or_with_all_others_and_a_paused_node_is_not_
     assert (revert.target, revert.title) == ("pause_node-1", "Revert this fault: node beta is frozen for 5 s")
 
 
-def test_an_alert_can_be_acknowledged_once_at_any_time_while_it_is_not_over():
+def test_active_alert_can_be_acknowledged_once():
     firing = Alert("flapping-1", "flapping", "warning", "firing", "Node beta has failed.", since=1.0)
     known = replace(firing, id="flapping-2", acknowledged=Acknowledgement("ann", at=2.0))
     over = replace(firing, id="flapping-3", state="resolved")
@@ -62,7 +62,7 @@ def test_an_alert_can_be_acknowledged_once_at_any_time_while_it_is_not_over():
     assert "[Alert: Acknowledge flapping-1]" in shown["text"]
 
 
-def test_the_only_node_is_not_cut_off_drained_or_evened_out():
+def test_single_node_cannot_be_partitioned_drained_or_rebalanced():
     said = reasons(Selection(node=BETA), BETA)
     assert {said[name] for name in ("partition", "drain", "rebalance")} == {"No other node is up."}
     assert reasons(Selection(node=replace(BETA, status="draining")), ALPHA, BETA)["drain"] == (
@@ -70,7 +70,7 @@ def test_the_only_node_is_not_cut_off_drained_or_evened_out():
     )
 
 
-def test_draining_asks_first_and_says_what_moves():
+def test_drain_confirms_and_lists_migrations():
     full = replace(BETA, sandboxes=("shop", "till"))
     offered = actions(Selection(node=full), [ALPHA, full])
     desk, todo = ButtonState().press(Press("drain", "beta", turn=0), offered)
@@ -81,7 +81,7 @@ def test_draining_asks_first_and_says_what_moves():
     assert desk.press(Press("drain", "beta", turn=1, answer="yes"), offered)[1].name == "drain"
 
 
-def test_what_was_confirmed_is_asked_again_when_it_has_become_something_else():
+def test_changed_action_needs_new_confirmation():
     full = replace(BETA, sandboxes=("shop",))
     desk, _ = ButtonState().press(
         Press("drain", "beta", turn=0), actions(Selection(node=full), [ALPHA, full])
@@ -94,7 +94,7 @@ def test_what_was_confirmed_is_asked_again_when_it_has_become_something_else():
     assert "shop, till will migrate" in desk.status.text
 
 
-def test_the_partition_that_is_offered_first_cuts_the_node_off_and_leaves_the_scheduler_with_the_rest():
+def test_default_partition_isolates_node_from_scheduler():
     (cut,) = [action for action in actions(Selection(node=BETA), [ALPHA, BETA]) if action.name == "partition"]
     assert cut.choices[0] == ("alone", "beta | the rest")
     assert groups(cut.choices[0][0], "beta", ["alpha", "beta"]) == [["beta"], ["scheduler", "alpha"]]
@@ -119,7 +119,7 @@ def test_a_failed_sandbox_can_be_restarted_and_destroyed_but_not_killed_or_moved
     assert said["kill_sandbox"] == said["move"] == "shop is failed."
 
 
-def test_of_a_sandbox_that_has_failed_the_output_tells_why():
+def test_failed_sandbox_output_shows_cause():
     assert reasons(Selection(sandbox=replace(SHOP, status="failed")), ALPHA)["output"] == ""
     trace = 'File "/home/ann/till.py", line 7, in init'
     died = Event("host_exited", sandbox="shop", detail={"output": "no key\n"})
@@ -155,7 +155,7 @@ def test_a_node_that_is_down_cannot_be_killed_again():
     assert reasons(Selection(node=down), ALPHA, down)["kill_node"] == "beta is already down."
 
 
-def test_while_the_cluster_cannot_be_asked_no_button_works_but_those_that_heal():
+def test_only_heal_buttons_work_while_cluster_is_unreachable():
     said = reasons(Selection(COUNTER, SHOP, BETA), ALPHA, BETA, faults=[PAUSE], unreachable="gone")
     assert said.pop("heal") == said.pop("revert") == "", "what is broken can be healed all the same"
     assert set(said.values()) == {"gone"}
@@ -165,7 +165,7 @@ KILL = Action("kill_process", "Process", "Kill", "<a.b.2>", "Killing process cou
 KILL_NODE = Action("kill_node", "Node", "Kill", "beta", "Killing node beta", "Its OS process ends at once")
 
 
-def test_a_click_is_carried_out_once_however_often_it_arrives():
+def test_duplicate_click_runs_once():
     click = Press("kill_process", "<a.b.2>", turn=0)
     desk, todo = ButtonState().press(click, [KILL])
     assert todo == KILL
@@ -176,7 +176,7 @@ def test_a_click_is_carried_out_once_however_often_it_arrives():
     assert desk.press(click, [KILL])[1] is None
 
 
-def test_while_something_runs_no_other_click_counts():
+def test_clicks_are_ignored_while_action_runs():
     desk, _ = ButtonState().press(Press("kill_process", "<a.b.2>", turn=0), [KILL, KILL_NODE])
     assert desk.press(Press("kill_node", "beta", turn=desk.turn), [KILL, KILL_NODE]) == (desk, None)
 
@@ -184,7 +184,7 @@ def test_while_something_runs_no_other_click_counts():
 HEAL = Action("heal", "Cluster", "Heal", "", "Healing", "Ends every fault")
 
 
-def test_what_heals_is_taken_while_something_else_runs_and_on_any_turn():
+def test_heal_is_accepted_at_any_time():
     desk, _ = ButtonState().press(Press("kill_process", "<a.b.2>", turn=0), [KILL, HEAL])
     desk, todo = desk.press(Press("heal", "", turn=0), [KILL, HEAL])
     assert todo == HEAL
@@ -198,7 +198,7 @@ REBALANCE = Action("rebalance", "Cluster", "Rebalance", "", "Planning moves", "S
 SUGGESTED = [Suggestion("shop", "alpha", "beta", "alpha is 20% full and beta 0%")]
 
 
-def test_a_plan_is_shown_before_it_is_carried_out():
+def test_plan_is_shown_before_execution():
     desk, todo = ButtonState().press(Press("rebalance", "", turn=0), [REBALANCE])
     asked = plan(todo, SUGGESTED)
     assert asked.text == "Migrate shop from alpha to beta? alpha is 20% full and beta 0%."
@@ -207,11 +207,11 @@ def test_a_plan_is_shown_before_it_is_carried_out():
     assert (todo.name, desk.status.text) == ("rebalance_now", "Rebalancing …")
 
 
-def test_a_plan_without_moves_says_so_and_asks_nothing():
+def test_empty_plan_needs_no_confirmation():
     assert plan(REBALANCE, []) == "The nodes are balanced; nothing needs to migrate."
 
 
-def test_how_far_a_long_action_is_can_be_seen():
+def test_long_action_shows_progress():
     drain = Action("drain", "Node", "Drain", "beta", "Draining node beta", "")
     assert progress(drain, [replace(BETA, sandboxes=("shop", "till"))], []) == "2 sandboxes remaining"
     assert progress(drain, [ALPHA], []) == "its worker has exited"
@@ -232,7 +232,7 @@ def test_a_dangerous_action_asks_first_and_runs_on_yes():
     assert desk.press(Press("kill_node", "beta", turn=1, answer="yes"), [KILL_NODE])[1] == KILL_NODE
 
 
-def test_a_yes_counts_unless_more_would_be_lost_than_was_asked():
+def test_confirmation_is_void_if_more_would_be_lost():
     asked = replace(KILL_NODE, title="shop would lose all state", affected=("shop",))
     desk, _ = ButtonState().press(Press("kill_node", "beta", turn=0), [asked])
     yes = Press("kill_node", "beta", turn=1, answer="yes")
@@ -242,46 +242,46 @@ def test_a_yes_counts_unless_more_would_be_lost_than_was_asked():
     assert (todo, again.armed) == (None, more)
 
 
-def test_a_refused_question_does_nothing():
+def test_declined_confirmation_does_nothing():
     desk, _ = ButtonState().press(Press("kill_node", "beta", turn=0), [KILL_NODE])
     desk, todo = desk.press(Press("kill_node", "beta", turn=1, answer="no"), [KILL_NODE])
     assert (todo, desk.armed, desk.status.text) == (None, None, "Killing node beta: cancelled.")
 
 
-def test_a_question_is_dropped_when_something_else_is_chosen():
+def test_new_selection_cancels_confirmation():
     desk, _ = ButtonState().press(Press("kill_node", "beta", turn=0), [KILL_NODE])
     left = desk.selection_changed()
     assert (left.armed, left.status.text) == (None, "Killing node beta: cancelled.")
     assert left.press(Press("kill_node", "beta", turn=1, answer="yes"), [KILL_NODE])[1] is None
 
 
-def test_a_yes_that_nobody_asked_for_only_asks():
+def test_unsolicited_confirmation_only_prompts():
     desk, todo = ButtonState().press(Press("kill_node", "beta", turn=0, answer="yes"), [KILL_NODE])
     assert todo is None
     assert desk.armed == KILL_NODE
 
 
-def test_a_click_on_what_has_gone_says_so():
+def test_click_on_vanished_target_is_reported():
     desk, todo = ButtonState().press(Press("kill_process", "<a.b.1>", turn=0), [KILL])
     assert todo is None
     assert "no longer exists" in desk.status.text
 
 
-def test_a_button_that_cannot_work_says_why_when_it_is_clicked_all_the_same():
+def test_disabled_button_explains_itself_when_clicked():
     desk, todo = ButtonState().press(
         Press("kill_node", "beta", turn=0), [replace(KILL_NODE, reason="It is down.")]
     )
     assert (todo, desk.status.text) == (None, "It is down.")
 
 
-def test_messages_that_are_no_clicks_are_not_read_as_such():
+def test_non_click_messages_are_ignored():
     click = {"press": "restart", "target": "shop", "turn": 3, "choice": "", "answer": ""}
     assert Press.from_message(click) == Press("restart", "shop", 3)
     assert Press.from_message({"press": "restart"}) is None
     assert Press.from_message("restart") is None
 
 
-def test_the_buttons_have_a_twin_in_text():
+def test_buttons_have_text_fallback():
     shown = as_dict(ButtonState(), [KILL, replace(KILL_NODE, reason="It is down.")], real=True)
     assert shown["text"].splitlines() == [
         "[Process: Kill <a.b.2>]",
@@ -300,6 +300,6 @@ def test_killing_a_node_asks_first_and_says_which_state_would_be_lost():
     assert desk.status.text.endswith("shop would lose all state: there is no checkpoint.")
 
 
-def test_what_vanishes_after_a_click_leaves_no_other_button_in_its_place():
+def test_vanished_button_is_not_replaced_by_another():
     of_cluster = [action.name for action in actions(Selection(), [ALPHA, BETA]) if action.group == "Cluster"]
     assert of_cluster == ["heal", "rebalance"]

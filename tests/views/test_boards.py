@@ -1,4 +1,4 @@
-"""The panel and the dashboard on a real cluster, without a browser: what they show, what they do, what they leave."""
+"""The panel and the dashboard on a real cluster, without a browser: content, actions and cleanup."""
 
 from __future__ import annotations
 
@@ -93,7 +93,7 @@ def process(view, key="shop/counter"):
     return view["state"]["processes"][key]
 
 
-def test_a_panel_follows_a_kill_and_sends_the_death_although_it_is_over_at_once(cluster):
+def test_panel_shows_even_a_brief_death(cluster):
     with sandbox_panel(cluster.sandbox("shop")) as panel:
         before, seen = process(panel.stage.view), []
         panel.stage.observe(lambda change: seen.extend(change["new"]["changes"]), "view")
@@ -113,7 +113,7 @@ def test_a_process_shows_its_state_as_it_changes(cluster):
         wait_for(panel.stage, lambda view: process(view)["value"] == str(told))
 
 
-def test_a_panel_of_a_sandbox_that_is_not_there_says_so(cluster):
+def test_panel_reports_missing_sandbox(cluster):
     with sandbox_panel(cluster.sandbox("nowhere")) as panel:
         assert "There is no sandbox 'nowhere'." in panel.text()
 
@@ -128,7 +128,7 @@ def test_watch_shows_a_whole_cluster_or_one_sandbox(cluster):
     other.stop()
 
 
-def test_a_board_that_is_opened_again_takes_over_and_leaves_the_older_picture_standing(cluster):
+def test_reopened_board_takes_over_and_freezes_the_old_one(cluster):
     older = sandbox_panel(cluster.sandbox("shop"))
     with sandbox_panel(cluster.sandbox("shop")) as newer:
         assert older.closed
@@ -150,7 +150,7 @@ def test_closing_twice_is_safe_and_ends_the_subscription(cluster):
     assert len(cluster._session.transport._handlers) == handlers
 
 
-def test_a_dashboard_shows_the_cluster_in_pictures_and_in_words(cluster):
+def test_dashboard_shows_graphics_and_text(cluster):
     with sl.dashboard(cluster) as dashboard:
         assert dashboard.real
         assert list(dashboard.stage.state["nodes"]) == ["alpha", "beta"]
@@ -161,7 +161,7 @@ def test_a_dashboard_shows_the_cluster_in_pictures_and_in_words(cluster):
         assert "application/vnd.jupyter.widget-view+json" in bundle
 
 
-def test_a_cluster_shows_itself_in_a_notebook_and_only_its_name_elsewhere(cluster, monkeypatch):
+def test_cluster_renders_rich_only_in_notebook(cluster, monkeypatch):
     assert cluster._repr_mimebundle_() == {"text/plain": repr(cluster)}
     monkeypatch.setattr("IPython.get_ipython", lambda: SimpleNamespace(kernel=True))
     assert cluster.sandbox("shop")._repr_mimebundle_()["text/plain"].startswith("(real) All is well")
@@ -173,7 +173,7 @@ def test_a_cluster_shows_itself_in_a_notebook_and_only_its_name_elsewhere(cluste
     assert "has been closed" in other._repr_mimebundle_()["text/plain"]
 
 
-def test_a_page_that_was_loaded_again_gets_the_whole_run(cluster):
+def test_reloaded_page_gets_whole_run(cluster):
     with Dashboard(cluster) as dashboard:
         cluster.sandbox("shop").kill("counter")
         wait_for(dashboard.stage, lambda view: view["n"] > 0)
@@ -184,7 +184,7 @@ def test_a_page_that_was_loaded_again_gets_the_whole_run(cluster):
         assert len(sent[0]["record"]["changes"]) == dashboard._playback.count
 
 
-def test_create_move_and_destroy_really_do_it(cluster):
+def test_create_migrate_and_destroy_buttons_work(cluster):
     with Dashboard(cluster) as dashboard:
         press(dashboard, "create")
         says(dashboard, "Its id is shop-2.")
@@ -202,7 +202,7 @@ def test_create_move_and_destroy_really_do_it(cluster):
         assert [info.id for info in cluster.sandboxes()] == ["shop"]
 
 
-def test_a_process_is_looked_into_suspended_and_resumed(cluster):
+def test_process_is_inspected_suspended_and_resumed(cluster):
     with Dashboard(cluster) as dashboard:
         select(dashboard, "shop/counter")
         press(dashboard, "look")
@@ -226,7 +226,7 @@ def test_an_action_that_fails_says_why_and_whether_it_took_effect(cluster):
 
 
 @pytest.mark.slow
-def test_a_paused_node_is_shown_as_such_and_woken_by_the_button_beside_its_fault(cluster):
+def test_paused_node_is_shown_and_resumed_by_button(cluster):
     with Dashboard(cluster) as dashboard:
         select(dashboard, "@beta")
         press(dashboard, "pause_node", choice="30")
@@ -241,7 +241,7 @@ def test_a_paused_node_is_shown_as_such_and_woken_by_the_button_beside_its_fault
 
 
 @pytest.mark.slow
-def test_an_alert_is_shown_until_it_is_over_and_acknowledged_by_the_button_beside_it(cluster):
+def test_alert_is_shown_until_resolved_and_acknowledged_by_button(cluster):
     with Dashboard(cluster) as dashboard:
         wait_for(dashboard.stage, lambda view: not view["state"]["alerts"])  # of what was broken before
         fault = cluster.chaos.pause_node("beta")
@@ -260,7 +260,7 @@ def test_an_alert_is_shown_until_it_is_over_and_acknowledged_by_the_button_besid
 
 
 @pytest.mark.slow
-def test_a_partition_without_a_majority_is_told_refuses_and_heals_while_something_waits(cluster):
+def test_partition_without_quorum_is_shown_and_can_be_healed(cluster):
     with Dashboard(cluster) as dashboard:
         select(dashboard, "@alpha")
         press(dashboard, "partition", choice="scheduler")
@@ -274,7 +274,7 @@ def test_a_partition_without_a_majority_is_told_refuses_and_heals_while_somethin
         wait_for(dashboard.stage, lambda view: "Only" not in view["state"]["glance"]["text"])
 
 
-def test_a_plan_is_shown_before_it_is_carried_out_and_draining_asks_and_says_what_went_where(cluster):
+def test_rebalance_and_drain_confirm_and_report_migrations(cluster):
     cluster.add_node("delta")
     for number in range(2):
         cluster.create_sandbox(f"job-{number}", shop(), node="delta", resources=sl.Resources(cpu=0.4))
@@ -297,7 +297,7 @@ def test_a_plan_is_shown_before_it_is_carried_out_and_draining_asks_and_says_wha
         cluster.destroy_sandbox(f"job-{number}")
 
 
-def test_a_click_waits_for_nothing_on_the_thread_that_brings_it(cluster):
+def test_click_does_not_block_its_thread(cluster):
     with Dashboard(cluster) as dashboard:
         select(dashboard, "shop")
         began = time.perf_counter()
@@ -365,7 +365,7 @@ def test_a_recorded_run_is_shown_from_its_journal(tmp_path):
 
 
 @pytest.mark.parametrize("kind", [sl.LocalSandboxManager, sl.DualSandboxManager])
-def test_a_manager_without_a_cluster_is_shown_as_well(kind):
+def test_local_manager_is_shown(kind):
     with kind() as manager:
         manager.create_sandbox("shop", shop())
         with Dashboard(manager) as dashboard:

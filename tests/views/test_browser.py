@@ -1,6 +1,6 @@
-"""The dashboard as a learner meets it: a real JupyterLab, a real cluster, a real browser.
+"""The dashboard end to end, with a real JupyterLab, cluster and browser.
 
-Skipped where there is no Chromium, except in CI, where a missing browser is a failure.
+Skipped without Chromium, except in CI, where a missing browser is a failure.
 """
 
 from __future__ import annotations

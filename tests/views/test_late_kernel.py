@@ -1,4 +1,4 @@
-"""The stage while its kernel is slow to answer: the component in headless Chromium, its model played by the test."""
+"""The stage with a slow kernel: the component runs in headless Chromium, and the test mocks its model."""
 
 from __future__ import annotations
 
@@ -83,7 +83,7 @@ def page():
         assert errors == []
 
 
-def test_escape_closes_the_actions_while_their_buttons_are_on_their_way(page):
+def test_escape_closes_actions_while_buttons_load(page):
     actions = page.locator(".actions")
     page.locator("[data-thing=hall]").focus()
     page.keyboard.press("Enter")
@@ -95,7 +95,7 @@ def test_escape_closes_the_actions_while_their_buttons_are_on_their_way(page):
     assert page.evaluate("document.activeElement.dataset.thing") == "hall"
 
 
-def test_the_focus_returns_to_the_buttons_when_they_come(page):
+def test_focus_returns_to_buttons_once_loaded(page):
     page.locator("[data-thing=shop]").focus()
     page.keyboard.press("Enter")
     assert page.evaluate("document.activeElement.dataset.thing") == "shop"
@@ -119,7 +119,7 @@ def test_a_click_counts_also_while_the_buttons_change(page):
     page.locator(".actions [data-action=restart]").wait_for()
 
 
-def test_live_is_now_also_when_nothing_has_happened_for_long(page):
+def test_live_view_tracks_now_while_idle(page):
     behind = "Date.now() / 1000 - document.querySelector('.time').getAttribute('aria-valuenow')"
     assert 0 <= page.evaluate(behind) < 60
 
@@ -141,7 +141,7 @@ def test_the_actions_hide_nothing(page, chosen):
         assert box["y"] + box["height"] <= bar["y"] or bar["y"] + bar["height"] <= box["y"]
 
 
-def test_a_cluster_that_has_ended_is_not_live_and_offers_nothing(page):
+def test_stopped_cluster_is_not_live_and_has_no_actions(page):
     page.evaluate("""() => {
         const { view } = traits, glance = { tone: "wrong", text: "The cluster has stopped.", advice: "Begin one." };
         const alerts = [{ key: "a-1", text: "Node beta has failed.", known: null }];
@@ -156,7 +156,7 @@ def test_a_cluster_that_has_ended_is_not_live_and_offers_nothing(page):
     assert page.locator(".wrong button").count() == 0
 
 
-def test_a_picture_whose_kernel_has_ended_is_not_live_and_offers_nothing(page):
+def test_view_without_kernel_is_not_live_and_has_no_actions(page):
     page.evaluate("kernelIs(null, 'busy')")
     assert page.locator(".clock").inner_text() == "live"
     page.locator("[data-thing=hall]").click()
@@ -177,7 +177,7 @@ TELL_EVENTS = """([first, last]) => {
 }"""
 
 
-def test_the_newest_event_is_in_sight_until_the_reader_scrolls_back(page):
+def test_feed_follows_newest_event_until_scrolled(page):
     log, reel = page.locator(".log"), page.locator(".reel")
     left = "one => -one.scrollTop"  # it begins at its end
     page.evaluate(TELL_EVENTS, [1, 20])
@@ -189,7 +189,7 @@ def test_the_newest_event_is_in_sight_until_the_reader_scrolls_back(page):
     assert reel.evaluate(left) > 100
 
 
-def test_lines_that_have_left_the_list_take_no_memory(page):
+def test_removed_lines_are_freed(page):
     devtools = page.context.new_cdp_session(page)
 
     def nodes_after(last: int) -> int:

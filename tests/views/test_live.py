@@ -49,7 +49,7 @@ def probe():
     assert threading.active_count() == before
 
 
-def test_a_burst_of_changes_is_gathered_into_few_drawings_on_one_thread(probe):
+def test_burst_is_coalesced_into_few_redraws_on_one_thread(probe):
     for _ in range(1000):
         probe.live.draw()
     probe.wait(lambda: bool(probe.draws))
@@ -57,14 +57,14 @@ def test_a_burst_of_changes_is_gathered_into_few_drawings_on_one_thread(probe):
     assert set(probe.draws) == {"superlearner-writer"}
 
 
-def test_without_changes_it_draws_in_its_rhythm_for_ages_grow():
+def test_redraws_periodically_without_changes():
     probe = Probe(every=0.01)
     probe.live.start()
     probe.wait(lambda: len(probe.draws) >= 3)
     probe.live.close()
 
 
-def test_work_is_done_in_order_on_the_worker(probe):
+def test_work_runs_in_order_on_worker(probe):
     done: list[Any] = []
     for number in range(3):
         probe.live.do(lambda n=number: probe.note(done, (n, threading.current_thread().name)))
@@ -72,15 +72,25 @@ def test_work_is_done_in_order_on_the_worker(probe):
     assert done == [(n, "superlearner-worker") for n in range(3)]
 
 
-def test_drawing_goes_on_while_work_waits_for_the_cluster(probe):
-    answered = threading.Event()
-    probe.live.do(lambda: answered.wait(5.0))
-    probe.live.draw()
-    probe.wait(lambda: bool(probe.draws))
-    answered.set()
+def test_drawing_continues_while_work_blocks(probe):
+    started = threading.Event()
+    released = threading.Event()
+
+    def block() -> None:
+        started.set()
+        released.wait()
+
+    probe.live.do(block)
+    try:
+        assert started.wait(5.0)
+        before = len(probe.draws)
+        probe.live.draw()
+        probe.wait(lambda: len(probe.draws) > before)
+    finally:
+        released.set()
 
 
-def test_an_error_is_told_and_ends_nothing(probe):
+def test_error_is_reported_and_not_fatal(probe):
     def fail() -> None:
         raise ValueError("broken")
 
@@ -107,13 +117,13 @@ def test_closing_twice_and_from_its_own_worker_is_safe(probe):
         thread.join(5.0)
 
 
-def test_work_put_after_the_end_is_not_kept(probe):
+def test_work_after_close_is_dropped(probe):
     probe.live.close()
     probe.live.do(lambda: probe.note(probe.draws, "late"))
     assert probe.live._work.qsize() <= 1
 
 
-def test_what_is_urgent_does_not_wait_for_what_is_not(probe):
+def test_urgent_work_skips_the_queue(probe):
     healed = threading.Event()
     probe.live.do(lambda: healed.wait(8.0))
     probe.live.do(healed.set, urgent=True)
@@ -123,7 +133,7 @@ def test_what_is_urgent_does_not_wait_for_what_is_not(probe):
 # -- Without threads -------------------------------------------------------------------------------
 
 
-def test_without_threads_it_draws_at_once_and_a_burst_only_twice():
+def test_without_threads_redraw_is_immediate_and_coalesced():
     drawn = []
 
     async def burst():
@@ -149,7 +159,7 @@ def test_without_threads_it_draws_at_once_and_a_burst_only_twice():
     assert drawn == [1, 1]
 
 
-def test_without_threads_work_is_carried_out_at_once_and_its_error_is_told():
+def test_without_threads_work_runs_inline_and_reports_errors():
     done, troubles = [], []
     live = InlineUpdater(lambda: None, troubles.append)
     live.do(lambda: done.append(1))

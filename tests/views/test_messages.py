@@ -8,7 +8,7 @@ from superlearner.views.controls.sample_app import shop
 from superlearner.views.text.sequence_diagram import diagram
 
 
-def test_a_trace_shows_who_asked_whom_and_who_died():
+def test_trace_shows_calls_and_exits():
     with Runtime(shop()) as rt:
         pid, trace = rt.process("counter").pid, rt.start_trace()
         rt.call("counter", "increment")

@@ -18,7 +18,7 @@ def run_of(page: str) -> dict:
     return json.loads(page.partition('id="run">')[2].partition("</script>")[0])
 
 
-def test_the_run_of_a_cluster_that_has_ended_is_saved_as_a_page(tmp_path, monkeypatch):
+def test_finished_run_is_saved_as_page(tmp_path, monkeypatch):
     monkeypatch.setenv("SUPERLEARNER_STATE_DIR", str(tmp_path))
     journal = Journal(journal_path())
     row = ClusterRow(run=10.0, reachable=1, known=1)

@@ -1,4 +1,4 @@
-"""What a learner reads of each event: who, what and why."""
+"""The sentence that describes each event."""
 
 from __future__ import annotations
 
@@ -27,20 +27,20 @@ def test_an_exit_and_the_restart_it_led_to_are_one_sentence():
     ]
 
 
-def test_a_sandbox_that_had_to_wait_for_a_quorum_starts_since_there_is_one():
+def test_start_after_quorum_wait_names_the_quorum():
     reason = "Only 1 of 3 nodes can be reached: no quorum."
     event = Event("sandbox_restarting", 9, 1.0, "shop", "beta", 8, reason=reason)
     assert describe(event).text == "shop is restarting on beta (epoch 8) now that quorum is restored."
 
 
-def test_what_happened_in_between_keeps_them_apart():
+def test_intervening_event_keeps_sentences_apart():
     other = Event("process_started", 8, 43_384.12, "shop", name="printer", pid="<alpha.shop.3>")
     sentences = [entry.sentence for entry in feed([DIED, other, AGAIN], real=True).entries]
     assert sentences[0] == "shop/counter died (killed)."
     assert len(sentences) == 3
 
 
-def test_a_planned_end_that_leads_to_a_restart_is_no_death():
+def test_planned_exit_is_not_described_as_crash():
     planned = replace(DIED, reason="normal")
     assert (
         "shop/counter exited (normal); its supervisor root will restart it" in describe(planned, AGAIN).text
@@ -337,7 +337,7 @@ def test_each_kind_of_event_has_its_sentence(case):
     assert describe(event).text == sentence
 
 
-def test_a_figure_that_is_missing_is_a_dash():
+def test_missing_metric_is_a_dash():
     moved = Event("sandbox_moved", sandbox="shop", detail={"source": "alpha", "target": "beta"})
     assert describe(moved).text == "shop migrated from alpha to beta: – of state, callers waited –."
 
@@ -347,7 +347,7 @@ def test_a_long_reason_is_cut_to_its_first_line():
     assert describe(event).text == "counter died (ValueError: x)."
 
 
-def test_the_rhythm_of_checkpoints_is_not_told():
+def test_periodic_checkpoints_are_omitted():
     assert not is_notable(Event("checkpoint_stored", sandbox="shop"))
     assert feed([Event("checkpoint_stored", sandbox="shop")], real=True).entries == ()
 
@@ -357,7 +357,7 @@ def test_a_feed_keeps_the_newest_lines_and_their_keys():
     assert [entry.key for entry in feed(events, real=True, limit=3).entries] == ["8", "9", "10"]
 
 
-def test_the_story_of_a_real_runtime_tells_why_and_by_whom_a_process_came_back():
+def test_runtime_story_shows_cause_and_restarting_supervisor():
     with Runtime(shop()) as runtime:
         assert runtime.call("counter", "increment") == 1
         runtime.kill("counter")
@@ -377,7 +377,7 @@ def test_a_story_without_events_says_so():
 
 
 @pytest.mark.parametrize("gave_up", [True, False])
-def test_the_end_of_an_os_process_is_told_once_with_its_one_reason(gave_up):
+def test_os_process_exit_is_reported_once(gave_up):
     of = {"sandbox": "shop", "node": "beta", "reason": "shutdown"}
     ended = describe(Event("host_exited", **of, detail={"because": "'root' gave up"})).text
     assert ended == "The OS process of shop exited on beta ('root' gave up)."

@@ -1,4 +1,4 @@
-"""The stage as plain data and words: a function of one moment, and the changes between two of them."""
+"""The stage as plain data and text: a function of one snapshot, and the changes between two."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ def glance(*events: Event) -> str:
     return stage(*after(*events))["glance"]["text"]
 
 
-def test_a_well_cluster_says_so_and_shows_each_process_where_it_lives():
+def test_healthy_cluster_shows_each_process_on_its_node():
     assert text(stage(WELL)).splitlines() == [
         "All is well.",
         "alpha: up",
@@ -80,7 +80,7 @@ EXITED = told(
 AGAIN = told("process_restarted", 3, 11.0, sandbox="shop", name="counter", detail={"path": ["counter"]})
 
 
-def test_a_long_headline_of_a_still_picture_stands_on_several_lines():
+def test_long_headline_wraps_in_static_view():
     state = stage(ClusterSnapshot())
     long = "The first promise is broken: two customers have the same seat, and both have paid for it"
     drawn = ET.fromstring(still(state | {"glance": {"text": long}}, real=True))
@@ -92,7 +92,7 @@ def test_a_long_headline_of_a_still_picture_stands_on_several_lines():
     assert max(map(len, lines)) * 9 < int(drawn.get("width")) - 60
 
 
-def test_a_process_is_seen_dead_from_its_exit_until_it_runs_again_also_before_its_row_says_so():
+def test_process_is_shown_dead_from_exit_until_restart():
     snapshot, recent = after(EXITED)
     assert stage(snapshot, recent)["processes"]["shop/counter"]["status"] == "died"
     assert glance(EXITED) == "counter in shop died."
@@ -122,7 +122,7 @@ MOVING = SandboxInfo("shop", "migrating", "alpha", move=MoveInfo("alpha", "beta"
 RESTARTING = told("sandbox_restarting", 3, 12.0, ELSEWHERE, sandbox="shop", node="beta", epoch=2)
 
 
-def test_a_lost_node_keeps_the_outline_of_what_it_carried_until_it_joins_again():
+def test_lost_node_keeps_outlines_until_it_rejoins():
     assert glance(LOST) == "alpha is lost."
     state = stage(*after(LOST, RESTARTING))
     assert state["glance"]["text"] == "alpha is lost; shop is starting on beta."
@@ -138,7 +138,7 @@ def test_a_lost_node_keeps_the_outline_of_what_it_carried_until_it_joins_again()
         {"kind": "process_exited", "name": "counter", "reason": "killed", "detail": {"path": ["counter"]}},
     ],
 )
-def test_what_a_cut_off_node_tells_late_of_an_old_instance_is_not_said_of_its_successor(late):
+def test_late_report_of_old_instance_is_not_applied_to_successor(late):
     old = told(**late, seq=5, at=13.0, sandbox="shop", node="alpha", epoch=1)
     before, now = (
         stage(*after(LOST, RESTARTING, AGAIN_ELSEWHERE, *more))["sandboxes"] for more in ([], [old])
@@ -179,7 +179,7 @@ BROKE_OFF = told("run_ended", 2, 20.0, detail={"last_heard": 15.0})
         ([EXITED, AGAIN, told("node_joined", 4, 700.0, node="beta")], "All is well."),
     ],
 )  # fmt: skip
-def test_what_was_lost_is_told_for_some_minutes_when_all_runs_again(events, said):
+def test_loss_stays_visible_for_minutes_after_recovery(events, said):
     assert glance(*events) == said
 
 
@@ -189,7 +189,7 @@ def failed(seq: int, at: float, **detail: object) -> Event:
     )
 
 
-def test_a_process_that_fails_again_and_again_is_told_until_it_has_run_for_as_long():
+def test_crash_loop_is_shown_until_process_is_stable():
     fails = [failed(2, 11.0), failed(3, 15.0), failed(4, 19.0)]
     assert glance(*fails[:2]) == "counter in shop died."
     again = told("process_restarted", 5, 19.1, **FAILING, detail={"path": ["counter"]})
@@ -219,7 +219,7 @@ def test_a_storm_has_one_headline():
 
 
 @pytest.mark.parametrize("reason", ["shutdown", "destroyed", "moved to beta", ["shutdown", "scaled down"]])
-def test_processes_that_somebody_ended_are_no_trouble(reason):
+def test_terminated_processes_raise_no_warning(reason):
     ends = [
         told("process_exited", seq, 10.0 + seq, **FAILING, reason=reason, detail={"path": ["counter"]})
         for seq in range(2, 2 + STORM)
@@ -227,7 +227,7 @@ def test_processes_that_somebody_ended_are_no_trouble(reason):
     assert glance(*ends) == "All is well."
 
 
-def test_processes_that_end_for_good_are_forgotten():
+def test_permanently_stopped_processes_are_removed():
     recent = RecentEvents()
     for n in range(MAX_EXITS + 5):
         ended = Event(
@@ -243,11 +243,11 @@ def test_processes_that_end_for_good_are_forgotten():
     assert list(recent.failures["shop"]) == [f"jobs/order-{MAX_EXITS + 4}"]
 
 
-def test_a_process_that_somebody_kills_does_not_count_as_failing():
+def test_killed_process_does_not_count_as_failing():
     assert glance(*(failed(n, 10.0 + n, who="<0.0.0>") for n in range(2, 6))) == "counter in shop died."
 
 
-def test_a_sandbox_that_does_not_answer_says_so_until_it_does():
+def test_unresponsive_sandbox_is_flagged_until_it_replies():
     silent, heard = (
         told("sandbox_unresponsive", 2, 11.0, sandbox="shop"),
         told("sandbox_responsive", 3, 12.0, sandbox="shop"),
@@ -260,20 +260,20 @@ def test_a_sandbox_that_does_not_answer_says_so_until_it_does():
     assert stage(WELL.changed(Rows(measured={"alpha": sample}), 2))["sandboxes"]["shop"]["status"] == "stuck"
 
 
-def test_a_long_queue_is_told_before_anybody_is_alarmed():
+def test_long_queue_is_shown_before_alert_fires():
     slow = replace(COUNTER, mailbox=20)
     now = stage(WELL.changed(Rows(trees={"shop": TreeRows((slow,))}), 2))["glance"]
     assert now["text"] == "20 messages are queued for counter in shop."
 
 
-def test_a_suspended_process_is_told_with_what_to_do():
+def test_suspended_process_is_shown_with_advice():
     held = replace(COUNTER, status="suspended")
     now = stage(WELL.changed(Rows(trees={"shop": TreeRows((held,))}), 2))["glance"]
     assert now["text"] == "counter in shop is suspended; its callers are waiting."
     assert now["advice"] == "Select counter and resume it."
 
 
-def test_a_restart_of_the_scheduler_stays_on_the_time_axis_also_when_its_events_bring_no_rows():
+def test_scheduler_restart_stays_on_time_axis_without_rows():
     record = Playback(WELL)
     cluster = ClusterRow(run=20.0, lease=3.0, reachable=3, known=3)
     began = ClusterSnapshot().changed(replace(WELL.rows(), at=22.0, cluster=cluster), 60)
@@ -315,7 +315,7 @@ KNOWN = Alert(
 FAILED = SandboxInfo("shop", "failed", reason="ValueError: no key.")
 
 
-def test_what_is_said_of_a_failed_sandbox_tells_why():
+def test_failed_sandbox_shows_reason():
     now = stage(WELL.changed(Rows(sandboxes={"shop": FAILED}), 2))["glance"]
     assert now["advice"] == "ValueError: no key. Fix the cause, then restart shop."
 
@@ -345,11 +345,11 @@ def test_an_alert_about_a_node_is_the_same_on_the_panel_of_one_sandbox():
         (Rows(alerts=(KNOWN,)), "All else is well."),
     ],
 )  # fmt: skip
-def test_the_most_important_thing_is_said_first(rows, said):
+def test_most_severe_headline_comes_first(rows, said):
     assert stage(WELL.changed(rows, 2))["glance"]["text"].startswith(said)
 
 
-def test_a_record_holds_only_what_changes_and_leads_to_the_same_moment():
+def test_record_stores_deltas_that_rebuild_the_snapshot():
     record = Playback(WELL)
     events = [EXITED, AGAIN]
     snapshot, _ = after(*events)
@@ -364,13 +364,13 @@ def test_a_record_holds_only_what_changes_and_leads_to_the_same_moment():
     assert record.follow(events, snapshot) == []
 
 
-def test_of_a_storm_only_the_last_changes_are_played():
+def test_only_last_changes_of_a_flood_are_played():
     events = [told("process_started", seq, 11.0, sandbox="shop", name=f"p{seq}") for seq in range(2, 502)]
     snapshot, _ = after(*events)
     assert len(Playback(WELL).follow(events, snapshot)) <= BURST
 
 
-def test_what_a_lost_node_leads_to_is_one_line_but_a_lost_state_has_its_own():
+def test_node_loss_is_one_line_but_lost_state_has_its_own():
     again = [
         told("sandbox_restarted", seq, 11.0, sandbox=f"s{seq}", cause="lost-1", detail={"restored": restored})
         for seq, restored in enumerate([[1, 4], None, [1, 2]], 2)
@@ -383,14 +383,14 @@ def test_what_a_lost_node_leads_to_is_one_line_but_a_lost_state_has_its_own():
     ]
 
 
-def test_a_failure_brings_what_the_process_was_doing():
+def test_failure_includes_process_activity():
     detail = {**EXITED.detail, "message": "call 'milk'", "state": "{'tea': 2}"}
     failed = replace(EXITED, reason="KeyError: 'milk'", detail=detail)
     (change,) = Playback(WELL).follow([failed], after(failed)[0])
     assert change["doing"] == ["It was handling call 'milk'; its state was {'tea': 2}."]
 
 
-def test_events_that_cannot_be_continued_lead_to_the_newest_moment_at_once():
+def test_event_gap_jumps_to_newest_snapshot():
     later = WELL.changed(Rows(at=20.0, nodes={"alpha": None}), 90)
     record = Playback(WELL)
     assert record.follow([told("node_forgotten", 90, 20.0, node="alpha")], later)
@@ -404,7 +404,7 @@ def test_a_record_of_one_sandbox_leaves_the_others_out():
     assert list(record.state["sandboxes"]) == ["till"]
 
 
-def test_a_page_plays_alone_and_cannot_be_broken_by_what_it_shows():
+def test_page_is_self_contained_and_escapes_content():
     wild = WELL.changed(Rows(sandboxes={"</script><b>": SandboxInfo("</script><b>", "running", "alpha")}), 2)
     traits = recorded(Playback(wild).as_dict(), real=True)
     made = page(traits, "<A run>")
@@ -425,7 +425,7 @@ def test_samples_are_kept_once_and_a_panel_has_only_its_own_sandbox():
     assert [sample[0] for sample in record.as_dict()["samples"]] == [1.0, 3.0]
 
 
-def test_two_sandboxes_that_are_placed_at_once_both_tell_why():
+def test_concurrent_placements_are_both_explained():
     record, row = Playback(ClusterSnapshot()), {"node": "beta", "total": 0.5, "reason": "the freest"}
     events = [
         Event("sandbox_restarting", seq, 5.0, sandbox=id, detail={"placement": [row]})

@@ -1,4 +1,4 @@
-"""The widgets as Python objects: plain traits, twins in text and SVG, and nothing that needs a network."""
+"""The widgets as Python objects: plain traits, text and SVG fallbacks, and no need for a network."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def opened():
     assert not left
 
 
-def test_a_stage_has_twins_in_text_and_svg(opened):
+def test_stage_has_text_and_svg_fallbacks(opened):
     widget = opened(StageWidget(TRAITS))
     data, _ = widget._repr_mimebundle_()
     assert data["text/plain"] == "(simulated) No node has joined yet."
@@ -91,7 +91,7 @@ def test_a_failed_restart_does_not_claim_that_nothing_was_changed():
     )
 
 
-def test_what_does_not_say_that_it_is_real_counts_as_simulated():
+def test_unmarked_source_counts_as_simulated():
     class Stranger:
         pass
 
@@ -103,7 +103,7 @@ def test_what_does_not_say_that_it_is_real_counts_as_simulated():
     assert [is_real(cls()) for cls in (Stranger, Simulator, impostor, own)] == [False, False, False, True]
 
 
-def test_an_asynchronous_cluster_is_refused_with_what_to_write_instead():
+def test_asynchronous_cluster_is_rejected_with_advice():
     class Awaitable:
         asynchronous = True
 

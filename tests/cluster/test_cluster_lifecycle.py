@@ -1,4 +1,4 @@
-"""The same cluster through other doors: awaited, shared by several clients, and on somebody else's Dask."""
+"""Starting and stopping clusters: asynchronous, shared by several clients, and on an existing Dask cluster."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def test_every_method_can_be_awaited():
 
 
 @pytest.mark.slow
-def test_sandboxes_outlive_the_process_that_made_them():
+def test_sandboxes_outlive_their_creator():
     made = """
 import superlearner as sl
 from superlearner.otp import GenServer, Reply
@@ -73,7 +73,7 @@ print(sandbox.call(sandbox.tree().children[0].pid, "increment"))
 
 
 @pytest.mark.slow
-def test_the_files_of_a_dead_cluster_are_ignored_and_the_next_removes_them():
+def test_stale_cluster_files_are_ignored_and_cleaned_up():
     connection = sl.connect(nodes=1)
     found = find_connection()
     connection.close()
@@ -88,7 +88,7 @@ def test_the_files_of_a_dead_cluster_are_ignored_and_the_next_removes_them():
 
 
 @pytest.mark.slow
-def test_a_cluster_ends_with_its_owner_however_that_ends():
+def test_cluster_stops_with_its_owner():
     owner = subprocess.Popen(
         [
             sys.executable,
@@ -110,7 +110,7 @@ time.sleep(60)""",
 
 
 @pytest.mark.slow
-def test_a_cluster_starts_where_the_path_of_the_temporary_folder_is_too_long_for_sockets(tmp_path):
+def test_cluster_starts_with_long_temporary_path(tmp_path):
     folder = tmp_path / ("a-folder-of-the-batch-system" * 4)
     folder.mkdir()
     program = (
@@ -169,14 +169,14 @@ def test_a_daemon_that_is_not_ready_is_killed_immediately_and_leaves_no_files():
         assert not list(Path(folder).iterdir())
 
 
-def test_nobody_at_an_address_is_said_in_a_sentence(unused_port):
+def test_unreachable_address_is_reported(unused_port):
     quickly = dask.config.set({"superlearner.connect-timeout": 0.5})
     with quickly, pytest.raises(sl.ClusterNotFound, match="No Dask scheduler is responding"):
         sl.connect(f"tcp://127.0.0.1:{unused_port}")
 
 
 @pytest.mark.slow
-def test_a_dask_cluster_started_by_hand_carries_sandboxes(tmp_path):
+def test_manually_started_dask_cluster_runs_sandboxes(tmp_path):
     """`dask scheduler` and `dask worker`, with their nannies, on loopback."""
     with dask_by_hand(tmp_path, ["left", "middle", "right"]) as address, sl.connect(address) as cluster:
         wait_for_nodes(cluster, 3)
@@ -193,9 +193,7 @@ def test_a_dask_cluster_started_by_hand_carries_sandboxes(tmp_path):
 
 
 @pytest.mark.slow
-def test_a_cluster_that_is_stopped_to_be_started_again_keeps_what_came_after_the_last_checkpoint(
-    monkeypatch, tmp_path
-):
+def test_stop_for_restart_saves_latest_state(monkeypatch, tmp_path):
     monkeypatch.setenv("SUPERLEARNER_STATE_DIR", str(tmp_path))
     cluster = sl.connect(nodes=1)
     try:
@@ -211,7 +209,7 @@ def test_a_cluster_that_is_stopped_to_be_started_again_keeps_what_came_after_the
 
 
 @pytest.mark.slow
-def test_of_two_that_start_the_shared_cluster_at_once_one_does_and_the_other_finds_it(tmp_path):
+def test_concurrent_starts_share_one_cluster(tmp_path):
     connected = []
     threads = [threading.Thread(target=lambda: connected.append(sl.connect(nodes=1))) for _ in range(2)]
     for thread in threads:
@@ -312,9 +310,7 @@ def dask_that_has(folder, scheduler_has, workers_have):
         ("old", {"left": "it"}, "The scheduler has superlearner 0.0.9"),
     ],
 )
-def test_a_dask_cluster_that_lacks_superlearner_is_left_as_it_was(
-    tmp_path, scheduler_has, workers_have, says
-):
+def test_dask_cluster_without_superlearner_is_unchanged(tmp_path, scheduler_has, workers_have, says):
     with dask_that_has(tmp_path, scheduler_has, workers_have) as address, Client(address) as client:
         client.wait_for_workers(len(workers_have))
         with pytest.raises(Unsupported, match=says):

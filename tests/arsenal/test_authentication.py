@@ -1,4 +1,4 @@
-"""No route, by no verb, answers somebody whom nobody vouches for, or another site's page; for Jupyter, see there."""
+"""No route or HTTP method serves an unauthenticated or cross-origin request. See also test_jupyter.py."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 from arsenal_kit import BASE, Running
-from strangers import OTHER_SITES, ROUTES, VERBS, asking, everywhere
+from auth_kit import OTHER_SITES, ROUTES, VERBS, asking, everywhere
 
 from superlearner.arsenal import shared
 from superlearner.arsenal.access import LEVELS, Token
@@ -58,13 +58,13 @@ def test_every_handler_is_among_the_routes(open_to_many):
     ],
     ids=["nothing", "forged", "expired", "password", "none", "cookie"],
 )
-def test_no_route_of_the_own_server_lets_a_stranger_in(open_to_many, headers):
+def test_every_route_requires_authentication(open_to_many, headers):
     for verb, route, status, code in everywhere(open_to_many.url, headers, [*VERBS, "TRACE", "WHATEVER"]):
         assert (status, code or "unauthenticated") == (401, "unauthenticated"), (verb, route)
 
 
 @pytest.mark.parametrize("headers", OTHER_SITES)
-def test_no_route_of_the_own_server_serves_another_site(open_to_many, headers):
+def test_every_route_rejects_cross_origin_requests(open_to_many, headers):
     known = {"Authorization": f"Bearer {open_to_many.tokens['admin']}", **headers}
     for verb, route, status, code in everywhere(open_to_many.url, known):
         assert (status, code or "wrong_origin") == (403, "wrong_origin"), (verb, route)

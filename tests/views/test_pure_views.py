@@ -90,7 +90,7 @@ def test_a_tree_reads_as_indented_text():
     ]
 
 
-def test_a_deep_tree_keeps_its_stems_apart():
+def test_deep_tree_keeps_branches_apart():
     leaf = ProcessInfo("leaf", "<a.b.4>", None, "worker", "waiting")
     low = ProcessInfo("low", "<a.b.3>", None, "supervisor", "waiting", children=(leaf,))
     mid = ProcessInfo("mid", "<a.b.2>", None, "supervisor", "waiting", children=(low,))
@@ -160,7 +160,7 @@ def test_a_picture_cannot_be_made_without_saying_whether_it_is_real():
         tree(ROOT)  # type: ignore[call-arg]
 
 
-def test_the_still_picture_is_valid_svg_with_a_box_and_a_title_for_each_process():
+def test_static_view_is_valid_svg_with_box_and_title_per_process():
     odd = replace(COUNTER, name='<b>"&', behaviour="a < b")
     drawn = tree_svg(tree(replace(ROOT, children=(DESK, odd)), real=True, title="a & b"))
     titles = [element.text for element in ET.fromstring(drawn).iter("{http://www.w3.org/2000/svg}title")]
@@ -171,38 +171,38 @@ def test_the_still_picture_is_valid_svg_with_a_box_and_a_title_for_each_process(
 # -- Nodes and sandboxes -----------------------------------------------------------------------------
 
 
-def test_a_card_shows_each_figure_with_its_unit():
+def test_card_shows_each_metric_with_unit():
     (card,) = nodes([ALPHA], real=True, now=100.0).cards
     assert (card.cpu, card.memory, card.uptime) == ("12 %", "256.0 MiB", "1 min 15 s")
     assert (card.cpu_load, card.memory_load) == (0.125, 0.25)
 
 
-def test_what_was_not_measured_is_a_dash_and_no_bar():
+def test_missing_metric_is_a_dash_without_bar():
     fresh = replace(ALPHA, cpu=None, memory=None)
     (card,) = nodes([fresh], real=True, now=100.0).cards
     assert (card.cpu, card.memory) == ("–", "–")
     assert (card.cpu_load, card.memory_load) == (None, None)
 
 
-def test_a_dead_node_shows_none_of_its_last_figures():
+def test_dead_node_shows_no_stale_metrics():
     (card,) = nodes([replace(ALPHA, status="down", health="critical")], real=True, now=100.0).cards
     assert (card.cpu, card.memory, card.uptime) == ("–", "–", "–")
     assert (card.symbol, card.status, card.tone) == ("✕", "down", "bad")
 
 
-def test_a_healthy_node_that_drains_looks_busy_not_well():
+def test_draining_node_is_shown_as_busy():
     (card,) = nodes([replace(ALPHA, status="draining")], real=True, now=100.0).cards
     assert card.tone == "busy"
 
 
-def test_cards_and_rows_keep_their_place_whatever_the_order_of_the_answer():
+def test_cards_and_rows_keep_stable_order():
     beta = replace(ALPHA, name="beta")
     assert [card.key for card in nodes([beta, ALPHA], real=True, now=0.0).cards] == ["alpha", "beta"]
     zoo = replace(SHOP, id="zoo")
     assert [row.key for row in sandboxes([zoo, SHOP], real=True, now=0.0).rows] == ["shop", "zoo"]
 
 
-def test_the_cluster_without_quorum_is_told_in_words():
+def test_missing_quorum_is_described():
     status = ClusterStatus(
         ("alpha", "beta"),
         2,
@@ -225,7 +225,7 @@ def test_the_cluster_without_quorum_is_told_in_words():
 HELD = LeaseInfo(heard_at=43_384.12, ends_at=43_387.245)
 
 
-def test_a_silent_node_shows_since_when_and_when_its_lease_has_surely_ended():
+def test_silent_node_shows_last_heartbeat_and_lease_expiry():
     silent = replace(ALPHA, status="suspected", lease=replace(HELD, suspected=True))
     (card,) = nodes([silent], real=True, now=100.0, tz=UTC).cards
     assert (card.symbol, card.status, card.lease) == ("?", "suspected", "expires 12:03:07.245")
@@ -233,7 +233,7 @@ def test_a_silent_node_shows_since_when_and_when_its_lease_has_surely_ended():
     assert f"alpha: {card.trouble}" in nodes([silent], real=True, now=100.0, tz=UTC).text()
 
 
-def test_a_node_that_is_heard_of_holds_its_lease_and_has_no_trouble():
+def test_responsive_node_shows_lease_and_no_warning():
     (card,) = nodes([replace(ALPHA, lease=HELD)], real=True, now=100.0).cards
     assert (card.lease, card.trouble, card.flags) == ("held", "", ())
 
@@ -258,7 +258,7 @@ PARTITION = FaultRecord(
 )
 
 
-def test_what_is_done_to_a_node_on_purpose_stands_on_its_card():
+def test_card_shows_injected_faults():
     beta = replace(ALPHA, name="beta")
     view = nodes([ALPHA, beta], real=True, now=100.0, faults=[PAUSE, PARTITION])
     assert [card.flags for card in view.cards] == [("paused", "cut off"), ()]
@@ -268,7 +268,7 @@ def test_what_is_done_to_a_node_on_purpose_stands_on_its_card():
     assert "● up, paused, cut off" in view.text()
 
 
-def test_each_fault_in_force_tells_what_on_whom_and_since_when():
+def test_active_fault_shows_kind_target_and_start():
     view = faults([PAUSE, PARTITION], real=True, tz=UTC)
     assert view.text().splitlines() == [
         "2 active faults (real)",
@@ -289,7 +289,7 @@ FULL = Alert(
 )
 
 
-def test_alerts_tell_how_bad_since_when_and_who_knows_beside_the_score_and_what_to_do():
+def test_alerts_show_severity_age_acknowledgement_and_advice():
     known = replace(GONE, id="node_failure-3", acknowledged=Acknowledgement("ann", 43_390.0, "on it"))
     over = replace(GONE, id="node_failure-4", state="resolved", resolved_at=43_400.0)
     health = ClusterScore(50, "It is the mean of its nodes.", (), (), tuple("abcde"))
@@ -311,7 +311,7 @@ def test_alerts_tell_how_bad_since_when_and_who_knows_beside_the_score_and_what_
     assert [row["tone"] for row in view.as_dict()["rows"]] == ["bad", "bad", "quiet"]
 
 
-def test_a_score_that_nobody_has_measured_is_a_dash_and_never_a_number():
+def test_unmeasured_score_is_a_dash():
     unknown = ClusterScore(None, "Nothing has been measured yet.", (), ())
     for health in (None, unknown):
         view = alerts([], health, real=False)
@@ -328,7 +328,7 @@ def test_a_row_shows_the_lease_beside_its_epoch():
     assert (row.epoch, row.lease) == ("2", "expires 12:03:07.245")
 
 
-def test_a_row_shows_how_far_a_move_is_and_then_how_it_went():
+def test_row_shows_migration_progress_and_result():
     under_way = replace(SHOP, status="migrating", move=MoveInfo("alpha", "beta", "start", 99.0, bytes=812))
     (row,) = sandboxes([under_way], real=True, now=100.0).rows
     assert row.move == "to beta: copy (step 2 of 4), 812 B"
@@ -339,14 +339,14 @@ def test_a_row_shows_how_far_a_move_is_and_then_how_it_went():
     assert view.rows[0].move in view.text()
 
 
-def test_a_row_tells_where_and_how_a_sandbox_lives():
+def test_row_shows_sandbox_location_and_status():
     (row,) = sandboxes([SHOP], real=True, now=100.0).rows
     assert (row.status, row.node, row.epoch, row.restarts) == ("running", "alpha", "2", "1")
     assert (row.memory, row.cpu, row.age) == ("48.0 MiB", "3.0 %", "1 min 00 s")
     assert row.checkpoint == "2.14, 812 B, 2 copies, 2.0 s ago"
 
 
-def test_a_failed_sandbox_shows_why_and_no_stale_figures():
+def test_failed_sandbox_shows_reason_and_no_stale_metrics():
     failed = replace(SHOP, status="failed", node=None, reason="killed (SIGKILL)")
     view = sandboxes([failed], real=True, now=100.0)
     assert (view.rows[0].memory, view.rows[0].cpu, view.rows[0].node) == ("–", "–", "–")

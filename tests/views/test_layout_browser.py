@@ -1,4 +1,4 @@
-"""Where things stand on the page, and what it says when nothing answers: headless Chromium, without a cluster."""
+"""The page's layout, and its messages when the server is unreachable, in headless Chromium."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def show(page, folder, record: Playback) -> None:
     page.goto(file.as_uri())
 
 
-def test_a_failed_sandbox_says_why_and_stands_in_the_column_of_no_node(page, tmp_path):
+def test_failed_sandbox_shows_reason_outside_node_columns(page, tmp_path):
     show(page, tmp_path, Playback(run(kiosk=KIOSK)))
     kiosk = page.locator("[data-thing=kiosk]")
     assert "its child 'till' did not start" in kiosk.text_content()
@@ -57,7 +57,7 @@ def test_a_failed_sandbox_says_why_and_stands_in_the_column_of_no_node(page, tmp
     assert line["y"] < kiosk.bounding_box()["y"]
 
 
-def test_the_stage_gives_back_the_room_of_sandboxes_that_are_gone(page, tmp_path):
+def test_stage_reclaims_space_of_destroyed_sandboxes(page, tmp_path):
     picture = run(**MANY)
     record = Playback(picture)
     gone = with_rows(Event("sandbox_destroyed", 2, 101.0), Rows(at=101.0, sandboxes=dict.fromkeys(MANY)))
@@ -74,7 +74,7 @@ def test_the_stage_gives_back_the_room_of_sandboxes_that_are_gone(page, tmp_path
     assert stage.bounding_box()["height"] == low
 
 
-def test_a_page_whose_cluster_and_server_have_ended_says_what_starts_them(page, tmp_path):
+def test_page_shows_how_to_restart_stopped_server(page, tmp_path):
     picture = run()
     record = Playback(replace(picture, cluster=replace(picture.cluster, control_plane="ended")))
     traits = recorded(record.as_dict(), real=True)

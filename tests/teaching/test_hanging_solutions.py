@@ -1,4 +1,4 @@
-"""What a learner's code never returns from is said after some seconds, and nothing of it goes on."""
+"""A learner's code that never returns is reported after a few seconds, and stopped."""
 
 from __future__ import annotations
 
@@ -86,7 +86,7 @@ def short_patience(monkeypatch):
     ],
     ids=["loop", "wait", "interpreter", "init", "function"],
 )
-def test_silence_is_named_and_no_other_mistake_is_looked_for(app, said):
+def test_missing_reply_is_the_only_reported_mistake(app, said):
     verdict = judge(EXERCISE, observe(script_of(EXERCISE), app))
     assert verdict.outcome == "wrong", "nothing has crashed"
     assert verdict.message.startswith(said)
@@ -105,7 +105,7 @@ def test_the_learners_own_process_is_named_when_another_one_waits_for_it():
 
 
 @pytest.mark.slow
-def test_an_interrupt_gives_the_prompt_back_and_nothing_goes_on(tmp_path):
+def test_interrupt_stops_the_check(tmp_path):
     program = textwrap.dedent("""
         import sys
         from superlearner.otp import GenServer, child, supervisor

@@ -1,4 +1,4 @@
-"""One picture of a cluster: rows fold into it, and plain data carries them."""
+"""Cluster snapshots: building them from rows, and serializing the rows."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def tree(shape: dict, path: tuple[str, ...] = (), status: str = "running") -> Pr
 
 class TestTables:
     @given(st.dictionaries(KEYS, st.integers()), st.dictionaries(KEYS, st.integers() | st.none()))
-    def test_a_changed_copy_has_the_new_rows_and_the_old_table_its_own(self, rows, changed):
+    def test_updated_copy_leaves_original_unchanged(self, rows, changed):
         table = Table(rows)
         later = table.after(changed)
         wanted = {key: row for key, row in {**rows, **changed}.items() if row is not None}
@@ -93,7 +93,7 @@ def folded(*events: Event) -> ClusterSnapshot:
     return picture
 
 
-class TestAPicture:
+class TestSnapshot:
     def test_is_folded_from_events(self):
         picture = folded(BEGAN, JOINED, CREATED)
         assert (picture.run, picture.seq, picture.at) == (10.0, 3, 12.0)
@@ -104,7 +104,7 @@ class TestAPicture:
         assert [info.id for info in picture.sandboxes(node="alpha", status="running")] == ["shop"]
         assert picture.sandboxes(node="beta") == []
 
-    def test_holds_an_event_that_comes_again_once(self):
+    def test_deduplicates_repeated_event(self):
         picture = folded(BEGAN, JOINED, CREATED)
         assert picture.after(JOINED) is picture
 
@@ -116,7 +116,7 @@ class TestAPicture:
         with pytest.raises(MissedEvents):
             folded(BEGAN, Event("node_joined", seq=2))
 
-    def test_begins_anew_with_each_run_of_the_control_plane(self):
+    def test_resets_with_each_control_plane_run(self):
         again = EventWithRows(
             "cluster_started", seq=1, rows=Rows(at=30.0, complete=True, cluster=ClusterRow(run=30.0))
         )
@@ -127,7 +127,7 @@ class TestAPicture:
         picture = folded(BEGAN, JOINED, CREATED)
         assert ClusterSnapshot().changed(picture.rows(), picture.seq) == picture
 
-    def test_shows_no_process_of_a_sandbox_that_is_down_as_running(self):
+    def test_stopped_sandbox_has_no_running_processes(self):
         lost = EventWithRows(
             "sandbox_lost", seq=4, rows=Rows(sandboxes={"shop": SandboxInfo("shop", "lost")})
         )
@@ -135,11 +135,11 @@ class TestAPicture:
         assert {process.status for process in picture.tree("shop").walk()} == {"running"}
         assert {process.status for process in picture.after(lost).tree("shop").walk()} == {"exited"}
 
-    def test_is_not_turned_back_by_rows_without_a_number_that_come_late(self):
+    def test_ignores_late_unnumbered_rows(self):
         picture = folded(BEGAN, JOINED, CREATED)
         assert picture.after(EventWithRows("measured", rows=Rows(at=11.5, nodes={"alpha": None}))) is picture
 
-    def test_shows_nothing_of_an_ended_cluster_as_running(self):
+    def test_stopped_cluster_has_nothing_running(self):
         stopped = Rows(at=13.0, cluster=ClusterRow(run=10.0, control_plane="ended", known=1))
         picture = folded(BEGAN, JOINED, CREATED, EventWithRows("cluster_stopped", seq=4, rows=stopped))
         (node,) = picture.nodes()
@@ -148,7 +148,7 @@ class TestAPicture:
         assert node.reason == shop.reason == "the cluster has ended"
         assert not picture.status().quorum
 
-    def test_stands_beside_another_one(self):
+    def test_beside_combines_two_snapshots(self):
         beta = NodeInfo("beta", "tls://b", 2, "up", "healthy", joined_at=10.0)
         other = folded(BEGAN, EventWithRows("node_joined", seq=2, rows=Rows(at=11.0, nodes={"beta": beta})))
         both = folded(BEGAN, JOINED, CREATED).beside(other)
@@ -157,7 +157,7 @@ class TestAPicture:
             "the cluster as a whole stays the first one"
         )
 
-    def test_names_what_there_is_not(self):
+    def test_unknown_name_is_reported(self):
         with pytest.raises(NoSandbox, match="shpo"):
             folded(BEGAN).sandbox("shpo")
         with pytest.raises(NoGroup):
@@ -187,12 +187,12 @@ class TestPlainRows:
         sent = json.loads(json.dumps(event_to_plain(EventWithRows("x", seq=1, rows=rows))))
         assert event_from_plain(sent).rows == rows
 
-    def test_of_a_later_version_are_read_without_what_is_new(self):
+    def test_ignore_fields_of_later_versions(self):
         sent = event_to_plain(JOINED)
         sent["rows"]["planets"] = {}
         sent["rows"]["nodes"]["alpha"]["colour"] = "red"
         assert event_from_plain(sent).rows == JOINED.rows
 
-    def test_have_the_text_of_what_is_no_plain_value(self):
+    def test_render_non_plain_values_as_strings(self):
         assert to_plain({"why": ValueError, "who": {1}}) == {"why": "<class 'ValueError'>", "who": [1]}
         assert to_plain(CheckpointVersion) == str(CheckpointVersion)

@@ -1,4 +1,4 @@
-"""OS processes that die again and again, and moves that are given up, on a real cluster."""
+"""Crash loops of OS processes and aborted migrations, on a real cluster."""
 
 from __future__ import annotations
 
@@ -47,9 +47,7 @@ def doomed():
 
 
 @pytest.mark.slow
-def test_an_os_process_that_always_dies_is_tried_on_each_node_then_given_up_until_somebody_restarts_it(
-    cluster, fresh
-):
+def test_crash_loop_tries_each_node_and_fails_until_restarted(cluster, fresh):
     with awaiting(cluster, "sandbox_failed", sandbox=fresh) as failed:
         sandbox = cluster.create_sandbox(fresh, doomed(), max_restarts=1, max_seconds=60.0)
         failed()
@@ -104,7 +102,7 @@ def on_the_scheduler(sandbox):
 
 
 @pytest.mark.slow
-def test_after_a_move_that_was_given_up_the_checkpoints_of_the_owner_count(cluster, fresh):
+def test_owner_checkpoints_count_after_aborted_migration(cluster, fresh):
     sandbox = cluster.create_sandbox(fresh, shop(), node="alpha", checkpoint=sl.Checkpoint(every=None))
     sandbox.call("counter", "increment")
     hold_back, checkpoint = on_the_scheduler(fresh)
@@ -130,9 +128,7 @@ def test_after_a_move_that_was_given_up_the_checkpoints_of_the_owner_count(clust
 
 
 @pytest.mark.slow
-def test_what_a_killed_worker_said_changes_nothing_when_it_arrives_after_the_next_one_has_joined(
-    cluster, fresh
-):
+def test_late_report_from_killed_worker_is_ignored(cluster, fresh):
     def facts(dask_scheduler):
         return dict(dask_scheduler.plugins["superlearner"].node_facts["beta"])
 
@@ -156,7 +152,7 @@ def test_what_a_killed_worker_said_changes_nothing_when_it_arrives_after_the_nex
 
 
 @pytest.mark.slow
-def test_an_instance_that_cannot_be_made_on_its_node_is_said_and_the_node_serves_on(cluster, fresh):
+def test_instance_creation_failure_is_reported_and_node_survives(cluster, fresh):
     def take_away(dask_worker):
         dask_worker.plugins["superlearner-node"].begin = None
 
@@ -174,7 +170,7 @@ def test_an_instance_that_cannot_be_made_on_its_node_is_said_and_the_node_serves
 
 
 @pytest.mark.slow
-def test_a_node_that_was_lost_is_asked_for_nothing(cluster):
+def test_lost_node_gets_no_requests(cluster):
     async def fetching(address, dask_worker):
         agent = dask_worker.plugins["superlearner-node"]
         begun = time.monotonic()

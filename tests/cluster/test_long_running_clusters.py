@@ -1,4 +1,4 @@
-"""What befalls a cluster that runs for months: keys that end, old files that are deleted, and clocks that are set."""
+"""Long-running clusters: key expiry, cleanup of old temporary files, and clock adjustments."""
 
 from __future__ import annotations
 
@@ -25,13 +25,13 @@ from superlearner.testing.nemesis.stressors import SteppedClock
 from superlearner.views.controls.sample_app import Counter
 
 
-def test_no_clock_ends_the_keys():
+def test_keys_never_expire():
     certificate = x509.load_pem_x509_certificate(new_keys()["tls_client_cert"].encode())
     assert certificate.not_valid_before_utc == datetime(1970, 1, 1, tzinfo=UTC)
     assert certificate.not_valid_after_utc.year == 9999
 
 
-def test_what_deletes_old_files_leaves_those_of_a_running_cluster_alone(cluster):
+def test_temp_file_cleanup_spares_running_cluster(cluster):
     """systemd-tmpfiles locks each folder before it looks for old files there."""
     folders = [path for path in Path(tempfile.gettempdir()).glob("superlearner-*") if path.is_dir()]
     assert folders
@@ -42,7 +42,7 @@ def test_what_deletes_old_files_leaves_those_of_a_running_cluster_alone(cluster)
         os.close(descriptor)
 
 
-def test_a_clock_that_is_set_back_holds_up_no_stream_of_dask(monkeypatch):
+def test_backward_clock_step_does_not_stall_dask_streams(monkeypatch):
     now, behind = time.time, [0.0]
     for module in (time, batched):
         monkeypatch.setattr(module, "time", lambda: now() - sum(behind))
@@ -66,7 +66,7 @@ def test_a_clock_that_is_set_back_holds_up_no_stream_of_dask(monkeypatch):
     run(work())
 
 
-def test_a_stream_of_dask_waits_for_more_unless_callers_wait():
+def test_dask_stream_batches_unless_callers_wait():
     stream = SimpleNamespace(next_deadline=time.time() + 0.002, waker=asyncio.Event())
     send_on(stream)
     assert not stream.waker.is_set()
@@ -76,7 +76,7 @@ def test_a_stream_of_dask_waits_for_more_unless_callers_wait():
 
 
 @pytest.mark.slow
-def test_a_clock_that_is_set_ends_no_lease_and_loses_no_state():
+def test_clock_step_loses_no_lease_or_state():
     clock = SteppedClock()
     with clock.in_use(), sl.Cluster(nodes=3) as cluster:
         cluster.create_sandbox("shop", Counter, checkpoint=sl.Checkpoint(durability="reply"))

@@ -1,4 +1,4 @@
-"""Nodes are killed in the middle of durable calls: what was answered is there, and what has an id is there once."""
+"""Nodes are killed during durable calls: acknowledged calls survive, and calls with an id take effect once."""
 
 from __future__ import annotations
 
@@ -177,7 +177,7 @@ async def kill_under_a_stream(cluster, connect):
 
 @pytest.mark.slow
 @ALL_ROUNDS
-def test_nothing_answered_is_lost_with_its_node():
+def test_acknowledged_state_survives_node_loss():
     async def work():
         async with sl.Cluster(nodes=3, asynchronous=True) as cluster:
             await kill_under_a_stream(
@@ -191,7 +191,7 @@ def test_nothing_answered_is_lost_with_its_node():
 @ALL_ROUNDS
 @pytest.mark.parametrize("names", [["left", "middle", "right"], ["only"]], ids=len)
 @pytest.mark.full_after(1)
-def test_nothing_answered_is_lost_without_a_state_directory(tmp_path, names, request):
+def test_acknowledged_state_survives_without_state_directory(tmp_path, names, request):
     if len(names) > 1:
         request.getfixturevalue("no_unix_socket")
 
@@ -205,7 +205,7 @@ def test_nothing_answered_is_lost_without_a_state_directory(tmp_path, names, req
         run(work(address))
 
 
-def test_moves_under_a_stream_lose_and_double_nothing(cluster, fresh):
+def test_migrations_under_load_lose_and_duplicate_nothing(cluster, fresh):
     async def work():
         async with sl.connect(cluster.address, security=cluster.security, asynchronous=True) as connected:
             box = await connected.create_sandbox(fresh, ledger(), checkpoint=DURABLE)
@@ -223,7 +223,7 @@ def test_moves_under_a_stream_lose_and_double_nothing(cluster, fresh):
     run(work())
 
 
-def test_answers_do_not_wait_for_a_node_that_only_their_own_cannot_reach(cluster, fresh):
+def test_replies_do_not_wait_for_unreachable_peer(cluster, fresh):
     box = cluster.create_sandbox(fresh, ledger(), checkpoint=DURABLE)
     assert box.call("ledger", ("note", 0)) == 0
     node = box.info().node
@@ -241,7 +241,7 @@ def test_answers_do_not_wait_for_a_node_that_only_their_own_cannot_reach(cluster
     cluster.destroy_sandbox(fresh)
 
 
-def test_a_node_that_was_cut_off_goes_on_with_what_was_answered_meanwhile(cluster, fresh):
+def test_partitioned_node_resumes_with_newest_state(cluster, fresh):
     shop = cluster.create_sandbox(fresh, ledger(), node="alpha", checkpoint=DURABLE)
     shop.call("ledger", ("note", "before"), PATIENCE)
     with awaiting(cluster, "node_joined", node="alpha") as joined:
@@ -253,7 +253,7 @@ def test_a_node_that_was_cut_off_goes_on_with_what_was_answered_meanwhile(cluste
 
 
 @pytest.mark.slow
-def test_a_single_node_keeps_what_was_answered_in_the_state_directory():
+def test_single_node_stores_acknowledged_state_in_directory():
     with sl.Cluster(nodes=["only"]) as cluster:
         box = cluster.create_sandbox("bank", ledger(), checkpoint=DURABLE)
         for number in range(3):
@@ -263,7 +263,7 @@ def test_a_single_node_keeps_what_was_answered_in_the_state_directory():
 
 
 @pytest.mark.slow
-def test_a_state_is_written_once_that_is_possible_though_no_message_arrives(cluster, fresh, shared_cluster):
+def test_failed_write_is_retried_without_new_messages(cluster, fresh, shared_cluster):
     counter = cluster.create_sandbox(fresh, "superlearner.cli.demo_app:Counter")
     folder = Path(shared_cluster.directory) / "state" / "sandboxes" / fresh
     away = folder.rename(folder.with_name(f"{fresh}-away"))
@@ -278,7 +278,7 @@ def test_a_state_is_written_once_that_is_possible_though_no_message_arrives(clus
     assert CheckpointFiles(folder.parent.parent).newest(fresh) is not None
 
 
-def test_what_a_local_manager_has_answered_is_in_its_directory(tmp_path):
+def test_local_manager_stores_acknowledged_state_in_directory(tmp_path):
     with sl.LocalSandboxManager(tmp_path / "state") as manager:
         box = manager.create_sandbox("bank", ledger(), checkpoint=DURABLE)
         assert box.call("ledger", ("note", "sold"), request_id="order-1") == 0
@@ -289,7 +289,7 @@ def test_what_a_local_manager_has_answered_is_in_its_directory(tmp_path):
         assert box.call("ledger", "all") == ["sold"]
 
 
-def test_a_reload_whose_effect_cannot_be_written_counts_for_the_next_start(tmp_path):
+def test_unstored_reload_applies_at_next_start(tmp_path):
     with sl.LocalSandboxManager(tmp_path) as manager:
         box = manager.create_sandbox("bank", ledger(), checkpoint=DURABLE)
         box.call("ledger", ("note", "sold"))
@@ -305,7 +305,7 @@ def test_a_reload_whose_effect_cannot_be_written_counts_for_the_next_start(tmp_p
         assert manager.call("bank/ledger", "last", timeout=10) == "sold"
 
 
-def test_what_cannot_be_written_is_not_durable(tmp_path):
+def test_failed_write_raises_not_durable(tmp_path):
     with sl.LocalSandboxManager(tmp_path) as manager:
         box = manager.create_sandbox("bank", ledger(), checkpoint=DURABLE)
         folder = tmp_path / "sandboxes" / "bank"

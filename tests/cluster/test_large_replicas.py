@@ -1,4 +1,4 @@
-"""Large states on their way to other nodes and into the state directory."""
+"""Replication of large states to other nodes and to the state directory."""
 
 from __future__ import annotations
 
@@ -89,7 +89,7 @@ def no_collections():
     gc.enable()
 
 
-def test_a_node_answers_others_while_a_large_state_is_copied(tmp_path, far_apart):
+def test_node_stays_responsive_during_large_copy(tmp_path, far_apart):
     async def work():
         async with Node(tmp_path) as alpha, Node(tmp_path) as beta:
             version = CheckpointVersion.of("shop", 1, 1, state_of(alpha.states))
@@ -266,7 +266,7 @@ def test_the_file_of_a_dropped_state_is_deleted_at_once_after_a_failed_write(
 
 @pytest.mark.slow
 @pytest.mark.parametrize("reachable", [True, False])
-def test_the_state_directory_has_what_no_other_node_takes(tmp_path, reachable):
+def test_state_directory_stores_unreplicated_state(tmp_path, reachable):
     async def work():
         async with Node(tmp_path) as alpha, Node(tmp_path) as beta:
             directory = StateDirectory(tmp_path)
@@ -310,7 +310,7 @@ def test_a_checkpoint_counts_as_stored_only_with_the_newest_application(tmp_path
     run(work())
 
 
-def test_no_epoch_begins_twice_though_the_disk_was_full_when_it_began(tmp_path):
+def test_epoch_is_not_reused_after_full_disk(tmp_path):
     directory = StateDirectory(tmp_path)
     directory.lock()
     directory.save_sandbox(SavedSandbox(SandboxSpec("shop", b""), epoch=3))
@@ -355,7 +355,7 @@ def test_a_damaged_file_is_refused(tmp_path, place):
     directory.close()
 
 
-def test_a_state_is_not_lost_where_there_is_no_room_for_its_file(tmp_path, monkeypatch):
+def test_state_survives_lack_of_disk_space(tmp_path, monkeypatch):
     with_files, directory = StateFolder(str(tmp_path)), StateDirectory(tmp_path)
     directory.lock()
     directory.folder("shop").mkdir()

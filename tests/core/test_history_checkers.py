@@ -30,17 +30,17 @@ def op(number: int, invoked: float, completed: float | None = None, **fields: ob
 # -- Owners
 
 
-def test_incarnations_that_answer_in_turn_are_one_owner():
+def test_sequential_incarnations_are_one_owner():
     turns = [op(n, n, n + 0.5, by=by) for n, by in enumerate(["a", "a", "b", "c"])]
     assert one_owner(turns).holds is True
     assert "3 incarnations" in one_owner(turns).why
 
 
-def test_answers_that_overlap_while_a_lease_ends_are_no_second_owner():
+def test_overlap_at_lease_expiry_is_not_split_brain():
     assert one_owner([op(1, 0, 5, by="a"), op(2, 1, 2, by="b"), op(3, 2.5, 6, by="b")]).holds is True
 
 
-def test_an_owner_that_answers_again_after_the_next_one_is_a_second_owner():
+def test_old_owner_replying_after_successor_is_split_brain():
     verdict = one_owner([op(1, 0, 1, by="a"), op(2, 2, 3, by="b"), op(3, 4, 5, by="a")])
     assert verdict.holds is False
     assert "shop was served by a (ann: read() on shop, 0.000 s to 1.000 s), then by b" in verdict.why
@@ -51,7 +51,7 @@ def test_an_owner_that_answers_again_after_the_next_one_is_a_second_owner():
 
 
 @given(st.lists(st.tuples(st.integers(0, 20), st.integers(0, 5), st.sampled_from("abc")), max_size=8))
-def test_owners_are_judged_as_by_looking_at_all_triples(drawn: list[tuple[int, int, str]]):
+def test_owner_check_matches_brute_force(drawn: list[tuple[int, int, str]]):
     operations = [op(n, at, at + length, by=by) for n, (at, length, by) in enumerate(drawn)]
     triples = (
         (x, y, z)
@@ -63,7 +63,7 @@ def test_owners_are_judged_as_by_looking_at_all_triples(drawn: list[tuple[int, i
     assert one_owner(operations).holds is (next(triples, None) is None)
 
 
-def test_epochs_never_go_down_and_each_has_one_node():
+def test_epochs_are_monotonic_with_one_node_each():
     def started(seq: int, epoch: int, node: str) -> Event:
         return Event("sandbox_restarted", seq=seq, sandbox="shop", epoch=epoch, node=node)
 
@@ -82,7 +82,7 @@ def test_epochs_never_go_down_and_each_has_one_node():
 
 
 @given(correct(REGISTER))
-def test_the_effects_of_a_correct_object_are_all_there_once(history: list[Operation]):
+def test_correct_object_has_each_effect_once(history: list[Operation]):
     # Of those of unknown outcome any may have happened: the first half of them has.
     doubtful = [o.number for o in history if o.outcome == "unknown"]
     happened = set(doubtful[: len(doubtful) // 2])
@@ -92,7 +92,7 @@ def test_the_effects_of_a_correct_object_are_all_there_once(history: list[Operat
     assert [v.holds for v in verdicts] == [True, True, True]
 
 
-def test_what_is_lost_doubled_or_done_against_its_word_is_named():
+def test_lost_duplicated_and_phantom_effects_are_reported():
     history = [op(1, 0, 1, kind="increment"), op(2, 1, 2, kind="increment"), op(3, 2, kind="increment")]
     history += [
         op(4, 3, kind="increment", outcome="failed"),
@@ -107,11 +107,11 @@ def test_what_is_lost_doubled_or_done_against_its_word_is_named():
     assert together([lost, doubled]) is False
 
 
-def test_a_subject_whose_final_state_is_not_known_is_not_judged():
+def test_unknown_final_state_is_not_judged():
     assert [v.holds for v in effects([op(1, 0, 1, kind="increment")], {}, ["increment"])] == [True] * 3
 
 
-def test_several_of_a_kind_are_counted():
+def test_repeated_violations_are_counted():
     history = [op(n, n, n + 0.5, kind="increment") for n in range(3)]
     assert effects(history, {"shop": []}, ["increment"])[0].why.endswith(
         "is not in the final state, and 2 more"
@@ -121,7 +121,7 @@ def test_several_of_a_kind_are_counted():
 # -- Figures
 
 
-def test_recovery_is_the_time_from_a_fault_to_the_first_answer_to_what_was_asked_after_it():
+def test_recovery_time_runs_from_fault_to_first_new_reply():
     history = [op(1, 0, 4), op(2, 2, None), op(3, 3, 5), op(4, 4, 4.5), op(5, 1, 2, subject="bank")]
     found = recoveries(history, [(1.0, "SIGKILL of beta")])
     assert [(r.subject, r.seconds) for r in found] == [("bank", 1.0), ("shop", 3.5)]
@@ -135,7 +135,7 @@ def test_availability_counts_by_the_window_in_which_an_operation_began():
     assert Counter(w.asked for w in windows) == {1: 2, 2: 1}
 
 
-def test_faults_are_told_by_what_was_broken_and_where():
+def test_faults_are_described_by_kind_and_location():
     details = [{"signal": "SIGKILL"}, {"fault": "cut", "a": "alpha", "b": "beta"}, {"fault": "partition"}, {}]
     events = [Event("fault_injected", at=n, detail=detail) for n, detail in enumerate(details)]
     events.append(Event("fault_injected", at=9.0, sandbox="shop", node="alpha", detail={"signal": "SIGKILL"}))

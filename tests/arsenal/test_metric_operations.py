@@ -1,4 +1,4 @@
-"""Bottlenecks and anomalies as a cluster of its own measures them, twenty times as often as others do."""
+"""Bottlenecks and anomalies, on a dedicated cluster that samples twenty times as often as usual."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ class Hoarder(GenServer):
         await asyncio.Event().wait()
 
 
-def test_memory_that_jumps_is_an_anomaly_and_too_few_samples_are_none(quick, until):
+def test_memory_spike_is_an_anomaly_given_enough_samples(quick, until):
     sandbox = quick.create_sandbox("hoarder", Hoarder, checkpoint=sl.Checkpoint(every=None, copies=0))
     early = quick.ops.find_anomalies()
     assert "hoarder" in early.too_few
@@ -76,7 +76,7 @@ def test_memory_that_jumps_is_an_anomaly_and_too_few_samples_are_none(quick, unt
     sandbox.stop()
 
 
-def test_messages_that_wait_are_a_bottleneck(quick, until):
+def test_queued_messages_are_a_bottleneck(quick, until):
     sandbox = quick.create_sandbox("waiting", Hoarder, checkpoint=sl.Checkpoint(every=None, copies=0))
     for _ in range(4):
         sandbox.cast("Hoarder", "wait")
@@ -91,7 +91,7 @@ def test_messages_that_wait_are_a_bottleneck(quick, until):
     sandbox.stop()
 
 
-def test_history_is_what_was_measured_since(quick, until):
+def test_history_returns_samples_since_given_time(quick, until):
     until(bool, 2)
     all_of_it = quick.ops.metrics_history().nodes["alpha"]
     assert 2 <= len(all_of_it) <= 100

@@ -1,6 +1,6 @@
-"""Every lesson of the repository: starters are not tried, solutions pass, mistakes earn their own hints.
+"""In every lesson, starters count as not tried, solutions pass, and known mistakes get their own hints.
 
-The exercises run in real sandboxes of this machine; what they record is what a cluster records.
+The exercises run in real local sandboxes, which record the same events as a cluster.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ def manager():
 
 @pytest.mark.full  # `test_lessons_in_a_browser` judges the same cases on the simulated cluster
 @pytest.mark.parametrize("case", CASES)
-def test_it_gets_the_verdict_that_its_author_meant(case, manager):
+def test_solution_gets_expected_verdict(case, manager):
     assert case.complaint(judge(case.exercise, case.observe(manager))) is None
 
 
@@ -73,7 +73,7 @@ WRONG = [
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("number", "id", "replaced", "told"), WRONG)
-def test_what_is_told_is_the_cause_and_not_what_came_of_it(manager, number, id, replaced, told):
+def test_feedback_names_cause_rather_than_symptom(manager, number, id, replaced, told):
     lesson = find_lesson(number, LESSONS)
     source, exercise = standalone(lesson, id), lesson.questions()[id]
     for right, wrong in replaced.items():
@@ -92,7 +92,7 @@ def each_lesson_of(part):
 
 
 @each_lesson_of(part=1)
-def test_a_lesson_fits_into_one_sitting_and_has_all_its_parts(lesson):
+def test_lesson_is_short_enough_and_complete(lesson):
     cells = [cell for cell in lesson.cells() if "proof" not in cell.tags]
     code = [cell.source for cell in cells if cell.kind == "code"]
     assert sum(len(cell.source.split()) for cell in cells) <= 1700

@@ -1,4 +1,4 @@
-"""The commands that start processes, run as a person runs them."""
+"""The commands that start processes, run as subprocesses."""
 
 from __future__ import annotations
 
@@ -75,7 +75,7 @@ def test_the_demo_verifies_every_step_and_leaves_nothing_behind():
     assert {"process_restarted", "sandbox_created"} <= set(kinds)
 
 
-def test_the_chaos_demo_verifies_every_step_and_what_clients_were_told():
+def test_chaos_demo_verifies_steps_and_client_history():
     done = run("demo", "--chaos", "--json")
     assert done.returncode == 0, done.stderr
     told = json.loads(done.stdout)
@@ -105,7 +105,7 @@ def test_the_chaos_demo_verifies_every_step_and_what_clients_were_told():
 )
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 @pytest.mark.full_after(2)
-def test_a_demo_that_is_broken_off_leaves_nothing_behind(words: str, after: str, number: signal.Signals):
+def test_interrupted_demo_leaks_nothing(words: str, after: str, number: signal.Signals):
     with started(*words.split()) as demo:
         line_with(demo, after)
         family = psutil.Process(demo.pid).children(recursive=True)
@@ -121,7 +121,7 @@ def test_a_demo_that_is_broken_off_leaves_nothing_behind(words: str, after: str,
 # -- the local cluster ----------------------------------------------------------------------------------------
 
 
-def test_a_cluster_is_started_once_looked_at_and_stopped():
+def test_cluster_start_status_and_stop():
     first = json.loads(run("start", "--nodes", "2", "--json").stdout)
     try:
         second = json.loads(run("start", "--json").stdout)
@@ -142,7 +142,7 @@ def test_a_cluster_is_started_once_looked_at_and_stopped():
     assert run("stop").returncode == 1
 
 
-def test_after_the_end_of_everything_the_commands_say_what_waits_and_what_comes_back(monkeypatch, tmp_path):
+def test_commands_report_stored_state_after_total_shutdown(monkeypatch, tmp_path):
     monkeypatch.setenv("SUPERLEARNER_STATE_DIR", str(tmp_path))
     first = json.loads(run("start", "--nodes", "1", "--json").stdout)
     try:
@@ -205,9 +205,7 @@ def notebooks(tmp_path, monkeypatch):
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 @pytest.mark.full_after(1)
-def test_lab_serves_behind_its_token_and_takes_its_cluster_along(
-    number: signal.Signals, notebooks: Path, unused_port
-):
+def test_lab_requires_token_and_stops_its_cluster(number: signal.Signals, notebooks: Path, unused_port):
     with started("lab", "--no-browser", "--nodes", "1", "--port", str(unused_port), str(notebooks)) as lab:
         base, page, token = re.search(
             r"(http://[^/]+)(/\S*)\?token=(\S+)", line_with(lab, "http://")
@@ -225,7 +223,7 @@ def test_lab_serves_behind_its_token_and_takes_its_cluster_along(
     assert run("status").returncode == 1
 
 
-def test_lab_leaves_a_cluster_that_ran_before(notebooks: Path, unused_port):
+def test_lab_keeps_preexisting_cluster(notebooks: Path, unused_port):
     before = json.loads(run("start", "--nodes", "1", "--json").stdout)
     try:
         with started("lab", "--no-browser", "--port", str(unused_port), str(notebooks)) as lab:

@@ -1,4 +1,4 @@
-"""What was measured, on the time axis and in tables: a saved run in headless Chromium."""
+"""Metrics on the time axis and in tables, for a saved run in headless Chromium."""
 
 from __future__ import annotations
 
@@ -118,7 +118,7 @@ def go_to(page, share: float) -> None:
     page.mouse.move(0, 0)
 
 
-def test_each_figure_is_told_at_the_cursor_and_what_was_not_measured_is_a_dash(page):
+def test_metrics_follow_cursor_and_missing_ones_are_dashes(page):
     go_to(page, 0.2)
     assert figure(page, "CPU").locator("b").inner_text() == "80 %"
     assert figure(page, "network").locator("b").inner_text() == "–"
@@ -129,7 +129,7 @@ def test_each_figure_is_told_at_the_cursor_and_what_was_not_measured_is_a_dash(p
     assert figure(page, "CPU").locator("b").inner_text() == "5.0 %"
 
 
-def test_a_busy_sandbox_says_what_it_uses(page):
+def test_busy_sandbox_shows_its_usage(page):
     told = page.locator(".stage [data-thing=hall] text").last
     go_to(page, 0.2)
     assert told.text_content() == "CPU 80 % · epoch 1"
@@ -143,7 +143,7 @@ def test_a_node_that_has_left_keeps_its_past_on_the_time_axis(page):
     assert page.locator(".time text", has_text="old").count() == 1
 
 
-def test_the_way_of_a_sandbox_is_never_hidden_by_how_a_node_was(page):
+def test_node_status_never_hides_sandbox_path(page):
     page.get_by_role("button", name="6 s").click()
     page.get_by_role("button", name="all", exact=True).click()  # these bars are drawn anew
     assert page.locator(".time .life").count() == 3
@@ -151,7 +151,7 @@ def test_the_way_of_a_sandbox_is_never_hidden_by_how_a_node_was(page):
     assert page.locator(".time .home").evaluate(behind)
 
 
-def test_a_click_on_a_recorded_picture_gives_it_the_arrow_keys(page):
+def test_click_gives_recording_keyboard_focus(page):
     page.get_by_role("slider").press("End")
     page.locator(".stage [data-thing='@alpha']").click()
     last = page.locator(".clock").inner_text()
@@ -159,7 +159,7 @@ def test_a_click_on_a_recorded_picture_gives_it_the_arrow_keys(page):
     assert page.locator(".clock").inner_text() < last
 
 
-def test_the_mouse_reads_another_moment_and_the_cursor_stays(page):
+def test_hover_reads_another_time_without_moving_cursor(page):
     go_to(page, 0.7)
     cursor = page.locator(".clock").inner_text()
     box = page.locator(".figures > svg").bounding_box()
@@ -170,7 +170,7 @@ def test_the_mouse_reads_another_moment_and_the_cursor_stays(page):
     assert figure(page, "CPU").locator("b").inner_text() == "5.0 %"
 
 
-def test_a_row_opens_by_the_keyboard_to_one_for_each_thing(page):
+def test_row_expands_by_keyboard(page):
     go_to(page, 0.7)
     figure(page, "CPU").focus()
     page.keyboard.press("ArrowDown")
@@ -195,7 +195,7 @@ def test_tables_sort_and_filter_at_the_moment_of_the_cursor(page):
     page.get_by_placeholder("Filter").fill("")
 
 
-def test_a_name_in_a_table_leads_to_the_thing_on_the_stage(page):
+def test_name_in_table_selects_it_on_stage(page):
     page.locator("details.tables").evaluate("one => { one.open = true }")
     page.set_viewport_size({"width": 900, "height": 300})
     page.locator("table[aria-label=sandboxes]").get_by_role("button", name="hall").click()
@@ -224,7 +224,7 @@ def test_the_filter_takes_words_and_columns_and_says_how_it_reads_them(page):
     page.get_by_placeholder("Filter").fill("")
 
 
-def test_a_count_above_a_table_narrows_it_to_that_state_until_it_is_chosen_again(page):
+def test_count_toggles_status_filter(page):
     page.locator("details.tables").evaluate("one => { one.open = true }")
     page.get_by_role("slider").press("End")  # beta is lost
     counts = page.get_by_role("group", name="nodes by state")
@@ -252,7 +252,7 @@ def drag(page, start: float, end: float, y: int = 6) -> None:
     page.mouse.move(0, 0)
 
 
-def test_a_drag_over_the_times_zooms_and_one_below_them_moves_the_moment(page):
+def test_drag_zooms_above_axis_and_seeks_below(page):
     page.get_by_role("button", name="all", exact=True).click()
     go_to(page, 0.5)
     whole, at = times(page), page.locator(".clock").inner_text()
@@ -292,7 +292,7 @@ def test_the_measurements_are_saved_as_csv(page):
     assert (float(shop[0]["calls"]), float(shop[0]["latency"]), shop[0]["network"]) == (50.0, 0.02, "")
 
 
-def test_the_chosen_sandbox_tells_why_it_is_on_its_node(page):
+def test_selected_sandbox_explains_its_placement(page):
     go_to(page, 0.5)
     page.locator("[data-thing=shop]").click()
     why = page.locator("details.placement")
@@ -309,7 +309,7 @@ def test_a_quiet_time_is_played_faster(page):
     page.locator("h2", has_text="beta is lost").wait_for(timeout=10_000)
 
 
-def test_what_a_process_was_doing_opens_below_its_end(page):
+def test_exit_expands_to_show_process_activity(page):
     page.locator(".log summary").click()
     page.get_by_text("It was handling call 'milk'; its state was {'tea': 2}.").wait_for()
     inside = page.locator(".reel").bounding_box()
@@ -317,7 +317,7 @@ def test_what_a_process_was_doing_opens_below_its_end(page):
     assert inside["y"] - 1 <= word["y"] <= inside["y"] + inside["height"] - word["height"]
 
 
-def test_a_process_that_fails_again_and_again_has_one_line_which_stays_open_while_it_grows(page, tmp_path):
+def test_crash_loop_has_one_line_that_stays_expanded(page, tmp_path):
     cluster = ClusterRow(run=100.0, reachable=1, known=1)
     nodes = {"alpha": NodeInfo("alpha", "tls://alpha", 1, "up", "healthy")}
     sandboxes = {"shop": SandboxInfo("shop", "running", node="alpha", epoch=1)}

@@ -1,4 +1,4 @@
-"""Faults on a Dask cluster that somebody else has started."""
+"""Fault injection on an externally started Dask cluster."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from superlearner.errors import Unsupported
 
 
 @pytest.mark.slow
-def test_where_the_transport_cannot_be_broken_a_sentence_says_which_one_can(tmp_path):
+def test_unsupported_transport_names_the_alternative(tmp_path):
     with dask_by_hand(tmp_path, ["left", "right"]) as address, sl.connect(address) as cluster:
         wait_for_nodes(cluster, 2)
         with pytest.raises(Unsupported, match=r"no fault was injected.*--protocol faulty"):
@@ -22,7 +22,7 @@ def test_where_the_transport_cannot_be_broken_a_sentence_says_which_one_can(tmp_
 
 
 @pytest.mark.slow
-def test_where_the_transport_allows_it_links_can_be_broken(tmp_path):
+def test_faulty_transport_allows_link_faults(tmp_path):
     preload = ("--preload", "superlearner.cluster.preload")
     with (
         dask_by_hand(

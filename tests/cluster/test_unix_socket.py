@@ -1,4 +1,4 @@
-"""The short cut to a node of this machine: only its clients find it, and faults of the link act on it."""
+"""The Unix socket of a node: only clients on the same machine use it, and link faults apply to it."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ async def connected(server):
     return await Channel.open(server.address, CHANNEL_OP, {}, timeout=5)
 
 
-def test_a_client_of_the_machine_takes_the_short_cut_in_order():
+def test_local_client_uses_unix_socket_in_order():
     async def work():
         async with node() as server:
             channel = await connected(server)
@@ -71,7 +71,7 @@ def test_a_client_of_the_machine_takes_the_short_cut_in_order():
 
 
 @pytest.mark.parametrize("why", ["another node", "another machine"])
-def test_others_use_the_port(why, monkeypatch):
+def test_remote_clients_use_the_port(why, monkeypatch):
     async def work():
         async with node() as server:
             if why == "another node":  # faults of its own link to this one must act
@@ -91,7 +91,7 @@ def test_others_use_the_port(why, monkeypatch):
     [bytes(16), "no key", bytes(2**20), {"blob": 0, "chunk": b""}],
     ids=["wrong", "other", "long", "chunk"],
 )
-def test_who_has_not_the_key_is_turned_away(message):
+def test_client_without_key_is_rejected(message):
     async def work():
         async with node() as server:
             name, _ = server.endpoint.nearby
@@ -105,7 +105,7 @@ def test_who_has_not_the_key_is_turned_away(message):
     run(work())
 
 
-def test_a_cut_link_holds_what_is_sent_until_it_heals():
+def test_cut_link_holds_messages_until_healed():
     async def work():
         async with node() as server:
             channel = await connected(server)
@@ -121,7 +121,7 @@ def test_a_cut_link_holds_what_is_sent_until_it_heals():
     run(work())
 
 
-def test_a_connection_that_is_opened_over_a_cut_link_works_once_that_heals():
+def test_connection_over_cut_link_works_after_healing():
     async def work():
         async with node() as server:
             name, key = server.endpoint.nearby
@@ -144,7 +144,7 @@ def test_a_connection_that_is_opened_over_a_cut_link_works_once_that_heals():
     run(work())
 
 
-def test_requests_in_flight_fail_at_once_when_the_node_closes():
+def test_requests_in_flight_fail_when_node_closes():
     async def work():
         async with node() as server:
             channel = await connected(server)

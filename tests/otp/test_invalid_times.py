@@ -1,4 +1,4 @@
-"""Invalid times are refused at once: a single NaN would stop all timers of the event loop."""
+"""Invalid times are rejected immediately: a single NaN would stop all timers of the event loop."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def rt():
 
 
 @pytest.mark.parametrize("bad", BAD, ids=repr)
-def test_the_timeout_of_a_call(rt, bad):
+def test_invalid_call_timeout(rt, bad):
     for ask in (lambda: rt.call("timed", "x", timeout=bad), lambda: rt.get_state("timed", timeout=bad)):
         with pytest.raises(InvalidSpec, match="must be a number of seconds, 0 or more; nothing was done"):
             ask()
@@ -51,22 +51,22 @@ def test_the_timeout_of_a_call(rt, bad):
 
 
 @pytest.mark.parametrize("long", [math.inf, 1e12, None], ids=repr)
-def test_a_call_may_wait_as_long_as_one_likes(rt, long):
+def test_call_timeout_may_be_very_long(rt, long):
     assert rt.call("timed", "x", timeout=long) == "x"
 
 
 @pytest.mark.parametrize("bad", BAD, ids=repr)
-def test_the_seconds_of_a_timer(rt, bad):
+def test_invalid_timer_delay(rt, bad):
     assert "seconds=" in rt.call("timed", ("later", bad))
 
 
 @pytest.mark.parametrize("bad", BAD, ids=repr)
-def test_the_timeout_that_a_handler_returns(rt, bad):
+def test_invalid_timeout_returned_by_handler(rt, bad):
     with pytest.raises(ProcessDied, match="return timeout=, in seconds and not negative"):
         rt.call("timed", ("wait", bad))
 
 
-def test_the_timeout_of_a_receive(rt):
+def test_invalid_receive_timeout(rt):
     async def taking():
         await receive(timeout=math.nan)
 
@@ -82,6 +82,6 @@ def test_the_timeout_of_a_receive(rt):
     assert "timeout=nan" in str(rt.get_state(pid))
 
 
-def test_a_name_that_is_nearly_right(rt):
+def test_misspelled_name_gets_a_suggestion(rt):
     with pytest.raises(NoProcess, match="Did you mean 'timed'"):
         rt.call("tiemd", 1)

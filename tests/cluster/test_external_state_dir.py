@@ -1,4 +1,4 @@
-"""A state directory beside somebody else's Dask cluster: everything comes back after the end of everything."""
+"""With a state directory, an externally managed Dask cluster recovers all durable state."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ class Counter:
 
 
 @pytest.mark.slow
-def test_everything_durable_comes_back_after_the_death_of_the_scheduler(tmp_path):
+def test_durable_state_survives_scheduler_death(tmp_path):
     state = tmp_path / "state"
     with dask_by_hand(tmp_path, ["a", "b"]) as address:
         with sl.connect(address, state_dir=state) as cluster:

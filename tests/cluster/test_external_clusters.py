@@ -1,4 +1,4 @@
-"""The first program of the manual on Dask clusters that others start: encrypted ones, and by SSH."""
+"""The manual's first program on externally started Dask clusters, with TLS and over SSH."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The picture of a cluster: whoever folds its events sees what the control plane sees."""
+"""A snapshot built from a cluster's events matches the control plane's own."""
 
 from __future__ import annotations
 
@@ -101,7 +101,7 @@ def test_a_subscriber_sees_what_the_control_plane_sees(cluster, follower, fresh)
     assert fresh not in follower.picture.tree_rows
 
 
-def test_a_killed_process_is_seen_in_the_tree_by_its_events_alone(cluster, follower, fresh):
+def test_events_alone_show_killed_process(cluster, follower, fresh):
     sandbox = cluster.create_sandbox(fresh, shop())
     before = follower.wait(lambda picture: picture.tree(fresh) is not None).tree(fresh).children[0]
     sandbox.kill("counter")
@@ -124,7 +124,7 @@ def test_a_suspended_process_is_seen_without_an_event(cluster, follower, fresh):
     assert shown.sandbox(fresh).status == "running"
 
 
-def test_a_node_that_dies_and_its_sandboxes_change_at_the_same_moment(follower, cluster, fresh):
+def test_node_death_and_its_sandboxes_update_atomically(follower, cluster, fresh):
     """No picture shows a sandbox on a node that is down."""
     cluster.create_sandbox(fresh, shop(), node="gamma")
     follower.catch_up()
@@ -138,7 +138,7 @@ def test_a_node_that_dies_and_its_sandboxes_change_at_the_same_moment(follower, 
     follower.wait(moved)
 
 
-class TestALivePicture:
+class TestLiveSnapshot:
     """What all views of one connection look at."""
 
     @pytest.fixture
@@ -156,14 +156,14 @@ class TestALivePicture:
         yield wait
         stop()
 
-    def test_asks_anew_when_events_were_missed(self, cluster, seen):
+    def test_resyncs_after_missed_events(self, cluster, seen):
         before = cluster.live_snapshot.snapshot
         missed = with_rows(Event("node_lost", seq=before.seq + 10_001), Rows(at=before.at))
         cluster._session.run(_on_its_loop(lambda: cluster.live_snapshot._take(missed)))
         seen(lambda picture: picture is not before and picture.seq >= before.seq and picture.nodes())
         assert cluster.live_snapshot.snapshot.seq < before.seq + 10_000
 
-    def test_is_right_after_a_storm_of_which_not_all_was_told(self, cluster, seen, fresh):
+    def test_recovers_after_truncated_event_flood(self, cluster, seen, fresh):
         sandbox = cluster.create_sandbox(fresh, supervisor([child(Counter, 0, id="first")]))
         with awaiting(cluster, "events_dropped", sandbox=fresh) as dropped:
             sandbox.start_child("root", child(Task, make_a_storm, id="storm"))
@@ -176,7 +176,7 @@ class TestALivePicture:
         assert [child.id for child in picture.tree(fresh).children] == ["first", "late"]
         cluster.destroy_sandbox(fresh)
 
-    def test_lives_through_the_end_of_the_scheduler(self, cluster, seen, fresh):
+    def test_survives_scheduler_restart(self, cluster, seen, fresh):
         cluster.create_sandbox(fresh, shop())
         run = cluster.live_snapshot.snapshot.run
         cluster.chaos.kill_scheduler()
@@ -185,7 +185,7 @@ class TestALivePicture:
         assert [node.status for node in picture.nodes()] or picture.seq
         assert cluster.snapshot().run == cluster.live_snapshot.snapshot.run
 
-    def test_of_a_cluster_that_has_ended_shows_nothing_as_running(self):
+    def test_stopped_cluster_shows_nothing_running(self):
         with sl.Cluster(nodes=1) as brief:
             brief.create_sandbox("shop", shop())
             with sl.connect(brief.address, security=brief.security) as looker:
@@ -212,7 +212,7 @@ async def make_a_storm() -> None:
     await start_child("root", child(Counter, id="late"))
 
 
-def test_the_lease_of_a_node_is_told_with_its_freeze_so_that_it_only_runs_out(cluster, follower):
+def test_frozen_node_lease_only_counts_down(cluster, follower):
     with cluster.chaos.pause_node("beta"):
         frozen = follower.wait(lambda picture: bool(picture.faults)).node_rows["beta"]
         assert frozen.lease is not None
@@ -220,7 +220,7 @@ def test_the_lease_of_a_node_is_told_with_its_freeze_so_that_it_only_runs_out(cl
     assert follower.wait(lambda picture: not picture.faults).node_rows["beta"].lease is None
 
 
-def test_what_a_sample_has_brought_comes_with_the_next_event_too():
+def test_sampled_data_persists_across_events():
     """Else a recorded run would show a fault for ever whose node has ended without an event of its own."""
 
     async def told() -> list[object]:
@@ -235,7 +235,7 @@ def test_what_a_sample_has_brought_comes_with_the_next_event_too():
     assert asyncio.run(told()) == [1, (), ()]
 
 
-def test_an_event_reverts_what_only_a_sample_had_brought():
+def test_event_overrides_sampled_data():
     async def statuses() -> list[str]:
         plane = Plane()
         plane.create("shop")
