@@ -83,7 +83,7 @@ class Place:
         """Return the keys or paths of the segments, by their epoch and size."""
         remote = isinstance(self.location, Bucket)
         keys = self.location.keys("sandboxes") if remote else map(str, self.location.rglob("*"))
-        found = {key: re.search(r"/(\d+)-(\w+)\.segment$", key) for key in keys}
+        found = {key: re.search(r"/(\d+)-(\w+)(-\w+)?\.segment$", key) for key in keys}
         return {(int(name[1]), size_of(bytes.fromhex(name[2]))): key for key, name in found.items() if name}
 
     def remove(self, key):
@@ -214,7 +214,7 @@ def test_a_checkpoint_without_one_of_its_segments_is_damaged_until_that_is_writt
     place.remove(place.segments()[1, 4])
     (found,) = files.others("shop", ())
     assert not found.intact
-    assert f"1-{identify(b'base').hex()}.segment is missing or damaged" in found.why
+    assert re.search(rf"1-{identify(b'base').hex()}(-\w+)?\.segment is missing or damaged", found.why)
     files.sync("shop")
     files.put(place.segmented(1, 2, b"base", b"layer"), 2)
     assert [one.intact for one in files.others("shop", ())] == [True, True]

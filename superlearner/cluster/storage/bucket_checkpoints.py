@@ -2,7 +2,12 @@
 
 A sandbox's folder holds its ``head`` object, and an ``<epoch>-<seq>.checkpoint`` object for each state that is too
 large for the head. Such an object is just the pickled state; the head has its size and checksum. The
-``<epoch>-<id>.segment`` objects that a version's manifest lists are uploaded before it is committed.
+``<epoch>-<id>-<suffix>.segment`` objects that a version's manifest lists are uploaded before it is committed; the head
+has their suffixes.
+
+The store may apply any request long after it has failed. A late upload is harmless, because a name always stands for
+the same content. So is a late delete: a segment that is needed again gets a new suffix, and a state object is deleted
+only once its version can no longer be committed.
 """
 
 from __future__ import annotations
@@ -11,7 +16,7 @@ import threading
 from collections.abc import Callable, Container, Iterator
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import TypeVar
+from typing import Any, TypeVar
 
 import msgpack
 
@@ -25,7 +30,7 @@ from superlearner.cluster.storage.segment_files import (
 )
 from superlearner.core.durability import conditional_writes as rules
 from superlearner.core.durability.checkpoints import CheckpointVersion, Content
-from superlearner.core.durability.conditional_writes import Head, Requests, Tagged
+from superlearner.core.durability.conditional_writes import Head, ListedVersion, Requests, Tagged
 from superlearner.core.durability.retention import Version
 from superlearner.core.durability.segments import ids_in, segment_name, size_of
 from superlearner.errors import StaleEpoch
@@ -48,14 +53,21 @@ def read_head(bucket: Bucket, folder: str) -> Head | None:
 
 
 def _pack(head: Head) -> bytes:
-    return sealed(packed([head.epoch, [version.head() for version in head.versions], head.lost]))
+    return sealed(packed([head.epoch, [_plain(version) for version in head.versions], head.lost]))
+
+
+def _plain(listed: ListedVersion) -> dict[str, Any]:
+    fields = listed.head()
+    if listed.suffixes:
+        fields["suffixes"] = listed.suffixes
+    return fields
 
 
 def _unpack(data: bytes) -> Head | None:
     if (body := unsealed(data)) is None:
         return None
-    epoch, versions, lost = msgpack.unpackb(body)
-    return Head(epoch, tuple(CheckpointVersion(**plain) for plain in versions), lost)
+    epoch, versions, lost = msgpack.unpackb(body, use_list=False)
+    return Head(epoch, tuple(ListedVersion(**plain) for plain in versions), lost)
 
 
 @dataclass
@@ -91,8 +103,6 @@ class BucketCheckpoints:
         """Commit a version, and keep the newest `keep`."""
         if (known := self._known.get(version.sandbox)) is None:
             raise StaleEpoch(version.sandbox, version.epoch)
-        listed = rules.as_listed(version, keep)
-        key = f"{known.folder}/{checkpoint_name(version.version)}"
 
         def upload(name: str, content: Content) -> None:
             self._bucket.upload(
@@ -101,39 +111,37 @@ class BucketCheckpoints:
 
         with known.lock:
             if known.segments is None or known.segments.ledger.epoch < version.epoch:
-                known.segments = SegmentWriter(version.epoch)
+                known.segments = SegmentWriter(version.epoch, unique_names=True)
             elif known.segments.ledger.epoch > version.epoch:
                 raise StaleEpoch(version.sandbox, version.epoch, known.segments.ledger.epoch)
+
             known.segments.put(version, upload, synced=True)
+            listed = rules.as_listed(version, keep, known.segments.suffixes)
             if _apart(listed):
                 upload(checkpoint_name(version.version), version.payload)
-            before, known.head = known.head, None  # unknown if the commit fails
+
+            before = known.head
+            known.head = None  # unknown if the commit fails
             try:
                 known.head = on_head(self._bucket, known.folder, rules.commit(before, listed, keep))
             except StaleEpoch:
-                self._check_head(known.folder, key)
+                self._check_head(known.folder, version.version)
                 raise
             assert known.head.value is not None
             known.newest = known.head.value.versions[0].version
-            known.garbage |= (
-                before is None
-                or before.value is None
-                or any(
-                    _apart(old)
-                    or old.manifest != version.manifest
-                    or (old.manifest and old.epoch < version.epoch)
-                    for old in before.value.versions
-                )
-            )
+            known.garbage |= before is None or before.value is None or _leaves_garbage(before.value, listed)
 
-    def _check_head(self, folder: str, uploaded: str) -> None:
+    def _check_head(self, folder: str, refused: Version) -> None:
         """Raise `OSError` unless a refused commit is explained by a later epoch or by the sandbox's destruction."""
-        if read_head(self._bucket, folder) is None:
-            self._bucket.delete([uploaded])
-            root = self._bucket.read(ROOT).value
-            if root is None or folder.encode() in root:
-                raise OSError(f"the object {folder}/head is missing or damaged")
-            self._bucket.delete(key for key in self._bucket.keys(folder) if key.endswith(".segment"))
+        if read_head(self._bucket, folder) is not None:
+            return
+        root = self._bucket.read(ROOT).value
+        if root is None or folder.encode() in root:
+            # The write will be retried under the same names, so nothing may be deleted.
+            raise OSError(f"the object {folder}/head is missing or damaged")
+
+        segments = [key for key in self._bucket.keys(folder) if key.endswith(".segment")]
+        self._bucket.delete([f"{folder}/{checkpoint_name(refused)}", *segments])
 
     def is_quick(self, version: CheckpointVersion) -> bool:
         """Return False: every write is a request."""
@@ -186,11 +194,11 @@ class BucketCheckpoints:
         if sandbox not in self._known:
             return []
         folder = self._known[sandbox].folder
-        wanted = [
-            one for one in (read_head(self._bucket, folder) or Head(0)).versions if one.version not in known
-        ]
+        head = read_head(self._bucket, folder) or Head(0)
+        wanted = [one for one in head.versions if one.version not in known]
         ids = {id for one in wanted for id in ids_in(one.manifest)}
-        received, total = 0, sum(one.size for one in wanted if _apart(one)) + sum(map(size_of, ids))
+        received = 0
+        total = sum(one.size for one in wanted if _apart(one)) + sum(map(size_of, ids))
 
         def blocks(name: str) -> Iterator[bytes]:
             nonlocal received
@@ -199,7 +207,8 @@ class BucketCheckpoints:
                 progress(received, total)
                 yield block
 
-        def load(one: CheckpointVersion) -> CheckpointVersion:
+        def load(listed: ListedVersion) -> CheckpointVersion:
+            one = CheckpointVersion(**listed.head())
             if _apart(one):
                 state = load_content(
                     blocks(checkpoint_name(one.version)), one.size, one.checksum, self._states
@@ -208,12 +217,21 @@ class BucketCheckpoints:
                     return damaged(sandbox, one.version)
                 one = replace(one, payload=state)
             try:
-                return segments.complete(one)
+                return segments.complete(one, listed.suffixes)
             except DamagedSegment as error:
                 return damaged(sandbox, one.version, str(error))
 
         segments = SegmentReader(segment_name, self._states, blocks)
         return list(map(load, wanted))
+
+
+def _leaves_garbage(head: Head, new: ListedVersion) -> bool:
+    """Return whether committing `new` to `head` may leave objects that no listed version needs."""
+    if _apart(new) and rules.is_garbage(head, new.version):
+        return True
+    return any(
+        _apart(old) or (old.manifest, old.suffixes) != (new.manifest, new.suffixes) for old in head.versions
+    )
 
 
 def _apart(listed: CheckpointVersion) -> bool:

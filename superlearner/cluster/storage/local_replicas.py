@@ -150,7 +150,7 @@ class LocalReplicas(CheckpointStore):
             self._linked.add(path)
             os.link(version.payload.path, path + _STATE)
 
-    def _segment_path(self, sandbox: str, _epoch: int, id: SegmentId) -> str:
+    def _segment_path(self, sandbox: str, _epoch: int, id: SegmentId, _suffix: str) -> str:
         return f"{self._folder}/{sandbox}{_SEGMENTS}/{id.hex()}"
 
     def _read(

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import secrets
 import threading
 import zlib
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -18,10 +19,12 @@ from superlearner.core.durability.segments import (
     SegmentLedger,
     checksum_of,
     ids_in,
-    segment_name,
     size_of,
 )
 from superlearner.sandbox.state_files import BLOCK, FILED, StateFolder
+
+#: The number of random bytes in a unique name.
+_SUFFIX_BYTES = 8
 
 
 def _file_blocks(path: str) -> Iterator[bytes]:
@@ -46,10 +49,16 @@ def load_content(
 
 
 class SegmentWriter:
-    """Writes, syncs and deletes one sandbox's segments for the owner of `epoch`; thread-safe."""
+    """Writes, syncs and deletes one sandbox's segments for the owner of `epoch`; thread-safe.
 
-    def __init__(self, epoch: int) -> None:
+    With `unique_names`, each write gets a name that was never used before.
+    """
+
+    def __init__(self, epoch: int, *, unique_names: bool = False) -> None:
         self.ledger = SegmentLedger(epoch)
+        #: The suffixes in the names of the segments of the last version that was put, in the order of its manifest.
+        self.suffixes: tuple[str, ...] = ()
+        self._unique_names = unique_names
         #: The manifest whose segments are all written, and whether they were synced then.
         self._complete: tuple[bytes, bool] | None = None
         #: Held during I/O; a version with the same segments as the last one does not need it.
@@ -69,12 +78,15 @@ class SegmentWriter:
         with self._lock:
             self._complete = None
             ledger.use(version.manifest, version.version)
-            for id, content in zip(ids_in(version.manifest), version.segments, strict=True):
+            ids = ids_in(version.manifest)
+            for id, content in zip(ids, version.segments, strict=True):
                 if id not in ledger.written or (synced and not ledger.written[id]):
                     if len(content) != size_of(id):
                         raise OSError(SEGMENT_LOST)
-                    write(segment_name(ledger.epoch, id), content)
+                    ledger.suffixes[id] = secrets.token_hex(_SUFFIX_BYTES) if self._unique_names else ""
+                    write(ledger.name(id), content)
                     ledger.written[id] = synced
+            self.suffixes = tuple(ledger.suffixes[id] for id in ids)
             self._complete = version.manifest, synced
         return True
 
@@ -82,7 +94,7 @@ class SegmentWriter:
         """Sync the unsynced segments; one whose sync fails must be rewritten."""
         for id in [id for id, synced in self.ledger.written.copy().items() if not synced]:
             try:
-                sync(segment_name(self.ledger.epoch, id))
+                sync(self.ledger.name(id))
             except OSError:
                 with self._lock:
                     self._complete = None
@@ -106,11 +118,11 @@ class DamagedSegment(Exception):
 
 
 class SegmentReader:
-    """Reads the segments of several versions, each only once, with ``blocks(locate(epoch, id))``."""
+    """Reads the segments of several versions, each only once, with ``blocks(locate(epoch, id, suffix))``."""
 
     def __init__(
         self,
-        locate: Callable[[int, SegmentId], str],
+        locate: Callable[[int, SegmentId, str], str],
         states: StateFolder | None,
         blocks: Callable[[str], Iterator[bytes]] = _file_blocks,
     ) -> None:
@@ -119,12 +131,12 @@ class SegmentReader:
         self._blocks = blocks
         self._found: dict[SegmentId, Content] = {}
 
-    def complete(self, version: CheckpointVersion) -> CheckpointVersion:
+    def complete(self, version: CheckpointVersion, suffixes: Sequence[str] = ()) -> CheckpointVersion:
         """Return a version with its segments, or raise `DamagedSegment`."""
         ids = ids_in(version.manifest)
-        for id in ids:
+        for id, suffix in zip(ids, suffixes or [""] * len(ids), strict=True):
             if id not in self._found:
-                where = self._locate(version.epoch, id)
+                where = self._locate(version.epoch, id, suffix)
                 content = load_content(self._blocks(where), size_of(id), checksum_of(id), self._states)
                 if content is None:
                     raise DamagedSegment(f"the DurableDict segment {where} is missing or damaged")

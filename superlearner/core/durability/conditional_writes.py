@@ -11,13 +11,12 @@ acknowledged call.
 
 The rules are generators: they yield requests and are sent the results, so the same code runs against S3 and in a
 simulation. A request whose outcome is unknown may take effect at any later time. That is harmless, since each write is
-conditional on a content that never recurs.
+conditional on a content that never recurs, and no commit refers to an object that may have been deleted.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Generator
-from dataclasses import replace
 from typing import Any, Generic, NamedTuple, TypeVar
 
 from superlearner._util.immutable import immutable
@@ -150,13 +149,21 @@ def renew(
 # -- Fenced checkpoints
 
 
+@immutable
+class ListedVersion(CheckpointVersion):
+    """A version in a head object. It has no segments, and an empty payload if its state is an object of its own."""
+
+    #: The suffixes in the names of its segments, in the order of the manifest; empty if written by release 0.3.0.
+    suffixes: tuple[str, ...] = ()
+
+
 class Head(NamedTuple):
     """The content of a head object."""
 
     #: The lowest epoch that may commit.
     epoch: int
-    #: Newest first. A version whose state is an object of its own has an empty payload.
-    versions: tuple[CheckpointVersion, ...] = ()
+    #: Newest first.
+    versions: tuple[ListedVersion, ...] = ()
     #: Whether an earlier head object, with whatever it held, has disappeared or was damaged.
     lost: bool = False
 
@@ -170,17 +177,22 @@ def fence(sandbox: str, epoch: int) -> Requests[Tagged[Head]]:
     return update(None, raise_epoch)
 
 
-def commit(known: Tagged[Head] | None, version: CheckpointVersion, keep: int) -> Requests[Tagged[Head]]:
+def commit(known: Tagged[Head] | None, version: ListedVersion, keep: int) -> Requests[Tagged[Head]]:
     """Add a version and keep the newest `keep`; raise `StaleEpoch` if its epoch is over or the sandbox is gone.
 
     The target of a migration is not fenced in advance, as the source continues if the migration is rolled back. Its
     first commit raises the epoch; the source has stopped replying by then.
+
+    A version that is older than all listed ones is not added: a delete of its objects may be in flight.
     """
 
     def add(head: Head | None) -> Head:
         if head is None:
             raise StaleEpoch(version.sandbox, version.epoch)
-        others = (old for old in _owned(head, version.sandbox, version.epoch).versions if old != version)
+        head = _owned(head, version.sandbox, version.epoch)
+        if is_garbage(head, version.version):
+            return head
+        others = (old for old in head.versions if old.version != version.version)
         return Head(version.epoch, tuple(sorted([version, *others], reverse=True)[:keep]))
 
     return update(known, add)
@@ -192,7 +204,7 @@ def _owned(head: Head, sandbox: str, epoch: int) -> Head:
     return head._replace(epoch=epoch)
 
 
-def as_listed(version: CheckpointVersion, keep: int) -> CheckpointVersion:
+def as_listed(version: CheckpointVersion, keep: int, suffixes: tuple[str, ...] = ()) -> ListedVersion:
     """Return a version as a head object with `keep` versions lists it: without segments or a large payload.
 
     >>> as_listed(CheckpointVersion.of("shop", 1, 1, b"state"), keep=3).payload
@@ -201,13 +213,16 @@ def as_listed(version: CheckpointVersion, keep: int) -> CheckpointVersion:
     b''
     """
     apart = version.large or version.size * keep > INLINE
-    return replace(version, payload=b"" if apart else version.payload, segments=())
+    fields = version.head()
+    if apart:
+        fields["payload"] = b""
+    return ListedVersion(**fields, suffixes=suffixes)
 
 
 def is_garbage(head: Head, version: tuple[int, int]) -> bool:
     """Return whether the state object of `version` can be deleted; a newer one may be about to be committed.
 
-    >>> head = Head(1, (CheckpointVersion.of("shop", 1, 5, b""),))
+    >>> head = Head(1, (as_listed(CheckpointVersion.of("shop", 1, 5, b""), keep=3),))
     >>> [is_garbage(head, (1, seq)) for seq in (4, 5, 6)], is_garbage(Head(1), (1, 4))
     ([True, False, False], False)
     """

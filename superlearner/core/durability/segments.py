@@ -5,6 +5,9 @@ there. An id is derived from the content, and includes its size and CRC-32.
 
 In a state directory or a bucket, each epoch writes its own copy of the segments that it needs. So whatever a deposed
 owner may still be deleting, its successor does not rely on it.
+
+An object store may apply a delete long after it has reported a failure, and the same content may be needed again by
+then. So each upload of a segment has a random *suffix* in its name, and no name is ever written after it was deleted.
 """
 
 from __future__ import annotations
@@ -24,7 +27,7 @@ SegmentId = NewType("SegmentId", bytes)
 #: Why a checkpoint is unusable if its node no longer has the whole content of a segment.
 SEGMENT_LOST = "a DurableDict segment in the node's temporary files is missing or truncated"
 _ID = struct.Struct(">8sQI")
-_NAME = re.compile(r"(\d+)-[0-9a-f]+\.segment")
+_NAME = re.compile(r"(\d+)-[0-9a-f]+(-[0-9a-f]+)?\.segment")
 
 
 def identify(content: bytes) -> SegmentId:
@@ -65,9 +68,12 @@ def total_size(manifest: bytes) -> int:
     return sum(map(size_of, ids_in(manifest)))
 
 
-def segment_name(epoch: int, id: SegmentId) -> str:
-    """Return the name of an epoch's file or object with this segment."""
-    return f"{epoch}-{id.hex()}.segment"
+def segment_name(epoch: int, id: SegmentId, suffix: str = "") -> str:
+    """Return the name of an epoch's file or object with this segment.
+
+    Files have no `suffix`, nor have the objects that release 0.3.0 wrote.
+    """
+    return f"{epoch}-{id.hex()}-{suffix}.segment" if suffix else f"{epoch}-{id.hex()}.segment"
 
 
 class SegmentLedger:
@@ -89,6 +95,8 @@ class SegmentLedger:
         self.newest = (epoch, 0)
         #: The segments that were written, and whether they are synced.
         self.written: dict[SegmentId, bool] = {}
+        #: The suffix under which each segment was last written.
+        self.suffixes: dict[SegmentId, str] = {}
         #: For each name that is no longer in use: no later version needs it.
         self._retired: dict[str, Version] = {}
 
@@ -99,21 +107,29 @@ class SegmentLedger:
             self.manifest = manifest
         self.newest = max(self.newest, version)
 
+    def name(self, id: SegmentId) -> str:
+        """Return the name of this epoch's latest copy of a segment."""
+        return segment_name(self.epoch, id, self.suffixes.get(id, ""))
+
     def _names(self) -> set[str]:
-        return {segment_name(self.epoch, id) for id in ids_in(self.manifest)}
+        return set(map(self.name, ids_in(self.manifest)))
 
     def release(self, names: Iterable[str], stored: list[Version]) -> list[str]:
         """Give up the segments among `names` that no version in `stored`, newest first, can need, and return them.
 
         A deposed owner gives up nothing. A segment that has disappeared no longer counts as written.
         """
-        if not stored or stored[0][0] != self.epoch:
+        if not stored or stored[0][0] != self.epoch or stored[0] > self.newest:
             return []
+
         epochs = {name: int(found[1]) for name in names if (found := _NAME.fullmatch(name))}
+        # Any version of its epoch so far may need a name that this ledger has not retired itself.
         unknown = {name: min((epoch, sys.maxsize), self.newest) for name, epoch in epochs.items()}
         unused = {name for name, epoch in epochs.items() if epoch <= self.epoch} - self._names()
         self._retired = {name: self._retired.get(name, unknown[name]) for name in unused}
         released = sorted(name for name, last in self._retired.items() if last < stored[-1])
+
         left = epochs.keys() - released
-        self.written = {id: s for id, s in self.written.items() if segment_name(self.epoch, id) in left}
+        self.written = {id: synced for id, synced in self.written.items() if self.name(id) in left}
+        self.suffixes = {id: suffix for id, suffix in self.suffixes.items() if id in self.written}
         return released
