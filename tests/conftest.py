@@ -68,7 +68,7 @@ def _remove_directories() -> None:
 
 @pytest.hookimpl(optionalhook=True)  # pytest runs without pytest-xdist, too
 def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
-    """Run the whole suite on two workers. Run selected or slow tests in this process, where they are easier to debug."""
+    """Run the whole suite on two workers. Run selected or slow tests in this process, for easier debugging."""
     everything = config.args == list(config.getini("testpaths")) and "not slow" in config.option.markexpr
     return 2 if everything and (os.cpu_count() or 1) > 1 else 0
 
