@@ -113,10 +113,18 @@ class TestInspection:
             alert = fired().detail["id"]
         assert manager.acknowledge_alert(alert, "ann").acknowledged.by == "ann"
         assert alert in {known.id for known in manager.alerts("firing")}
-        assert manager.bottlenecks().judged >= 0
         with awaiting(manager, "alert_resolved", sandbox=fresh) as resolved:
             manager.destroy_sandbox(fresh)
             assert resolved().detail["id"] == alert
+
+    def test_bottleneck_search_covers_new_sandbox(self, manager, fresh):
+        def resources():
+            result = manager.bottlenecks()
+            return result.judged + result.unjudged
+
+        before = resources()
+        manager.create_sandbox(fresh, Counter)
+        assert resources() >= before + 3  # its CPU, memory and mailboxes
 
     def test_subscriber_gets_events_until_unsubscribed(self, manager, fresh):
         seen = []
