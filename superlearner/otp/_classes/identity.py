@@ -25,6 +25,7 @@ from superlearner.otp._classes.fingerprints import (
     lookup,
     module_of,
 )
+from superlearner.otp._classes.models import is_model
 
 
 @pickled_as_released
@@ -206,6 +207,11 @@ def _compare_with_current(own: Registry, id: ClassId, cls: type, conflicts: list
 
 
 def changed_here(ids: Iterable[ClassId]) -> list[type]:
-    """Return this process's classes with the names in `ids` if one has changed, as the others may refer to it."""
+    """Return this process's classes with the names in `ids` if one has changed, as the others may refer to it.
+
+    Otherwise return only the model classes, whose defaults and validators can change while their ids stay the same.
+    """
     found = {id: cls for id in ids if not id.number and (cls := defined(id.module, id.qualname)) is not None}
-    return list(found.values()) if any(identify(cls).id != id for id, cls in found.items()) else []
+    if any(identify(cls).id != id for id, cls in found.items()):
+        return list(found.values())
+    return list(filter(is_model, found.values()))

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import sys
 import time
-from collections.abc import Callable, Container, Iterable, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from enum import Enum
 from types import CellType, FunctionType, ModuleType
@@ -17,7 +17,7 @@ from typing import Any, Literal, NamedTuple, cast
 from cloudpickle.cloudpickle import _class_setstate, _extract_code_globals, _should_pickle_by_reference
 
 from superlearner._util.moved_modules import pickled_as_released
-from superlearner.otp._classes import identity
+from superlearner.otp._classes import identity, models
 from superlearner.otp._classes.fingerprints import (
     CACHED,
     SCALARS,
@@ -34,16 +34,34 @@ from superlearner.otp._classes.identity import ClassId, ClassRecord, identify, t
 
 #: Where a value comes from: a program's first use of the class, a reload, a program's later change, a sandbox's change.
 INITIAL, RELOADED, CHANGED, COMPUTED = range(4)
-#: The fingerprint of a variable's initial value (None: unknown), where its value comes from, and since when.
-Version = tuple[bytes | None, int, int]
-#: The version and the value of each variable, by path.
-Values = dict[str, tuple[Version, Any]]
+
+
+class Version(NamedTuple):
+    """Where the value of a variable comes from."""
+
+    #: The hash of its initial value; None if that is unknown.
+    origin: bytes | None
+    source: int
+    #: When it got its value, in nanoseconds.
+    since: int
+    #: The origins that reloads have replaced. A program that still starts with one of them is out of date.
+    superseded: tuple[bytes, ...] = ()
+
+    def packed(self) -> tuple[Any, ...]:
+        """Return the plain tuple that messages and checkpoints contain."""
+        return tuple(self) if self.superseded else self[:3]
+
+
+#: The packed version and the value of each variable, by path.
+Values = dict[str, tuple[tuple[Any, ...], Any]]
 #: A class, its state as cloudpickle has it, and its variables.
 Update = tuple[type, Any, Values]
 #: The global that holds the versions of a module's variables, which its classes share.
 _VERSIONS = "__superlearner_versions__"
 #: Among the versions of a class once all its variables have one; a variable that appears later is a change.
 _USED = ""
+#: How many earlier origins a variable remembers; some values differ with every reload.
+_MAX_SUPERSEDED = 16
 
 
 def accepts(new: Version, own: Version, *, edited: bool, in_program: bool) -> bool:
@@ -51,14 +69,13 @@ def accepts(new: Version, own: Version, *, edited: bool, in_program: bool) -> bo
 
     `edited`: it has changed its value since `own`. `in_program`: the variable is a client's, not a copy.
     """
-    (origin, source, since) = new
-    (own_origin, own_source, own_since) = own
-    untouched = own_source == INITIAL and not edited
+    untouched = own.source == INITIAL and not edited
     if in_program:
-        return source == COMPUTED and (since > own_since or (untouched and origin == own_origin))
-    if source <= RELOADED and own_origin in (origin, None):
-        return False  # the sender has not changed it
-    return since > own_since or untouched
+        return new.source == COMPUTED and (new.since > own.since or (untouched and new.origin == own.origin))
+    sender_changed_it = new.source in (CHANGED, COMPUTED)
+    if not sender_changed_it and (own.origin in (new.origin, None) or new.origin in own.superseded):
+        return False
+    return new.since > own.since or untouched
 
 
 class _Versions(dict[str, Any]):
@@ -86,6 +103,10 @@ class _Variable(NamedTuple):
 
     def is_edited(self) -> bool:
         return bool(self.fingerprint() != self.versions[self.key][1])
+
+    def is_definition(self) -> bool:
+        """Return whether it is code, or was generated along with the code of a model class."""
+        return _is_code(self.value) or models.is_generated(self.name, self.value)
 
     def fingerprint(self) -> Any:
         """Return what changes with the value; it keeps no class alive."""
@@ -188,6 +209,25 @@ def global_slots(scope: dict[str, Any], names: Iterable[str]) -> Iterator[tuple[
             yield from ((versions, name), (versions.sources.get(name, (scope,))[0], name))
 
 
+def is_received(cls: type, owner: Any, name: str) -> bool:
+    """Return whether a variable of a class still has the value that a program or a reload has sent.
+
+    `owner` is the class for an attribute, and the dict of its function for a global.
+    """
+    record = identity.records.get(cls)
+    if record is None or record.defined_here:
+        return False
+    if owner is cls:
+        value, versions = vars(cls).get(name), record.versions
+    else:
+        value, versions = owner.get(name), owner.get(_VERSIONS)
+    if not versions or name not in versions:
+        return False
+    variable = _Variable(owner, name, value, versions, name)
+    version = variable.version
+    return version.origin is not None and version.source != COMPUTED and not variable.is_edited()
+
+
 def _in_program(record: ClassRecord) -> bool:
     return record.defined_here and not identity.registry().sandbox
 
@@ -206,11 +246,11 @@ def _versions(
         if variable.key in variable.versions:
             continue
         if used and (variable.owner is cls or not program):
-            variable.record((b"", CHANGED if program else COMPUTED, time.time_ns()))
+            variable.record(Version(b"", CHANGED if program else COMPUTED, time.time_ns()))
         elif cls in identity.foreign and identity.registry().sandbox:  # from a checkpoint without versions
-            variable.record((None, RELOADED, 0))
+            variable.record(Version(None, RELOADED, 0))
         else:
-            variable.record((content_hash(variable.value), INITIAL, time.time_ns()))
+            variable.record(Version(content_hash(variable.value), INITIAL, time.time_ns()))
     cast("Any", record.versions)[_USED] = True
     return variables
 
@@ -218,7 +258,7 @@ def _versions(
 def initial_values(cls: type) -> str:
     """Return a hash of the values that the variables of a class had at its first use."""
     variables = _versions(cls, _should_pickle_by_reference)
-    return content_hash([(path, v.version[0]) for path, v in variables.items()]).hex()
+    return content_hash([(path, v.version.origin) for path, v in variables.items()]).hex()
 
 
 def reduce_class(
@@ -234,8 +274,10 @@ def reduce_class(
         version = variable.version
         if variable.is_edited():
             source = CHANGED if _in_program(record) else COMPUTED
-            version = variable.record((version[0], source, max(time.time_ns(), version[2] + 1)))
-        values[path] = version, variable.value
+            version = variable.record(
+                version._replace(source=source, since=max(time.time_ns(), version.since + 1))
+            )
+        values[path] = version.packed(), variable.value
     updates.append((cls, state, values))
     return _load_class, (tuple(record.id), make, *arguments, None, extra), state, None, None, _fill_class
 
@@ -243,7 +285,7 @@ def reduce_class(
 def constants(update: Update) -> Iterator[tuple[int, tuple[Any, ...]]]:
     """Yield the id and the reduction of each unchanged variable that is compared by identity."""
     cls, _, values = update
-    for path, ((origin, source, _), value) in values.items():
+    for path, ((origin, source, *_), value) in values.items():
         kind: Any = type(value)
         if (
             source <= RELOADED
@@ -285,10 +327,9 @@ class Reload:
         for cls, state, values in self.updates:
             if cls not in self._before:
                 self._before[cls] = attributes(cls), identity.records[cls].versions
+                reloaded = _reloaded_versions(cls, values)
                 _replace(cls, state)
-                _record(
-                    cls, {path: ((v[0], RELOADED, time.time_ns()), None) for path, (v, _) in values.items()}
-                )
+                _record(cls, reloaded)
 
     def undo(self) -> None:
         while self._before:
@@ -297,6 +338,28 @@ class Reload:
                 delattr(cls, name)
             _replace(cls, (before, {}))
             identity.records[cls].versions = versions
+
+
+def _reloaded_versions(cls: type, values: Values) -> Values:
+    """Return `values` with the versions that they have once a reload has replaced the variables of a class."""
+    before = _variables(cls)
+    reloaded = {}
+    for path, ((origin, *_), value) in values.items():
+        earlier = _earlier_origins(before[path]) if path in before else []
+        superseded = tuple(old for old in dict.fromkeys(earlier) if old and old != origin)[-_MAX_SUPERSEDED:]
+        reloaded[path] = Version(origin, RELOADED, time.time_ns(), superseded).packed(), value
+    return reloaded
+
+
+def _earlier_origins(variable: _Variable) -> list[bytes | None]:
+    """Return the initial values that programs have had for a variable, as hashes, oldest first."""
+    if variable.key not in variable.versions or models.is_generated(variable.name, variable.value):
+        return []
+    version = variable.version
+    origins = [*version.superseded, version.origin]
+    if version.source in (RELOADED, CHANGED):  # a notebook's edit is the initial value of its next run
+        origins.append(content_hash(variable.value))
+    return origins
 
 
 def current_reload() -> Reload:
@@ -356,7 +419,7 @@ def _load_constant(id: tuple[Any, ...], path: str, origin: bytes, kind: type) ->
     own = (
         _versions(cls, only=[path]).get(path) if cls is not None and identity.records[cls].complete else None
     )
-    if own is not None and type(own.value) is kind and own.version[0] == origin:
+    if own is not None and type(own.value) is kind and own.version.origin == origin:
         return own.value
     return object.__new__(kind)
 
@@ -402,40 +465,104 @@ def _replace(cls: type, state: Any) -> None:
 def _record(cls: type, values: Values) -> None:
     for path, variable in _variables(cls).items():
         if path in values:
-            variable.record(values[path][0])
+            variable.record(Version(*values[path][0]))
     cast("Any", identity.records[cls].versions)[_USED] = True
 
 
 def _merge(cls: type, state: Any, values: Values) -> None:
+    """Take the variables of a message's class that are newer than the receiver's."""
     record = identity.records[cls]
     own = _versions(cls, only=values)
-    program = _in_program(record)
-    taken = {}
-    for path, (version, value) in values.items():
-        if (variable := own.get(path)) is None:
-            wanted = path in state[0] and (not program or version[1] == COMPUTED)
-            variable = _Variable(cls, path, None, cast("Any", record.versions), path)
-            wanted = wanted and version[2] > variable.versions.get(path, [(0, 0, -1)])[0][2]  # unless deleted
+    if _declares_otherwise(cls, state[0], values, own):
+        if thread.conflicts is not None:
+            thread.conflicts.append((record.id, record.id))
+        return
+
+    taken: dict[str, _Change] = {}
+    for path, (packed, value) in values.items():
+        version = Version(*packed)
+        if path in own:
+            variable = own[path]
+            wanted = _wants(variable, version, in_program=_in_program(record))
+            version = version._replace(superseded=variable.version.superseded)
         else:
-            known = variable.version
-            wanted = accepts(version, known, edited=False, in_program=program) and version != known
-            wanted = wanted and accepts(version, known, edited=variable.is_edited(), in_program=program)
-        if wanted and not (record.defined_here and _is_code(value)):
-            taken[path] = variable
-    incoming = [(variable, *values[path]) for path, variable in taken.items()]
-    if all(
-        not _is_code(value) and (v.owner is cls or source == CHANGED) for v, (_, source, _), value in incoming
-    ):
-        for variable, version, value in incoming:
+            variable = _Variable(cls, path, None, cast("Any", record.versions), path)
+            wanted = path in state[0] and _wants_new(variable, version, in_program=_in_program(record))
+        keeps_own = models.is_generated(variable.name, value) or (record.defined_here and _is_code(value))
+        if wanted and not keeps_own:
+            taken[path] = _Change(variable, version, value)
+
+    if all(change.applies_in_place(cls) for change in taken.values()):
+        for variable, version, value in taken.values():
             variable.assign(value)
             variable._replace(value=value).record(version)
-        return
-    # New code, and the globals of another program or sandbox, must not affect the rest of the module.
-    kept = {p for p, v in own.items() if not _is_code(v.value) or v.version[1] != INITIAL or v.is_edited()}
+    else:
+        versions = values | {path: (change.version.packed(), change.value) for path, change in taken.items()}
+        _take_code(cls, state, versions, own, taken)
+
+
+class _Change(NamedTuple):
+    """A value that a variable takes from a message."""
+
+    variable: _Variable
+    version: Version
+    value: Any
+
+    def applies_in_place(self, cls: type) -> bool:
+        """Return False for new code, and for the globals of another program or sandbox."""
+        return not _is_code(self.value) and (self.variable.owner is cls or self.version.source == CHANGED)
+
+
+def _declares_otherwise(
+    cls: type, sent: Mapping[str, Any], values: Values, own: dict[str, _Variable]
+) -> bool:
+    """Return whether the attributes that were `sent` are those of a model with other defaults or validators."""
+    shared = [name for name in models.DECLARING if name in values and name in own]
+    if all(Version(*values[name][0]).origin == own[name].version.origin for name in shared):
+        return False
+    # The origins also cover details that differ between two runs of one definition.
+    current = vars(cls)
+    if not (models.is_resolved(current) and models.is_resolved(sent)):
+        return False
+    declared = models.declarations({**current, **sent})  # cloudpickle leaves out what a base class has too
+    return content_hash(declared) != content_hash(models.declarations(current))
+
+
+def _wants(variable: _Variable, version: Version, *, in_program: bool) -> bool:
+    known = variable.version
+    if version[:3] == known[:3]:
+        return False
+    # Detecting an edit is slow, and can only rule the value out.
+    if not accepts(version, known, edited=False, in_program=in_program):
+        return False
+    return accepts(version, known, edited=variable.is_edited(), in_program=in_program)
+
+
+def _wants_new(attribute: _Variable, version: Version, *, in_program: bool) -> bool:
+    """Return whether a class takes an attribute that it does not have."""
+    if in_program and version.source != COMPUTED:
+        return False
+    was_deleted = attribute.key in attribute.versions
+    return not was_deleted or version.since > attribute.version.since
+
+
+def _take_code(
+    cls: type, state: Any, values: Values, own: dict[str, _Variable], taken: Container[str]
+) -> None:
+    """Give a class the functions of a message, whose globals are separate from the rest of the module.
+
+    The variables in `own` that were not `taken` keep their values.
+    """
+    kept = {
+        path
+        for path, variable in own.items()
+        if not variable.is_definition() or variable.version.source != INITIAL or variable.is_edited()
+    }
     _replace(cls, state)
     _record(cls, values)
     for path, new in _variables(cls).items():
-        if (old := own.get(path)) is None:
+        old = own.get(path)
+        if old is None:
             continue
         if path in kept and path not in taken:
             new.assign(old.value)

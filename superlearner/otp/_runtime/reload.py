@@ -74,6 +74,7 @@ async def reload(
             for process, spec in plan.servers
         ]
         undo = [_replace_code(*change) for change in adopted]
+        adopted.clear()  # if the reload fails, its traceback must not keep the converted states alive
         with snapshots.ended_restored(root.kernel) if crossed else nullcontext():
             await _apply(root, plan, undo)
         with snapshots.ended_kept(root.kernel, plan.ending):

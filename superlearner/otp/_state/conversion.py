@@ -3,25 +3,28 @@
 from __future__ import annotations
 
 import asyncio
-import dataclasses
 import enum
 import gc
 import io
 import logging
 import pickle
 import threading
+import traceback
 import types
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Mapping
-from typing import Any
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from typing import Any, NamedTuple
 
 import cloudpickle
 
 from superlearner._util.moved_modules import pickled_as_released
 from superlearner.otp._classes import identity
 from superlearner.otp._classes.fingerprints import CACHED, SCALARS, is_installed, module_of
+from superlearner.otp._classes.models import is_model
 from superlearner.otp._classes.variables import current_reload
-from superlearner.otp._state.durable_dict import DurableDict
+from superlearner.otp._state.durable_dict import DurableDict, any_exist
+from superlearner.otp._state.model_upgrade import FieldMismatch, Upgrade, has_own_setstate, reduce_named_tuple
 
 #: Returns the replacement of a class, possibly the class itself.
 Successor = Callable[[type], type]
@@ -38,6 +41,16 @@ _DATA_PACKAGES = ("abc", "collections", "numpy", "pandas", "typing")
 @pickled_as_released
 class ConversionError(TypeError):
     """A stored object does not fit the new version of its class."""
+
+
+class _Survey(NamedTuple):
+    """What a state contains."""
+
+    objects: dict[int, Any]
+    #: By an object's id: the ids of the objects that refer to it.
+    holders: dict[int, list[int]]
+    #: The successor of each class that has one.
+    classes: dict[type, type]
 
 
 def reloaded_class(cls: type) -> type:
@@ -60,76 +73,132 @@ def converted(state: Any, successor: Successor = reloaded_class) -> Any:
 
     Only those objects, and the ones that contain them, are copied. Raises `ConversionError` if data would be lost.
     """
-    objects, holders, classes = _survey(state, successor)
-    return _copy(state, objects, holders, classes, live=successor is reloaded_class) if classes else state
+    with _releasing_copies():
+        return _copy(state, _survey(state, successor), live=successor is reloaded_class)
 
 
-def _copy(
-    state: Any,
-    objects: Mapping[int, Any],
-    holders: Mapping[int, list[int]],
-    classes: Mapping[type, type],
-    *,
-    live: bool = True,
-) -> Any:
-    """Copy the objects of `classes` and their holders through pickle, which also runs their hooks; share the rest.
+@contextmanager
+def _releasing_copies() -> Iterator[None]:
+    """Keep the traceback of a failed conversion from referring to the state; see `collect_discarded`."""
+    try:
+        yield
+    except Exception as error:
+        for raised in (error, error.__context__):
+            if raised is not None:
+                traceback.clear_frames(raised.__traceback__)
+        raise
 
-    A ``__setstate__`` may change what it is given and then fail. If there is one, a `live` state's data is copied.
+
+def collect_discarded() -> None:
+    """Free the state that a reload has discarded, which may be in a reference cycle.
+
+    It shares objects with the state in use, and every checkpoint pickles the shared values of a `DurableDict`.
     """
-    stale = [key for key, obj in objects.items() if _class_of(obj) in classes]
-    affected = set(stale)
-    while stale:
-        new = set(holders[stale.pop()]) - affected
-        affected |= new
-        stale += new
+    if any_exist():
+        gc.collect()
+
+
+def _copy(state: Any, survey: _Survey, *, live: bool = True) -> Any:
+    """Copy the objects that have a new class, and their holders, through pickle, which also runs their hooks.
+
+    Everything else is shared with `state`. But a ``__setstate__`` may change what it is given and then fail, so if
+    there is one, all the data of a `live` state is copied.
+    """
+    objects, _, classes = survey
+    if not classes:
+        return state
+    affected = _stale_and_holders(survey)
     if live and any(map(_has_setstate, classes.values())):
-        data = set(filter(_is_data, set(map(type, objects.values()))))
-        affected |= {key for key, obj in objects.items() if type(obj) in data}
-    copied: dict[int, Any] = {}
-    shared: list[Any] = []
-
-    class Copier(pickle.Pickler):
-        dispatch_table = cloudpickle.Pickler.dispatch_table
-
-        def persistent_id(self, obj: Any) -> int | None:
-            kind = type(obj)
-            if issubclass(kind, type):
-                obj = classes.get(obj, obj)
-            elif issubclass(kind, enum.Enum):
-                obj = _member(obj, classes[kind]) if kind in classes else obj
-            elif id(obj) in affected and (obj is state or not issubclass(kind, _OPAQUE)):
-                copied[id(obj)] = obj
-                if kind.__dictoffset__:
-                    affected.add(id(vars(obj)))  # __setstate__ may change it
-                return None
-            elif id(obj) not in objects and not issubclass(kind, _OPAQUE):
-                return None  # a scalar, or made by __reduce__
-            shared.append(obj)
-            return len(shared) - 1
-
-    class Loader(pickle.Unpickler):
-        def persistent_load(self, pid: int) -> Any:
-            return shared[pid]
+        data_classes = set(filter(_is_data, set(map(type, objects.values()))))
+        affected |= {key for key, obj in objects.items() if type(obj) in data_classes}
 
     try:
-        copier = Copier(file := io.BytesIO(), 5)
+        file = io.BytesIO()
+        copier = _Copier(file, state, survey, affected)
         copier.dump(state)
-        copier.dump(originals := list(copied.values()))
+        originals = list(copier.copied.values())
+        copier.dump(originals)  # only references to the first pickle, which pair each original with its copy
+
         file.seek(0)
-        loader = Loader(file)
-        result, copies = loader.load(), loader.load()
+        loader = _Loader(file, copier.shared)
+        result = loader.load()
+        copies = loader.load()
+        for old, new in zip(originals, copies, strict=True):
+            _finish(old, new, classes, copier.upgrades)
+    except FieldMismatch as error:
+        raise ConversionError(str(error)) from None
     except Exception as error:
         if isinstance(error, ConversionError) or not classes.keys() - {type(state)}:
             raise
         raise ConversionError(f"stored objects do not fit the new {_names(classes)}: {error!r}") from error
-    for old, new in zip(originals, copies, strict=True):
-        _finish(old, new, classes)
     return result
 
 
+def _stale_and_holders(survey: _Survey) -> set[int]:
+    """Return the ids of the objects that have a new class, and of all that contain one of them."""
+    pending = [key for key, obj in survey.objects.items() if _class_of(obj) in survey.classes]
+    found = set(pending)
+    while pending:
+        holders = set(survey.holders[pending.pop()]) - found
+        found |= holders
+        pending += holders
+    return found
+
+
+class _Copier(pickle.Pickler):
+    """Pickles the objects whose ids are in `affected`; refers to the others, and to new classes, by their index."""
+
+    dispatch_table = cloudpickle.Pickler.dispatch_table
+
+    def __init__(self, file: io.BytesIO, state: Any, survey: _Survey, affected: set[int]) -> None:
+        super().__init__(file, 5)
+        self._state = state
+        self._objects = survey.objects
+        self._classes = survey.classes
+        self._affected = affected
+        self.copied: dict[int, Any] = {}
+        self.shared: list[Any] = []
+        self.upgrades = {
+            old: Upgrade(old, new) for old, new in survey.classes.items() if is_model(old) or is_model(new)
+        }
+
+    def persistent_id(self, obj: Any) -> int | None:
+        kind = type(obj)
+        if issubclass(kind, type):
+            obj = self._classes.get(obj, obj)
+        elif issubclass(kind, enum.Enum):
+            obj = _member(obj, self._classes[kind]) if kind in self._classes else obj
+        elif id(obj) in self._affected and (obj is self._state or not issubclass(kind, _OPAQUE)):
+            self.copied[id(obj)] = obj
+            if kind.__dictoffset__:
+                self._affected.add(id(vars(obj)))  # __setstate__ may change it
+            return None
+        elif id(obj) not in self._objects and not issubclass(kind, _OPAQUE):
+            return None  # a scalar, or made by __reduce__
+        self.shared.append(obj)
+        return len(self.shared) - 1
+
+    def reducer_override(self, obj: Any) -> Any:
+        old = type(obj)
+        if old not in self._classes or old in self.dispatch_table:
+            return NotImplemented
+        if old in self.upgrades:
+            return self.upgrades[old].reduce(obj)
+        return reduce_named_tuple(obj, self._classes[old])
+
+
+class _Loader(pickle.Unpickler):
+    def __init__(self, file: io.BytesIO, shared: list[Any]) -> None:
+        super().__init__(file)
+        self._shared = shared
+
+    def persistent_load(self, pid: int) -> Any:
+        return self._shared[pid]
+
+
 def _has_setstate(cls: type) -> bool:
-    hook = getattr(cls, "__setstate__", None)
-    return isinstance(hook, types.FunctionType) and hook.__module__ != "dataclasses"
+    """Return whether application code runs when an object of this class is loaded."""
+    return isinstance(getattr(cls, "__setstate__", None), types.FunctionType) and has_own_setstate(cls)
 
 
 def _is_data(cls: type) -> bool:
@@ -145,8 +214,8 @@ def _is_data(cls: type) -> bool:
 def converted_object(state: Any, cls: type) -> Any:
     """Return a copy of an actor's object as one of `cls`, whose ``__setstate__`` gets the converted attributes."""
     current_reload().apply()
-    objects, holders, classes = _survey(state, reloaded_class)
-    return _copy(state, objects, holders, classes | {type(state): cls})
+    with _releasing_copies():
+        return _copy(state, _survey(state, reloaded_class, also={type(state): cls}))
 
 
 def unified(state: Any, on_failure: Callable[[str], None]) -> Any:
@@ -172,10 +241,8 @@ def _class_of(obj: Any) -> type:
     return obj if issubclass(type(obj), type) else type(obj)
 
 
-def _survey(
-    state: Any, successor: Successor
-) -> tuple[dict[int, Any], dict[int, list[int]], dict[type, type]]:
-    """Return the objects in a state and their holders, both by id, and the classes among them that have a successor."""
+def _survey(state: Any, successor: Successor, also: Mapping[type, type] | None = None) -> _Survey:
+    """Return what a state contains; `also` adds successors, even if they are the classes themselves."""
     objects = {id(state): state}
     pending = [state]
     holders: dict[int, list[int]] = defaultdict(list)
@@ -193,7 +260,8 @@ def _survey(
                     objects[id(obj)] = obj
                     pending.append(obj)
     classes = {cls: successor(cls) for cls in set(map(_class_of, objects.values()))}
-    return objects, holders, {old: new for old, new in classes.items() if new is not old}
+    changed = {old: new for old, new in classes.items() if new is not old}
+    return _Survey(objects, holders, {**changed, **(also or {})})
 
 
 def _contents(obj: Any) -> Iterable[Any]:
@@ -220,19 +288,14 @@ def _member(old: Any, cls: Any) -> Any:
     return member
 
 
-def _finish(old: Any, new: Any, classes: Mapping[type, type]) -> None:
+def _finish(old: Any, new: Any, classes: Mapping[type, type], upgrades: Mapping[type, Upgrade]) -> None:
     """Check a copy, and give it its new class if its own ``__reduce__`` has named the old one."""
     if new is not old and type(new) in classes:
         object.__setattr__(new, "__class__", classes[type(new)])
     if isinstance(old, dict | set | frozenset | DurableDict) and len(new) < len(old):
         raise ConversionError(f"{len(old)} keys of a {type(old).__name__} would become {len(new)}")
-    if type(old) in classes and dataclasses.is_dataclass(new):
-        for field in dataclasses.fields(new):
-            if field.init and not hasattr(new, field.name):
-                name = f"{type(new).__name__}.{field.name}"
-                raise ConversionError(
-                    f"stored objects lack {name}; give it a default, or set it in __setstate__"
-                )
+    if type(old) in upgrades and type(new) is classes[type(old)]:
+        upgrades[type(old)].add_defaults(new)
 
 
 def _names(classes: Iterable[type]) -> str:

@@ -21,9 +21,10 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from contextvars import Context
 from types import CodeType, FrameType, FunctionType, MethodType
-from typing import Any
+from typing import Any, NamedTuple
 
 from superlearner._util.user_code import is_user_file
+from superlearner.otp.lowlevel import is_received
 
 _RECREATE = (
     "A restore does not run __init__: recreate them in __actor_start__, which runs after every restore."
@@ -151,7 +152,8 @@ def _shared_memory(arrays: dict[str, Any]) -> Iterator[str]:
 class ClassData:
     """Detects changes to the attributes of an actor's class, and to the globals that its methods use.
 
-    Only numbers and the lengths of built-in containers are compared.
+    Only numbers and the lengths of built-in containers are compared. A value that a reload or a client has sent is not
+    a change.
     """
 
     def __init__(self) -> None:
@@ -159,30 +161,54 @@ class ClassData:
 
     def watch(self, cls: type) -> None:
         """Record the initial values of a class, before a checkpoint or a method changes them."""
-        self._initial.setdefault(cls, _summarise(cls))
+        self._initial.setdefault(cls, {name: found.summary for name, found in _summarise(cls).items()})
 
     def changes(self, cls: type) -> Iterator[str]:
         """Describe the values that differ from the initial ones."""
-        if initial := self._initial.get(cls):
-            for name, value in _summarise(cls).items():
-                if initial.get(name, value) != value:
-                    yield f"changes to {name}"
+        initial = self._initial.get(cls)
+        if initial is None:
+            return
+        for description, found in _summarise(cls).items():
+            if initial.get(description, found.summary) == found.summary:
+                continue
+            if is_received(found.cls, found.owner, found.name):
+                initial[description] = found.summary
+            else:
+                yield f"changes to {description}"
 
 
-def _summarise(cls: type) -> dict[str, Any]:
-    values: dict[str, Any] = {}
+class _Summary(NamedTuple):
+    """A variable that the class `cls` has or uses."""
+
+    cls: type
+    #: The class, or the globals of a method.
+    owner: Any
+    name: str
+    #: A number, or a container's length.
+    summary: float | None
+
+
+def _summarise(cls: type) -> dict[str, _Summary]:
+    """Return the variables of a class that can be compared, by their descriptions."""
+    found = {}
     for base in reversed(cls.__mro__[:-1]):
         for name, member in vars(base).copy().items():
             function = member.__func__ if type(member) in (classmethod, staticmethod) else member
             if type(function) is not FunctionType:
                 if not name.startswith("__"):
-                    values[f"the class attribute {name}"] = member
-            elif _is_application(function.__code__, scope := function.__globals__, cls):
-                values |= {
-                    f"the global {used}": scope[used] for used in function.__code__.co_names if used in scope
-                }
-    lengths = {name: len(value) for name, value in values.items() if issubclass(type(value), _CONTAINERS)}
-    return lengths | {name: value for name, value in values.items() if _is_number(value)}
+                    found[f"the class attribute {name}"] = _Summary(base, base, name, _summary(member))
+            elif _is_application(function.__code__, function.__globals__, cls):
+                scope = function.__globals__
+                for used in function.__code__.co_names:
+                    if used in scope:
+                        found[f"the global {used}"] = _Summary(base, scope, used, _summary(scope[used]))
+    return {description: one for description, one in found.items() if one.summary is not None}
+
+
+def _summary(value: Any) -> float | None:
+    if issubclass(type(value), _CONTAINERS):
+        return len(value)
+    return value if _is_number(value) else None
 
 
 def _is_number(value: Any) -> bool:

@@ -9,7 +9,7 @@ from typing import Any
 from superlearner.core.durability.request_ids import RequestMemory
 from superlearner.errors import Unsupported
 from superlearner.otp import Runtime, as_application
-from superlearner.otp.lowlevel import ClassHost, class_identity, reloading, unpickling
+from superlearner.otp.lowlevel import ClassHost, class_identity, collect_discarded, reloading, unpickling
 from superlearner.sandbox.host.background_work import passive
 from superlearner.sandbox.host.held_actors import held_actors
 from superlearner.sandbox.host.response_encoder import ResponseEncoder, Write
@@ -79,7 +79,10 @@ class CommandRunner:
             with unpickling(reload):
                 (application, *_changed_classes), keywords = loads(payload, "the request")
                 application = as_application(application)
-            await self._rt.reload(application, **keywords)
+            try:
+                await self._rt.reload(application, **keywords)
+            finally:
+                collect_discarded()
         check_background(self._rt.kernel, before, "reloaded")
 
     def _blocking_calls(self, target: str) -> str:

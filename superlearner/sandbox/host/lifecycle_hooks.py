@@ -12,7 +12,7 @@ from contextlib import suppress
 from contextvars import Context, ContextVar
 from typing import Any
 
-from superlearner.otp.lowlevel import INFO, Process
+from superlearner.otp.lowlevel import INFO, Process, collect_discarded
 from superlearner.sandbox.host import background_work, state_losses
 
 #: The methods that are called before the first call to an object, and before a planned stop.
@@ -66,8 +66,10 @@ class LifecycleHooks:
         expected = self.expected
         self.expected = ()
         if reloaded:
-            for _ in range(2):  # a cancelled task may start new work as it unwinds
-                await _cancel(_started_by_hook())
+            with kernel.in_place:  # no checkpoint while that work keeps the old object alive
+                for _ in range(2):  # a cancelled task may start new work as it unwinds
+                    await _cancel(_started_by_hook())
+                collect_discarded()
         old, survivors = (background_work.on_loop(cls), set(threads(cls))) if reloaded else ({}, set())
         self._context.run(_in_hook.set, True)
         try:

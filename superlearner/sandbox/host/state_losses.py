@@ -86,7 +86,8 @@ def background_work(kernel: Kernel) -> list[str]:
 
 def check_background(kernel: Kernel, expected: Collection[str], how: str) -> None:
     """Report the `background_work` that an actor lacks after it was "restored" or "reloaded"."""
-    if expected and (lost := sorted(set(expected).difference(background_work(kernel)))):
+    lost = sorted(set(expected).difference(background_work(kernel)))
+    if lost:
         _report(kernel, f"the actor was {how} without its {', '.join(lost)}", advice_for(lost))
 
 

@@ -15,10 +15,14 @@ def warn_once(actor: str, conflicts: Iterable[Conflict]) -> None:
     for conflict in conflicts:
         if (key := (actor, frozenset(conflict))) not in _warned:
             _warned.add(key)
+            if conflict[0] == conflict[1]:
+                effect = "each side keeps its own defaults and validators"
+            else:
+                effect = "==, isinstance and except treat the versions as different classes"
             message = (
                 f"The actor {actor!r} has another version of the class {conflict[0].qualname} than this program. The "
-                "call was executed, but ==, isinstance and except treat the versions as different classes. To convert "
-                f"the actor's objects to this program's version, call cluster.sandbox({actor!r}).reload(its class)."
+                f"call was executed, but {effect}. To convert the actor's objects to this program's version, call "
+                f"cluster.sandbox({actor!r}).reload(its class)."
             )
             # This may run on the connection's thread, where the caller's stack is unavailable.
             warnings.warn_explicit(message, UserWarning, "<superlearner>", 0)

@@ -1,0 +1,149 @@
+"""After a reload, checkpoints stay small and alerts stay quiet."""
+
+from __future__ import annotations
+
+import contextlib
+import gc
+import sys
+import types
+
+import pytest
+
+import superlearner as sl
+from superlearner.errors import ReloadFailed
+from superlearner.testing import VirtualCluster
+
+
+@pytest.fixture
+def cluster():
+    with VirtualCluster() as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def cell(monkeypatch):
+    """Return a function that runs source code as a notebook cell does, and returns the notebook's module."""
+    notebook = types.ModuleType("__main__")
+    monkeypatch.setitem(sys.modules, "__main__", notebook)
+
+    def run(source):
+        exec(source, vars(notebook))
+        return notebook
+
+    return run
+
+
+@pytest.fixture
+def no_automatic_collection():
+    gc.disable()
+    yield
+    gc.enable()
+
+
+def losses(cluster):
+    cluster.sleep(3)
+    return [alert.summary for alert in cluster.alerts() if alert.rule == "lost_state"]
+
+
+TILL = """
+LIMIT = {0}
+class Receipt:
+    def limit(self): return LIMIT
+class Till:
+    TAX = {0}
+    def settings(self, *_): return self.TAX, LIMIT, Receipt().limit()
+    def raise_tax(self): type(self).TAX += 1
+"""
+
+
+@pytest.mark.parametrize("sent_before", [False, True])
+def test_reloaded_constants_are_not_lost_state(cluster, cell, sent_before):
+    till = cluster.actor(cell(TILL.format(1)).Till, name="till", durable=True)
+    notebook = cell(TILL.format(2))
+    if sent_before:
+        assert till.settings(notebook.Receipt()).result() == (1, 2, 2)
+    sandbox = cluster.sandbox("till")
+    for operation, value in [(lambda: sandbox.reload(notebook.Till), 2), (sandbox.roll_back, 1)]:
+        operation()
+        cluster.sleep(3)
+        till.settings().result()
+        cluster.chaos.kill_sandbox("till")
+        assert till.settings().result() == (value,) * 3
+        assert losses(cluster) == []
+
+
+def test_a_change_after_a_reload_is_reported_when_the_next_one_resets_it(cluster, cell):
+    till = cluster.actor(cell(TILL.format(2)).Till, name="till", durable=True)
+    cluster.sandbox("till").reload(cell(TILL.format(1)).Till)
+    till.raise_tax().result()
+    cluster.sandbox("till").reload(cell(TILL.format(5)).Till)
+    (loss,) = losses(cluster)
+    assert "reloaded without its changes to the class attribute TAX." in loss
+
+
+SHOP = """
+import asyncio, dataclasses, superlearner as sl
+@dataclasses.dataclass
+class Order:
+    articles: list
+    {field}
+class Shop:
+    def __init__(self):
+        self.orders = sl.DurableDict((n, Order([f"article {{n}}"])) for n in range(1500))
+        self.itself = self
+    def add(self, n): self.orders[n].articles.append("tea")
+    {method}
+class Server(sl.otp.GenServer):
+    def init(self):
+        return Shop()
+    def handle_call(self, n, sender, shop):
+        return sl.otp.Reply(shop.add(n), shop)
+"""
+TASK = """async def __actor_start__(self): asyncio.create_task(self.tick())
+    async def tick(self): await asyncio.sleep(1000)"""
+
+
+@pytest.mark.usefixtures("no_automatic_collection")
+@pytest.mark.parametrize("field", ["paid: bool = False", "paid: bool"], ids=["accepted", "refused"])
+@pytest.mark.parametrize("kind", ["actor", "actor with a task", "server"])
+def test_writes_stay_small(cluster, cell, caplog, kind, field):
+    method = TASK if kind == "actor with a task" else ""
+    notebook = cell(SHOP.format(field="", method=method))
+    if kind == "server":
+        sandbox = cluster.create_sandbox(
+            "shop", notebook.Server, checkpoint=sl.Checkpoint(durability="reply")
+        )
+    else:
+        shop = cluster.actor(notebook.Shop, name="shop", durable=True)
+        sandbox = cluster.sandbox("shop")
+
+    cell(SHOP.format(field=field, method=method))
+    with contextlib.nullcontext() if "=" in field else pytest.raises(ReloadFailed, match=r"Order\.paid"):
+        sandbox.reload(notebook.Server if kind == "server" else notebook.Shop)
+    if kind == "server":
+        sandbox.call("Server", 0)
+    else:
+        shop.add(0).result()
+
+    assert sandbox.checkpoint()["size"] < 20_000
+    assert "DurableDict" not in caplog.text + sandbox.logs()
+
+
+def test_a_reload_updates_a_model_that_only_messages_have_brought(cluster, cell):
+    source = """
+import pydantic
+class Job(pydantic.BaseModel):
+    retries: int = {0}
+class Queue:
+    def put(self, job):
+        self.job = job
+        return type(job)().retries
+"""
+    notebook = cell(source.format(1))
+    queue = cluster.actor(notebook.Queue, name="queue")
+    assert queue.put(notebook.Job()).result() == 1
+    cell(source.format(2))
+    with pytest.warns(UserWarning, match="class Job than this program.*keeps its own defaults"):
+        assert queue.put(notebook.Job()).result() == 1
+    cluster.sandbox("queue").reload(notebook.Queue)
+    assert queue.put(notebook.Job()).result() == 2
