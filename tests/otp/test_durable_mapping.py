@@ -23,7 +23,8 @@ from hypothesis import strategies as st
 
 from superlearner import DurableDict
 from superlearner.core.durability import change_log
-from superlearner.otp._state.durable_dict import Saving, _warn_of_inline_items, loading
+from superlearner.otp._state.durable_dict import Saving, loading
+from superlearner.otp._state.inline_items import _warn_once
 from superlearner.otp._state.snapshot import dumps
 
 
@@ -220,7 +221,7 @@ def test_values_that_share_only_immutable_objects_are_stored_apart():
 
 
 def test_values_leave_the_checkpoint_when_nothing_else_refers_to_them(caplog):
-    _warn_of_inline_items.cache_clear()
+    _warn_once.cache_clear()
     source = {number: [number] for number in range(3000)}
     disk, rows = Disk(), DurableDict(source)
     disk.save(rows)

@@ -91,6 +91,11 @@ class ChangeLog:
         return [*self._base, *self._written, *(id for id, _ in self._layers)]
 
     @property
+    def size(self) -> int:
+        """The estimated bytes of all records."""
+        return self._size
+
+    @property
     def is_small(self) -> bool:
         """Whether a fresh tail would hold all records."""
         return self._size <= TAIL / 2
@@ -126,19 +131,28 @@ class ChangeLog:
             self._add_piece(store)
         return SavedLog(self._base, [id for id, _ in self._layers], self._tail, self._size, self._peak)
 
-    def _set_tail(self, tail: Mapping[int, Record | None]) -> None:
-        self._tail, self._tail_size = dict(tail), sum(map(_estimate, tail.values()))
+    def drop_segments(self) -> None:
+        """Put all records into the tail, and forget the deleted ones; for a log that is not being saved."""
+        self._reset(self.records)
 
-    def _start_afresh(self, store: Store) -> None:
+    def _reset(self, tail: Mapping[int, Record | None]) -> None:
         self._base = []
         self._layers = []
         self._written = []
         self._unwritten = []
-        self._peak = self._size
         self._replaced = 0
-        self._set_tail(self.records if self.is_small else {})
-        if not self.is_small:
-            self._begin_base()
+        self._peak = self._size
+        self._set_tail(tail)
+
+    def _set_tail(self, tail: Mapping[int, Record | None]) -> None:
+        self._tail, self._tail_size = dict(tail), sum(map(_estimate, tail.values()))
+
+    def _start_afresh(self, store: Store) -> None:
+        if self.is_small:
+            self._reset(self.records)
+            return
+        self._reset({})
+        self._begin_base()
         while self._unwritten:
             self._add_piece(store)
 

@@ -4,17 +4,20 @@ Each item has a number, in the order of insertion, and a record in a `ChangeLog`
 the items that were set, or whose mutable values were handed out. An item that can be changed without a lookup, because
 something else refers to a part of it, is *inline*: it is pickled with the rest of the state each time. That saves such
 changes, and preserves what it shares with the state and with other items.
+
+A small nested `DurableDict` is *embedded* in the record of its item, like any other value. A large one has segments of
+its own, and its item is inline.
 """
 
 from __future__ import annotations
 
 import copyreg
-import functools
 import io
 import itertools
-import logging
 import pickle
 import reprlib
+import weakref
+from collections import ChainMap
 from collections.abc import (
     Callable,
     ItemsView,
@@ -29,23 +32,23 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from types import FunctionType
 from typing import Any, ClassVar, Self, TypeVar, final
-from weakref import WeakValueDictionary
 
 from cloudpickle.cloudpickle import _should_pickle_by_reference
 
 from superlearner.core.durability.change_log import ChangeLog, Record, SavedLog, Store
+from superlearner.core.durability.code_table import CodeTable
 from superlearner.core.durability.segments import SegmentId
 from superlearner.otp._classes.fingerprints import SCALARS
+from superlearner.otp._state.inline_items import MAX_EMBEDDED, Reason, warn_if_many
 from superlearner.otp._state.loadable import REDUCERS, CheckedReducers
-from superlearner.otp._state.references import SharingCheck
+from superlearner.otp._state.references import SharingCheck, is_value
 
 K = TypeVar("K")
 V = TypeVar("V")
 T = TypeVar("T")
 #: A checkpoint stops checking untouched inline items, which it does in turn, when this many are still shared.
 _RECHECKS = 4
-#: From this many inline items that stay shared, a warning says why checkpoints are slow.
-_MANY_INLINE = 1000
+_CODE_TYPES = (type, FunctionType)
 
 
 @final
@@ -63,14 +66,17 @@ class DurableDict(MutableMapping[K, V]):
 
     __slots__ = ("__weakref__", "_code", "_inline", "_items", "_log", "_next", "_numbers", "_touched")
     #: All instances in this OS process, by id. The weak reference also keeps `ClassPickle` from caching one.
-    _instances: ClassVar[WeakValueDictionary[int, DurableDict[Any, Any]]] = WeakValueDictionary()
+    _instances: ClassVar[weakref.WeakValueDictionary[int, DurableDict[Any, Any]]] = (
+        weakref.WeakValueDictionary()
+    )
     _numbers: dict[K, int]
     _items: dict[int, tuple[K, V]]
-    #: Ordered sets of numbers: the items that may differ from their records, and those that are inline.
+    #: An ordered set of the numbers of the items that may differ from their records.
     _touched: dict[int, None]
-    _inline: dict[int, None]
+    #: The numbers of the inline items, least recently checked first. The reasons are unknown after a restore.
+    _inline: dict[int, Reason | None]
     #: The classes and functions in records that cannot be imported; they are pickled with the state.
-    _code: list[Any]
+    _code: CodeTable
     _log: ChangeLog
     _next: int
 
@@ -81,7 +87,9 @@ class DurableDict(MutableMapping[K, V]):
         self._items = {}
         self._touched = {}
         self._inline = {}
-        self._code, self._log, self._next = [], ChangeLog(), 0
+        self._code = CodeTable({})
+        self._log = ChangeLog()
+        self._next = 0
         cls._instances[id(self)] = self
         return self
 
@@ -177,7 +185,9 @@ class DurableDict(MutableMapping[K, V]):
 
     def _references(self) -> Iterator[Any]:
         """Yield the application's objects that it holds."""
-        return itertools.chain(itertools.chain.from_iterable(self._items.values()), self._code)
+        return itertools.chain(
+            itertools.chain.from_iterable(self._items.values()), self._code.objects.values()
+        )
 
     def _inline_first(self) -> Iterator[tuple[K, V]]:
         """Yield the items, beginning with those that a checkpoint pickles with the state."""
@@ -188,54 +198,101 @@ class DurableDict(MutableMapping[K, V]):
         """Record the changes, and return the argument for `__setstate__`."""
         log = self._updated_log()
         inline = {number: self._items[number] for number in self._inline}
-        return self._code, tuple(log.save(store)), inline, self._next
+        return self._code.objects, tuple(log.save(store)), inline, self._next
 
     def _updated_log(self) -> ChangeLog:
+        """Record the touched items, and those inline items that are found to be no longer shared."""
+        if not self._touched and not self._inline:
+            return self._log
+
         touched = self._touched
         self._touched = {}
         untouched = [number for number in self._inline if number not in touched]
         encoder = _Encoder(self._code)
-        shared = 0
         try:
             for number in touched:
                 self._record(number, encoder)
         except BaseException:
             self._touched |= touched
             raise
+
+        still_inline = 0
         for number in untouched:
-            if (shared := shared + (not self._record(number, encoder))) == _RECHECKS:
-                if len(self._inline) >= _MANY_INLINE:
-                    _warn_of_inline_items()
+            self._record(number, encoder)
+            if number in self._inline:
+                still_inline += 1
+            if still_inline == _RECHECKS:
+                warn_if_many(self._inline.values())
                 break
-        self._inline = dict(self._inline.items())  # compact again
+
+        self._inline = dict(
+            self._inline.items()
+        )  # frees the slots of removed keys, which slow down iteration
+        self._code.prune()
         return self._log
 
-    def _record(self, number: int, encoder: _Encoder) -> bool:
-        """Update the record of an item; if it cannot have one, make it the last inline item, and return False."""
+    def _record(self, number: int, encoder: _Encoder) -> None:
+        """Update the record of an item; if it cannot have one, make it the last inline item."""
         item = self._items.get(number)
+        record: Record | None = item
+        code: tuple[int, ...] = ()
+        if item is not None and not (type(item[0]) in SCALARS and type(item[1]) in SCALARS):
+            encoded = encoder.encode(item)
+            if isinstance(encoded, Reason):
+                self._inline.pop(number, None)
+                self._inline[number] = encoded
+                self._code.use(number, ())
+                return
+            record, code = encoded
+
         old = self._log.records.get(number)
-        record = None if item is None else encoder.encode(item)
-        done = item is None or record is not None
-        # Equal scalars may differ, as 1 and True do.
-        if done and record is not old and not (type(record) is type(old) is bytes and record == old):
+        # Only pickles are compared: equal scalars may differ, as 1 and True do.
+        if record is not old and not (type(record) is type(old) is bytes and record == old):
             self._log.put(number, record)
+        self._code.use(number, code)
         self._inline.pop(number, None)
-        if not done:
-            self._inline[number] = None
-        return done
+
+    def _why_not_embedded(self) -> Reason | None:
+        """Return why this dictionary cannot be a part of another one's record; None if it can."""
+        if weakref.getweakrefcount(self) > 1:  # one is in `_instances`
+            return Reason.SHARED
+        # Otherwise its own `_save` updates the log, and the next checkpoint asks again.
+        if not self._inline and self._log.size <= MAX_EMBEDDED:
+            self._updated_log()
+        if self._log.size > MAX_EMBEDDED:
+            return Reason.NESTED
+        if self._inline:
+            return next(iter(self._inline.values())) or Reason.SHARED
+        return None
+
+    def _reduce_embedded(self) -> tuple[Any, ...]:
+        """Reduce it for the record of another dictionary; unlike `__reduce__`, this touches no item."""
+        self._log.drop_segments()
+        return DurableDict, (), None, None, iter(self._items.values())
 
     def __setstate__(self, state: tuple[Any, ...]) -> None:
-        self._code, saved, inline, self._next = state
+        code, saved, inline, self._next = state
+        if isinstance(code, list):  # written by release 0.3.0
+            code = dict(enumerate(code))
+        self._code = CodeTable(code)
         self._log = ChangeLog.load(SavedLog(*saved), _contents.get())
+        self._inline = dict.fromkeys(inline)
+
         records = self._log.records | inline  # the record of an inline item is outdated
-        with _setting(_loaded_code, self._code):
+        used: list[int] = []
+        with _setting(_loaded_code, (code, used)):
             for number in sorted(records):
                 record = records[number]
-                self._items[number] = item = pickle.loads(record) if type(record) is bytes else record
+                item = pickle.loads(record) if type(record) is bytes else record
+                self._items[number] = item
                 self._numbers[item[0]] = number
+                if used:
+                    self._code.use(number, tuple(used))
+                    used.clear()
+        self._code.prune()
+
         if len(self._numbers) < len(self._items):
             raise pickle.UnpicklingError("some keys of a DurableDict have become equal")
-        self._inline = dict.fromkeys(inline)
 
 
 class _Keys(KeysView[K]):
@@ -259,58 +316,78 @@ class _Items(ItemsView[K, V]):
         return ((key, self._mapping[key]) for key in reversed(self._mapping))
 
 
-class _Encoder(pickle.Pickler):
-    """Makes the records of one checkpoint; adds the classes and functions that cannot be imported to `code`."""
+class _Encoder:
+    """Pickles the items of one dictionary for one checkpoint; adds what cannot be imported to `code`."""
 
-    def __init__(self, code: list[Any]) -> None:
-        self.dispatch_table = self._reducers = CheckedReducers(copyreg.dispatch_table)
-        self._reducers[DurableDict] = DurableDict.__reduce__  # one that a value's own hook returns
+    def __init__(self, code: CodeTable) -> None:
+        self._code = code
+        #: Created on first use: items of scalars need neither.
+        self._tools: tuple[SharingCheck, _RecordPickler] | None = None
+
+    def encode(self, item: tuple[Any, Any]) -> tuple[bytes, tuple[int, ...]] | Reason:
+        """Return the record of an item and the indexes of the code that it uses, or why it has to be inline."""
+        if self._tools is None:
+            self._tools = SharingCheck(DurableDict), _RecordPickler(self._code)
+        sharing, pickler = self._tools
+        try:
+            if sharing.is_shared(item):
+                return Reason.SHARED if is_value(item[0]) else Reason.KEY
+            for nested in sharing.skipped:
+                if reason := nested._why_not_embedded():  # noqa: SLF001
+                    return reason
+            return pickler.record(item)
+        except Exception:  # the state's own pickler may succeed, and otherwise reports it
+            return Reason.CODE
+
+
+class _RecordPickler(pickle.Pickler):
+    """Pickles items; refers to the classes and functions that cannot be imported by their index in `code`."""
+
+    def __init__(self, code: CodeTable) -> None:
+        self.dispatch_table = self._reducers = CheckedReducers(_RECORD_REDUCERS)
         self._file = io.BytesIO()
         super().__init__(self._file, protocol=5)
-        self._sharing = SharingCheck(DurableDict)
         self._code = code
-        self._reduced: dict[Any, Any] = {obj: (_code, (index,)) for index, obj in enumerate(code)}
+        #: None for those that are pickled by name.
+        self._indexes: dict[Any, int | None] = {obj: index for index, obj in code.objects.items()}
+        self._used: list[int] = []
 
-    def encode(self, item: tuple[Any, Any]) -> Record | None:
-        """Return the record of an item; None if it has to be inline."""
-        if type(item[0]) in SCALARS and type(item[1]) in SCALARS:
-            return item
+    def record(self, item: tuple[Any, Any]) -> tuple[bytes, tuple[int, ...]]:
+        """Return the pickle of an item, and the indexes in it."""
         try:
-            if self._sharing.is_shared(item):
-                return None
             self.dump(item)
             self._reducers.check_cycles(item)
-            return self._file.getvalue()
-        except Exception:  # the state's own pickler may succeed, and otherwise reports it
-            return None
+            return self._file.getvalue(), tuple(self._used)
         finally:
             self.memo = {}  # its references would count as sharing
-            self._file.truncate(self._file.seek(0))
+            self._used.clear()
+            self._file.seek(0)
+            self._file.truncate()
 
     def reducer_override(self, obj: Any) -> Any:
-        if not issubclass(type(obj), type | FunctionType):
+        if not issubclass(type(obj), _CODE_TYPES):
             return NotImplemented
-        if obj not in self._reduced:
-            if obj.__module__ == "builtins" or _should_pickle_by_reference(obj):
-                self._reduced[obj] = NotImplemented
-            elif type(obj) is FunctionType and "<" in obj.__qualname__:
-                raise pickle.PicklingError("a closure or lambda may hold a state of its own")
-            else:
-                self._reduced[obj] = _code, (len(self._code),)
-                self._code.append(obj)
-        return self._reduced[obj]
+        if obj not in self._indexes:
+            self._indexes[obj] = self._new_index(obj)
+        index = self._indexes[obj]
+        if index is None:
+            return NotImplemented
+        self._used.append(index)
+        return _code, (index,)
 
-
-@functools.cache
-def _warn_of_inline_items() -> None:
-    logging.getLogger(__name__).warning(
-        "Every checkpoint pickles many values of a DurableDict, because something else, such as the arguments of "
-        "__init__, refers to their mutable parts. Nothing is lost, but calls are slow. Store copies instead."
-    )
+    def _new_index(self, obj: Any) -> int | None:
+        if obj.__module__ == "builtins" or _should_pickle_by_reference(obj):
+            return None
+        if type(obj) is FunctionType and "<" in obj.__qualname__:
+            raise pickle.PicklingError("a closure or lambda may hold a state of its own")
+        return self._code.add(obj)
 
 
 def _code(index: int) -> Any:
-    return _loaded_code.get()[index]
+    """Return a class or function to the record that is being unpickled, and note that it uses it."""
+    objects, used = _loaded_code.get()
+    used.append(index)
+    return objects[index]
 
 
 class Saving:
@@ -345,7 +422,12 @@ def any_exist() -> bool:
 
 def all_small() -> bool:
     """Return whether no `DurableDict` of this OS process needs a segment."""
-    return all(one._updated_log().is_small for one in list(DurableDict._instances.values()))  # noqa: SLF001
+    # Weak references, because a list of the dictionaries would make each nested one look shared.
+    for reference in DurableDict._instances.valuerefs():  # noqa: SLF001
+        mapping = reference()
+        if mapping is not None and not mapping._updated_log().is_small:  # noqa: SLF001
+            return False
+    return True
 
 
 @contextmanager
@@ -369,5 +451,9 @@ def _reduce(mapping: DurableDict[Any, Any]) -> tuple[Any, ...]:
 
 _saving: ContextVar[Saving] = ContextVar("saving")
 _contents: ContextVar[Mapping[SegmentId, bytes]] = ContextVar("contents")
-_loaded_code: ContextVar[list[Any]] = ContextVar("code")
+_loaded_code: ContextVar[tuple[Mapping[int, Any], list[int]]] = ContextVar("code")
+_RECORD_REDUCERS: Mapping[type, Any] = ChainMap(
+    {DurableDict: DurableDict._reduce_embedded},  # noqa: SLF001
+    copyreg.dispatch_table,
+)
 REDUCERS[DurableDict] = _reduce

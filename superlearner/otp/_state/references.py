@@ -1,7 +1,8 @@
 """Detects whether a value can be changed through a reference from outside it.
 
 The method is that of CPython's garbage collector: an object whose reference count exceeds its references from within
-the value has a reference from somewhere else.
+the value has a reference from somewhere else. Only objects for which a copy is as good as the original are exempt:
+those that are immutable and compare by value.
 """
 
 from __future__ import annotations
@@ -18,10 +19,15 @@ from superlearner.otp._classes.fingerprints import SCALARS
 
 #: These are pickled by name, or once for all values.
 _NAMED = (type, FunctionType, ModuleType, enum.Enum)
+_COLLECTIONS = (tuple, frozenset)
 #: The objects of these packages are immutable if they are hashed by value.
 _VALUE_PACKAGES = frozenset(
     {"datetime", "decimal", "fractions", "ipaddress", "numpy", "pathlib", "re", "uuid"}
 )
+#: The start of the qualified name of the code of a method that `dataclasses` has generated.
+_GENERATED = "__create_fn__."
+#: The key of an object that nothing but the check refers to.
+_BASELINE = 0
 
 
 class SharingCheck:
@@ -31,48 +37,57 @@ class SharingCheck:
     >>> SharingCheck().is_shared(("a", {"tags": tags})), SharingCheck().is_shared(("b", {"tags": tags[:]}))
     (True, False)
 
-    Objects of the class `opaque` always count as shared.
+    Objects of the class `opaque` are not searched, nor checked for weak references; they are listed in `skipped`.
     """
 
     def __init__(self, opaque: type | None = None) -> None:
+        #: The objects of the class `opaque` in the last values that were checked.
+        self.skipped: list[Any] = []
         self._opaque = opaque
         #: The ids of shared objects: a large one that many values refer to is searched only once.
         self._shared: set[int] = set()
 
     def is_shared(self, values: tuple[Any, ...]) -> bool:
-        """Return whether anything but this tuple refers to a mutable object in it, at any depth."""
-        objects: dict[int, Any] = {0: []}  # the first one shows which references the count itself adds
-        inner = {0: 0}
+        """Return whether anything but this tuple refers to an object in it that `is_value` rejects, at any depth."""
+        self.skipped = []
+        objects: dict[int, Any] = {_BASELINE: []}
+        inner = {_BASELINE: 0}
         if not self._search(values, objects, inner):
             return True
+
         counts = list(map(sys.getrefcount, objects.values()))
-        shared = [
-            key
-            for (key, obj), count in zip(objects.items(), counts, strict=True)
-            if count - counts[0] > inner[key]
-            or not all(id(ref) in objects for ref in weakref.getweakrefs(obj))
-        ]
-        self._shared.update(shared)
-        return bool(shared)
+        baseline = counts[0]  # the references that counting itself adds
+        shared = False
+        for (key, obj), count in zip(objects.items(), counts, strict=True):
+            outside = count - baseline > inner[key]
+            if type(obj) is self._opaque:
+                self.skipped.append(obj)
+            elif not outside and weakref.getweakrefcount(obj):
+                outside = any(id(reference) not in objects for reference in weakref.getweakrefs(obj))
+            if outside:
+                self._shared.add(key)
+                shared = True
+        return shared
 
     def _search(self, values: Iterable[Any], objects: dict[int, Any], inner: dict[int, int]) -> bool:
-        """Collect the mutable objects in `values`, and count their references; return False if one must be shared."""
+        """Collect the objects in `values` by id, and count their references; return False if one must be shared."""
         pending = list(values)
         array = getattr(sys.modules.get("numpy"), "ndarray", ())
         while pending:
             obj = pending.pop()
             kind = type(obj)
-            key = id(obj)
             if kind in SCALARS:
                 continue
+            key = id(obj)
             if key in objects:
                 inner[key] += 1
-            elif key in self._shared or kind is self._opaque:
+            elif key in self._shared:
                 return False
-            elif kind is list or kind is dict or not _is_immutable(obj):
+            elif kind is list or kind is dict or not is_value(obj):
                 objects[key] = obj
                 inner[key] = 1
-                pending += gc.get_referents(obj)
+                if kind is not self._opaque:
+                    pending += gc.get_referents(obj)
                 if issubclass(kind, array):
                     # An array hides its references from the garbage collector.
                     if obj.dtype.hasobject:
@@ -81,14 +96,36 @@ class SharingCheck:
         return True
 
 
-def _is_immutable(obj: Any) -> bool:
+def is_value(obj: Any) -> bool:
+    """Return whether an object is known to be immutable and equal to a copy of itself.
+
+    >>> is_value(("ann", 3)), is_value(("ann", [3])), is_value(("ann", object()))
+    (True, False, False)
+    """
     kind: Any = type(obj)
-    if kind in SCALARS or kind is range or issubclass(kind, _NAMED):
+    if kind in SCALARS:
+        return bool(obj == obj)  # noqa: PLR0124 - containers find a NaN only by its identity
+    if kind is range or issubclass(kind, _NAMED):
         return True
-    if issubclass(kind, tuple | frozenset) and not kind.__dictoffset__:
-        return all(map(_is_immutable, obj))
+    if issubclass(kind, _COLLECTIONS) and not kind.__dictoffset__:
+        base = tuple if issubclass(kind, tuple) else frozenset
+        inherits_equality = kind.__eq__ is base.__eq__ and kind.__hash__ is base.__hash__
+        return inherits_equality and all(map(is_value, obj))
     if getattr(vars(kind).get("__dataclass_params__"), "frozen", False) and kind.__base__ is object:
         parts = vars(obj).values() if kind.__dictoffset__ else gc.get_referents(obj)
-        return all(map(_is_immutable, parts))
-    by_value = kind.__hash__ not in (None, object.__hash__) and kind.__name__ not in ("void", "record")
-    return by_value and kind.__module__.partition(".")[0] in _VALUE_PACKAGES
+        return _compares_fields(kind) and all(map(is_value, parts))
+
+    if kind.__hash__ in (None, object.__hash__) or kind.__module__.partition(".")[0] not in _VALUE_PACKAGES:
+        return False
+    is_array_row = kind.__name__ in ("void", "record")  # NumPy's, a view of its array
+    return not is_array_row and bool(obj == obj)  # noqa: PLR0124 - NaN and NaT
+
+
+def _compares_fields(dataclass: Any) -> bool:
+    """Return whether a dataclass has the generated ``__eq__``; any other one might use the identity."""
+    if dataclass.__eq__ is object.__eq__ or dataclass.__hash__ is object.__hash__:
+        return False
+    if dataclass.__module__.startswith("superlearner."):  # `immutable` supplies an equivalent method
+        return True
+    code = getattr(dataclass.__eq__, "__code__", None)
+    return code is not None and code.co_qualname.startswith(_GENERATED)
