@@ -575,4 +575,4 @@ def test_notebook_traceback_hides_library_frames():
         sl.Cluster(nodes=0)
     shown = "\n".join(caught.value._render_traceback_())
     assert "sl.Cluster(nodes=0)" in shown
-    assert str(Path(errors.__file__).parent) not in shown
+    assert str(Path(sl.__file__).parent) not in shown

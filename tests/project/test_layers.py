@@ -133,6 +133,8 @@ def test_packages_import_each_other_without_cycles():
     packages = {dotted(path) for path in MODULES if path.name == "__init__.py"}
     for path in MODULES:
         for name, _ in dependencies(path):
+            if layer(name) < LAYERS.index("errors"):
+                continue  # these modules of `_util` are layers of their own, below the rest of it
             # Attribute the import to the two sibling packages at which the names diverge.
             here, there = (accumulate(each.split("."), "{}.{}".format) for each in (dotted(path), name))
             importer, target = next(((a, b) for a, b in zip(here, there, strict=False) if a != b), ("", ""))

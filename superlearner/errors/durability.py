@@ -1,0 +1,116 @@
+"""Errors of checkpoints, durable replies and request ids."""
+
+import errno
+from typing import Any
+
+from superlearner.errors.base import (
+    SuperlearnerError,
+    with_fields,
+)
+
+
+class DurabilityWarning(UserWarning):
+    """A durable sandbox was created on a cluster without a ``state_dir``."""
+
+
+def unsaved_advice(reason: Any) -> str:
+    """Return what to do about a state that cannot be saved for this reason."""
+    if "does not await" in str(reason):
+        return "Define that method without async, and move what needs the event loop to __actor_start__."
+    if "a Dask future" in str(reason):
+        return "Store the computed result, or publish the collection with client.publish_dataset() and store its name."
+    if "(loading " in str(reason):
+        return (
+            "That value can be pickled but not unpickled: store plain data instead, such as an exception's message, "
+            "or give its class a __reduce__."
+        )
+    return (
+        "Locks, connections and open files cannot be saved: exclude them in __getstate__, and recreate them in "
+        "__setstate__."
+    )
+
+
+@with_fields
+class CheckpointFailed(SuperlearnerError):
+    """A checkpoint could not be taken or stored; the previous one stays valid."""
+
+    code = "checkpoint_failed"
+    template = "The checkpoint of sandbox {id!r} failed: {reason!w}."
+    advice = "The last good checkpoint is kept."
+    _quoted_in_full = True
+
+    #: The sandbox's id.
+    id: Any = None
+    #: The cause.
+    reason: Any = None
+
+
+@with_fields
+class NotDurable(SuperlearnerError):
+    """The state behind a reply could not be stored, in a sandbox with ``durability="reply"``."""
+
+    code = "not_durable"
+    template = "The reply from {target!q} is not durable: {reason!s}."
+    definite = False
+    advice = (
+        "The request was executed, but its effect is lost if the sandbox restarts before a checkpoint succeeds. "
+        "Until then, other calls fail too, including reads. Afterwards, a retry with the same request_id is safe. "
+        "A new call, such as any call of an actor's method, may repeat the effect, so read the state first."
+    )
+
+    #: The sandbox or process that was called.
+    target: Any = None
+    #: Why it could not be stored.
+    reason: Any = None
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        reason = str(self.reason)
+        if "cannot be saved" in reason:
+            self.advice += (
+                " Make a call that removes the value, or restart the sandbox from its last checkpoint. "
+                + unsaved_advice(reason)
+            )
+        elif any(f"[Errno {code}]" in reason for code in (errno.ENOSPC, errno.EDQUOT)):
+            self.advice += " Checkpoints resume as soon as space is available where this write failed."
+        elif "could not be written to s3://" in reason:
+            self.advice += " Checkpoints resume automatically once the object store accepts writes again."
+        elif "could not be written" in reason:
+            self.advice += (
+                " Check that this directory exists, is mounted and is writable; checkpoints then resume "
+                "automatically."
+            )
+
+
+@with_fields
+class RequestIdTaken(SuperlearnerError):
+    """The request id was already used for a different request; nothing was done."""
+
+    code = "request_id_taken"
+    template = "The request id {request_id!r} was already used for another request to this sandbox; nothing was done."
+    advice = "Use a unique id for each request, such as str(uuid.uuid4()), and reuse it only to retry that request."
+    plain_advice = "Use a unique id for each request, and reuse it only to retry that request."
+
+    #: The id.
+    request_id: Any = None
+    #: The sandbox or process that was called.
+    target: Any = None
+
+
+@with_fields
+class ReplyEvicted(SuperlearnerError):
+    """A request with this id was executed earlier, and its reply is no longer stored; it was not executed again."""
+
+    code = "reply_evicted"
+    definite = False
+    template = (
+        "The request {request_id!r} was executed earlier, but its reply is no longer stored; "
+        "it was not executed again."
+    )
+    advice = "Read the result with a new request. To keep more replies, raise superlearner.request-ids.reply-bytes."
+    plain_advice = "Read the result with a new request."
+
+    #: The id.
+    request_id: Any = None
+    #: The sandbox or process that was called.
+    target: Any = None

@@ -1,0 +1,77 @@
+"""Errors of values that cannot be sent."""
+
+from typing import Any
+
+from superlearner.errors.base import (
+    SuperlearnerError,
+    in_words,
+    with_fields,
+)
+
+#: Values of `NotSerializable.what_is` that come back from a sandbox, and that are sent to one.
+_REPLIES = ("the reply", "the answer")
+_REQUESTS = ("the request", "the message", "the application")
+
+
+@with_fields
+class NotSerializable(SuperlearnerError, TypeError):
+    """A message, a reply or an application could not be pickled."""
+
+    code = "not_serializable"
+    advice = "Send plain values: numbers, strings, tuples, lists, dicts, dataclasses."
+
+    #: Which value, such as ``"the request"``.
+    what_is: Any = "the value"
+    #: The error of the serializer.
+    reason: Any = None
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        # The handler has returned before its reply is pickled.
+        self.definite = self.what_is not in _REPLIES
+        if self.what_is == "the application":
+            self.advice = (
+                "Create locks, sockets and open files in the sandbox: in a GenServer's init(), or in the __init__ "
+                "of an actor's class."
+            )
+        elif self.what_is == "the state":
+            self.advice = (
+                "The state in the sandbox is unchanged; keep locks, sockets and open files out of it."
+            )
+
+    def what(self) -> str:
+        return f"Could not serialise {self.what_is}: {in_words(self.reason)}{self._happened()}."
+
+    def _happened(self) -> str:
+        if not self.definite:
+            return "; the request was handled, and the new state is kept"
+        return "; nothing was done" if self.what_is in _REQUESTS else ""
+
+
+class MessageTooLarge(NotSerializable):
+    """A message, a reply or an application is too large; see the setting ``superlearner.message-limit``.
+
+    Parameters
+    ----------
+    what_is
+        Which value, such as ``"the request"``.
+    size, limit
+        Its size and the limit, in bytes.
+    """
+
+    code = "message_too_large"
+    advice = "Write large data to a file and send its path, or send it in chunks."
+
+    def __init__(self, what_is: Any = "the value", size: int = 0, limit: int = 0) -> None:
+        super().__init__(what_is)
+        self.args = (what_is, size, limit)
+        self.size = size
+        self.limit = limit
+        self.advice = type(self).advice
+
+    def what(self) -> str:
+        setting = "" if self.what_is == "the application" else " (the setting superlearner.message-limit)"
+        return (
+            f"{str(self.what_is).capitalize()} of {self.size / 2**20:,.1f} MiB exceeds the limit of "
+            f"{self.limit / 2**20:,.1f} MiB{setting}{self._happened()}."
+        )
