@@ -1,6 +1,6 @@
-"""Record a release: its public surface, its notebooks, a state directory, a bucket, a progress file and its export.
+"""Record a release: its public surface, its notebooks, and one sample of each kind of stored data.
 
-``PYTHONPATH=tests python tests/released/record.py 0.3.0`` writes the folder ``tests/released/0.3.0``.
+``PYTHONPATH=tests python tests/released/record.py 0.4.0`` writes the folder ``tests/released/0.4.0``.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from searches import find_failures
 from solved_lessons import COURSE, solutions
 from stored import URL, dask_cluster, kill_everything, running, s3_bucket
 from surface import read_surface
@@ -33,6 +34,8 @@ def record(folder: Path) -> None:
     (folder / "surface.json").write_text(as_lines(surface), encoding="utf-8")
     record_state(folder)
     record_bucket(folder)
+    record_lesson_package(folder)
+    (folder / "tokens.json").write_text(json.dumps(find_failures(), indent=1) + "\n")
     shutil.copytree(HERE.parents[1] / "notebooks", folder / "notebooks", ignore=shutil.ignore_patterns(".*"))
     solved = {lesson: solutions(lesson) for lesson in COURSE}
     (folder / "solutions.json").write_text(json.dumps(solved, indent=1) + "\n")
@@ -65,6 +68,14 @@ def record_bucket(folder: Path) -> None:
             path.write_bytes(b"".join(bucket.download(key)))
 
 
+def record_lesson_package(folder: Path) -> None:
+    """Pack the lesson that ``lessons new`` writes."""
+    lessons = [sys.executable, "-m", "superlearner", "lessons"]
+    with tempfile.TemporaryDirectory() as directory:
+        subprocess.run([*lessons, "new", "A full queue"], cwd=directory, check=True)
+        subprocess.run([*lessons, "pack", "25", "--output", folder / "lesson.zip"], cwd=directory, check=True)
+
+
 def write_state(connect: Mapping[str, Any], *export: Path, **variables: str) -> None:
     subprocess.run(
         [sys.executable, "-", json.dumps(connect), *export],
@@ -76,7 +87,7 @@ def write_state(connect: Mapping[str, Any], *export: Path, **variables: str) -> 
 
 
 def is_kind(text: str) -> bool:
-    """Tell whether a text is a kind of event: one that the views have a sentence of its own for.
+    """Return whether a string is a kind of event, which is the case if the views have a sentence for it.
 
     >>> is_kind("node_lost"), is_kind("least_loaded")
     (True, False)
@@ -101,5 +112,7 @@ if __name__ == "__main__":
     if len(sys.argv) != 2:
         sys.exit(__doc__)
     with tempfile.TemporaryDirectory() as runtime:
-        os.environ["SUPERLEARNER_RUNTIME_DIR"] = runtime  # a cluster that runs already is left alone
+        os.environ["SUPERLEARNER_RUNTIME_DIR"] = (
+            runtime  # do not connect to a cluster that is already running
+        )
         record(HERE / sys.argv[1])

@@ -1,4 +1,4 @@
-"""What is recorded of a release can be given to everybody."""
+"""The recording of a release contains nothing private."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ PRIVATE = re.compile(rb"(?<![\w.:/])/(?!sandboxes/)(?:[\w.-]+/)+[\w.-]+|-----BEG
 
 
 @pytest.mark.parametrize("release", RELEASES, ids=lambda folder: folder.name)
-def test_no_file_holds_a_path_of_a_machine_or_a_key(release: Path):
+def test_recording_has_no_local_paths_or_private_keys(release: Path):
     stored = [release / "progress.json", *release.glob("state/**/*"), *release.glob("bucket/**/*")]
     files = filter(Path.is_file, stored)
     found = {path: PRIVATE.findall(path.read_bytes()) for path in files}

@@ -1,4 +1,4 @@
-"""The progress file of a learner who has worked with a release: it opens whole, and goes on."""
+"""A progress file written by a release opens whole, and accepts new results."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def entries(progress: Progress, lessons):
     }
 
 
-def test_every_entry_is_as_it_was_written(recorded: Path, progress: Progress):
+def test_entries_are_unchanged(recorded: Path, progress: Progress):
     lessons = read(recorded)["lessons"]
     assert lessons
     assert entries(progress, lessons) == lessons
@@ -43,7 +43,7 @@ def test_every_entry_is_as_it_was_written(recorded: Path, progress: Progress):
     }
 
 
-def test_the_learner_goes_on_and_loses_nothing(recorded: Path, progress: Progress):
+def test_new_results_keep_old_entries(recorded: Path, progress: Progress):
     lessons = read(recorded)["lessons"]
     lesson, about = next(
         (lesson, about)

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import shutil
+import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -81,7 +82,7 @@ def opened(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFact
 
 
 @pytest.mark.parametrize("id", [IMPORTED, "shop", "safe", "front", "back", "pool"])
-def test_a_sandbox_goes_on_from_its_newest_checkpoint(id: str, opened: Opened):
+def test_sandbox_restores_its_newest_checkpoint(id: str, opened: Opened):
     assert opened.sandbox(id).tree().status == "running"
     (restarted,) = opened.cluster.events(sandbox=id, kind="sandbox_restarted")
     assert restarted.detail["restored"]
@@ -89,7 +90,7 @@ def test_a_sandbox_goes_on_from_its_newest_checkpoint(id: str, opened: Opened):
         assert tuple(restarted.detail["restored"]) == opened.checkpoints()[id]
 
 
-def test_a_sandbox_whose_code_is_imported_has_its_state(opened: Opened):
+def test_imported_application_keeps_its_state(opened: Opened):
     assert opened.sandbox(IMPORTED).call("Counter", "report", timeout=30)["value"] == 3
 
 
@@ -102,11 +103,11 @@ def test_a_sandbox_whose_code_is_imported_has_its_state(opened: Opened):
         ("back", 5, []),
     ],
 )
-def test_a_sandbox_whose_code_was_stored_has_its_state(id: str, total: int, lines: list[str], opened: Opened):
+def test_stored_application_keeps_its_state(id: str, total: int, lines: list[str], opened: Opened):
     assert opened.sandbox(id).call("ledger", "all", timeout=30) == {"total": total, "lines": lines}
 
 
-def test_a_request_with_an_id_is_answered_again_and_not_carried_out_again(opened: Opened):
+def test_retried_request_is_deduplicated(opened: Opened):
     safe = opened.sandbox("safe")
     orders = [("book", f"n{n}", n) for n in range(3)]
     answers = [safe.call("ledger", order, request_id=f"order-{order[2]}", timeout=30) for order in orders]
@@ -114,7 +115,7 @@ def test_a_request_with_an_id_is_answered_again_and_not_carried_out_again(opened
     assert safe.call("ledger", "all", timeout=30)["total"] == 3
 
 
-def test_a_child_that_was_started_later_is_back(opened: Opened):
+def test_dynamic_child_is_restored(opened: Opened):
     pool = opened.sandbox("pool")
     assert pool.call("one", "all", timeout=30) == {"total": 3, "lines": []}
     assert pool.count_children("jobs").active == 1
@@ -156,6 +157,21 @@ def test_a_sandbox_with_fsync_remembers_its_request_ids(opened: Opened):
     ]
 
 
+def test_durable_dict_keeps_its_items_and_finds_them_by_new_keys(opened: Opened):
+    hall = opened.cluster.actor(opened.sandbox("hall").id)
+    assert hall.seats().result(timeout=30) == (list(range(500)), 100)
+    hall.change(100).result(timeout=30)
+    assert hall.seats().result(timeout=30) == (list(range(499)), 101)
+
+
+def test_overdue_timer_fires_and_distant_timer_stays(opened: Opened):
+    hall = opened.cluster.actor(opened.sandbox("hall").id)
+    wait_until(lambda: hall.timers().result(timeout=30)[0])
+    rung, distant = hall.timers().result(timeout=30)
+    assert rung == ["overdue"]
+    assert distant > time.time() + 365 * 86400
+
+
 def test_a_supervisor_has_its_options(opened: Opened):
     tree = opened.sandbox("shop").tree()
     assert (tree.strategy, tree.max_restarts) == ("one_for_one", 7)
@@ -170,7 +186,7 @@ def test_a_group_has_its_members_in_their_order(opened: Opened):
     assert opened.cluster.group("web").members == ("front", "back")
 
 
-def test_the_history_lacks_nothing_and_goes_on(opened: Opened):
+def test_history_is_complete_and_continues(opened: Opened):
     if opened.stored.name == "bucket":
         pytest.skip("a bucket holds no journal")
     events = history()

@@ -16,7 +16,7 @@ def surface():
 
 
 @pytest.mark.parametrize("release", RELEASES, ids=lambda folder: folder.name)
-def test_nothing_that_was_released_is_gone(release: Path, surface):
+def test_released_surface_is_intact(release: Path, surface):
     if gone := lost(read(release / "surface.json"), surface):
         pytest.fail("\n".join([f"Programs written for {release.name} would break:", *gone]), pytrace=False)
 
@@ -80,11 +80,11 @@ def call(signature: str) -> dict[str, str | None]:
     ],
     ids=lambda value: value if isinstance(value, str) and " " in value else "",
 )
-def test_each_thing_that_is_gone_or_narrower_is_told_once(kind: str, now, sentence: str):
+def test_each_breaking_change_is_reported_once(kind: str, now, sentence: str):
     assert lost(SURFACE, SURFACE | {kind: now}) == [sentence]
 
 
-def test_what_is_added_or_wider_breaks_nobody():
+def test_additions_are_not_breaking_changes():
     wider = {
         "names": call("(self, target, request=None, timeout=5.0, *, retry=False)")
         | {"sl.connect": "(address)"},

@@ -7,10 +7,12 @@ It is read from standard input, so that no path of this machine goes along.
 from __future__ import annotations
 
 import asyncio
+import enum
 import functools
 import json
 import os
 import sys
+from dataclasses import dataclass
 
 import superlearner as sl
 from superlearner.otp import GenServer, Reply, child, supervisor
@@ -101,6 +103,46 @@ class Inbox:
         return await self.queue.get()
 
 
+class Section(enum.Enum):
+    STALLS = 1
+    BOX = 2
+
+
+@dataclass(frozen=True, repr=False)  # a generated repr would store the path of the standard library
+class Seat:
+    section: Section
+    number: int
+
+
+class Hall:
+    """An actor with timers, and a `DurableDict` that is large enough for segments."""
+
+    def __init__(self):
+        self.sold = sl.DurableDict({Seat(Section.STALLS, n): [f"guest {n}"] for n in range(600)})
+        self.rung = []
+
+    def change(self, n):
+        self.sold[Seat(Section.STALLS, n)].append("und Zoë " * 20)
+        del self.sold[Seat(Section.STALLS, 599 - n)]
+
+    def set_timers(self):
+        sl.call_later(10, self.ring, "overdue")
+        sl.call_later(10, self.ring, "cancelled").cancel()
+        self.distant = sl.call_later(100 * 365 * 86400, self.ring, "distant")
+
+    def ring(self, word):
+        self.rung.append(word)
+
+    @sl.read_only
+    def seats(self):
+        changed = sum(len(guests) == 2 for guests in self.sold.values())
+        return [seat.number for seat in self.sold], changed
+
+    @sl.read_only
+    def timers(self):
+        return self.rung, self.distant.when()
+
+
 def ledger(start=0):
     return [child(Ledger, start, id="ledger", name="ledger")]
 
@@ -152,6 +194,13 @@ def write_actors(cluster: sl.Cluster) -> None:
     durable.book("second").result()
 
 
+def write_hall(cluster: sl.Cluster) -> None:
+    hall = cluster.actor(Hall, name="hall", durable=True)
+    for n in range(100):
+        hall.change(n).result()
+    hall.set_timers().result()  # last, so that the cluster is killed before one fires
+
+
 def write_progress(progress: Progress) -> None:
     progress.checked(LESSON, "counter", "wrong")
     progress.hinted(LESSON, "counter", 2)
@@ -164,12 +213,16 @@ def write_progress(progress: Progress) -> None:
     progress.checked("15_elect_a_leader", "votes", "passed")
     progress.checked("15_elect_a_leader", "detector", "wrong", sure="sure", mistake="jumpy")
     progress.checked("16_replicate_a_register", "atomic", "passed")
+    progress.checked("21_replicate_a_log", "append", "passed")
+    progress.checked("21_replicate_a_log", "commit", "wrong")
+    progress.solved("break_it", "retry", 5)
 
 
 if __name__ == "__main__":
     with sl.connect(**json.loads(sys.argv[1])) as running:
         write_sandboxes(running)
         write_actors(running)
+        write_hall(running)
     for export in sys.argv[2:]:
         write_progress(Progress())
         sl.progress().to_csv(export)

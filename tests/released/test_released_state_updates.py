@@ -14,7 +14,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 
 
 @pytest.mark.parametrize("release", RELEASES, ids=lambda folder: folder.name)
-def test_what_is_changed_is_there_when_everything_was_killed_again(release: Path, tmp_path: Path):
+def test_changes_to_old_state_survive_another_crash(release: Path, tmp_path: Path):
     state = shutil.copytree(release / "state", tmp_path / "state")
     # Code that was stored runs on the Python that stored it.
     ledgers = ("shop", "safe", "back") if read(release / "recorded.json")["python"] == PYTHON else ()

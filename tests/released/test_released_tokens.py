@@ -1,0 +1,29 @@
+"""A replay token that a release has printed still reproduces the same failure."""
+
+from __future__ import annotations
+
+import pytest
+from releases import HERE, read
+from searches import SEARCHES
+
+from superlearner.testing import explore
+
+FAILURES = [
+    pytest.param(name, failure, id=f"{file.parent.name}-{name}")
+    for file in sorted(HERE.glob("*/tokens.json"))
+    for name, failure in read(file).items()
+]
+
+
+def headline(summary):
+    """Return the error's class or the violated property; the wording of the details may change."""
+    return summary.partition(": ")[0]
+
+
+@pytest.mark.parametrize(("name", "failure"), FAILURES)
+def test_token_reproduces_its_failure(name, failure):
+    subject, _ = SEARCHES[name]
+    report = explore(subject, replay=failure["token"])
+    assert report.outcome == "failed"
+    assert headline(report.counterexample.summary) == headline(failure["summary"])
+    assert not report.skipped
