@@ -48,6 +48,7 @@ def as_outputs(text: str) -> list:
 @contextmanager
 def private_cluster():
     """Run the cluster that notebooks connect to. They kill nodes and record progress, so it must not be the user's."""
+    from superlearner._util.simulated_mode import simulated_mode
     from superlearner.cluster.local.launch import start_daemon, stop_daemon
     from superlearner.cluster.wire.names import node_names
 
@@ -56,6 +57,9 @@ def private_cluster():
         patch.setenv("SUPERLEARNER_STATE_DIR", f"{folder}/state")
         patch.setenv("SUPERLEARNER_PROGRESS", f"{folder}/progress.json")
         patch.setenv("IPYTHONDIR", f"{folder}/ipython")
+        if simulated_mode():  # each kernel has a cluster of its own
+            yield
+            return
         connection = start_daemon(node_names(3), detached=True)
         try:
             yield

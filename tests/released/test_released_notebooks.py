@@ -33,22 +33,30 @@ def has_changed(path: Path) -> bool:
     return not current.exists() or code(path) != code(current)
 
 
+def case(path: Path, *values, sample: str):
+    """Return the test case for a notebook. Only the sample runs in the standard CI run."""
+    id = f"{path.parents[1].name}-{path.stem}"
+    return pytest.param(path, *values, id=id, marks=() if id == sample else pytest.mark.full)
+
+
+def outdated_notebooks():
+    for release in RELEASES:
+        for path in sorted(release.glob("notebooks/*.ipynb")):
+            if has_changed(path):
+                yield case(path, sample="0.1.0-06_memory_that_survives")
+
+
 def outdated_solutions():
     for file in sorted(HERE.glob("*/solutions.json")):
         for lesson, cells in read(file).items():
             path = file.parent / "notebooks" / f"{lesson}.ipynb"
             if cells and (has_changed(path) or lesson not in COURSE or cells != solutions(lesson)):
-                yield pytest.param(path, cells, id=f"{file.parent.name}-{lesson}")
+                yield case(path, cells, sample="0.2.0-15_elect_a_leader")
 
 
-@pytest.mark.full_after(2)  # the newest release and the oldest
-@pytest.mark.parametrize("release", [RELEASES[-1], *RELEASES[:-1]], ids=lambda folder: folder.name)
-def test_released_notebooks_run(release, tmp_path):
-    changed = list(filter(has_changed, release.glob("notebooks/*.ipynb")))
-    if not changed:
-        pytest.skip("no notebook has changed since this release")
-    for path in changed:
-        (tmp_path / path.name).write_bytes(path.read_bytes())
+@pytest.mark.parametrize("path", list(outdated_notebooks()))
+def test_released_notebook_runs(path, tmp_path):
+    (tmp_path / path.name).write_bytes(path.read_bytes())
     done = run_nbval("--nbval-lax", tmp_path)
     assert done.returncode == 0, done.stdout
 
