@@ -183,7 +183,7 @@ LIMITS = {
     "16 MiB": "sandbox.state_files:MOST_SENT",
     "512 MiB": "cluster.node.replicator:MAX_LEFT_SIZE",
     "256 MiB in a simulated": "sandbox.protocol.frames:MAX_FRAME",
-    "arguments | 64 MiB": "cluster.client.validation:APPLICATION_LIMIT",
+    "may have up to 64 MiB": "cluster.client.validation:APPLICATION_LIMIT",
     "200 MiB": "core.health.thresholds:ROOM",
     "fit into 256 KiB": "core.durability.conditional_writes:INLINE",
     "8 MiB parts": "cluster.storage.bucket:_PART",
@@ -272,7 +272,7 @@ class SlowActor:
 
 @pytest.mark.parametrize("late", [False, True])
 def test_a_migration_waits_for_a_handler_as_long_as_stated(late: bool, manual: str):
-    (stated,) = map(int, re.findall(r"Gives it (\d+) s to reply", manual))
+    (stated,) = map(int, re.findall(r"migration waits (\d+) s for the reply", manual))
 
     async def program():
         async with VirtualCluster(asynchronous=True) as cluster:
