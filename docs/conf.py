@@ -18,7 +18,7 @@ autodoc_member_order = "bysource"
 autodoc_default_options = {
     "members": True,
     # Include what a class inherits from our own base classes, but not from these.
-    "inherited-members": "object, BaseException, BaseModel, tuple, dict, str, int, Future",
+    "inherited-members": "object, BaseException, BaseModel, tuple, dict, str, int, float, Future, AnyWidget",
 }
 napoleon_google_docstring = False
 napoleon_use_ivar = True
