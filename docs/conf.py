@@ -1,6 +1,9 @@
 """Sphinx configuration. Build the manual offline with ``sphinx-build -W docs build/manual``."""
 
+import builtins
 from typing import Any
+
+from sphinx import addnodes
 
 import superlearner
 import superlearner.testing
@@ -34,6 +37,8 @@ for package in (superlearner.testing, superlearner.views):
 
 #: Released names that still work; only their successors are documented.
 _FORMER_NAMES = {"broken_off", "heard_of", "lives", "pictures", "unheard"}
+#: Names that end the path of more than one object.
+_AMBIGUOUS_NAMES = {*vars(builtins), "Operation"}
 
 
 def _skip_member(app: Any, what: str, name: str, member: Any, skip: bool, options: Any) -> bool | None:
@@ -55,7 +60,15 @@ def _keep_colons(app: Any, what: str, name: str, member: Any, options: Any, line
         lines[0] = f": {lines[0]}"
 
 
+def _link_exactly(app: Any, doctree: Any) -> None:
+    """Stop Sphinx from guessing the target of an ambiguous name, as by linking ``bytes`` to an attribute ``bytes``."""
+    for link in doctree.findall(addnodes.pending_xref):
+        if link.get("reftarget") in _AMBIGUOUS_NAMES:
+            link.attributes.pop("refspecific", None)
+
+
 def setup(app: Any) -> None:
     """Register the hooks with Sphinx."""
     app.connect("autodoc-skip-member", _skip_member)
     app.connect("autodoc-process-docstring", _keep_colons, priority=400)  # before napoleon
+    app.connect("doctree-read", _link_exactly)
