@@ -1,11 +1,14 @@
 """Sphinx configuration. Build the manual offline with ``sphinx-build -W docs build/manual``."""
 
 import builtins
+import inspect
+import re
 from typing import Any
 
 from sphinx import addnodes
 
 import superlearner
+import superlearner.errors
 import superlearner.testing
 import superlearner.views
 
@@ -33,6 +36,11 @@ html_show_copyright = False
 # autodoc lists a module with dir(), which omits the names that it imports on first use.
 for package in (superlearner.testing, superlearner.views):
     vars(package).update({name: getattr(package, name) for name in package.__all__})
+
+# autodoc finds the comments of attributes through `__module__`, which the errors set to their public path.
+for _, module in inspect.getmembers(superlearner.errors, inspect.ismodule):
+    for name in re.findall(r"^class (\w+)", inspect.getsource(module), re.MULTILINE):
+        getattr(module, name).__module__ = module.__name__
 
 
 #: Released names that still work; only their successors are documented.

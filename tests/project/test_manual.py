@@ -172,7 +172,7 @@ def test_every_command_that_is_named_exists(page: Path):
 #: A phrase of the manual, and the constant in the package that its first number stands for, or that value.
 #: The defaults of settings are only in the generated table.
 LIMITS = {
-    "64 KiB": "sandbox.instance.output:OUTPUT_KEPT",
+    "last 64 KiB": "sandbox.instance.output:OUTPUT_KEPT",
     "16 KiB": "sandbox.instance.output:PAST_KEPT",
     "128 KiB": "sandbox.pickling.parcel:LARGE",
     "the last 16,": "sandbox.protocol.blob_exchange:WINDOW",
@@ -180,6 +180,9 @@ LIMITS = {
     "state of 1 MiB": "core.durability.checkpoints:LARGE",
     "about 8 KiB": "core.durability.change_log:TAIL",
     "from 1,000 such items": "otp._state.durable_dict:_MANY_INLINE",
+    "of up to 64 KiB": "otp._state.inline_items:MAX_EMBEDDED",
+    "from 50 of those": "otp._state.inline_items:_MANY_NESTED",
+    "last 16 replaced": "otp._classes.variables:_MAX_SUPERSEDED",
     "16 MiB": "sandbox.state_files:MOST_SENT",
     "512 MiB": "cluster.node.replicator:MAX_LEFT_SIZE",
     "256 MiB in a simulated": "sandbox.protocol.frames:MAX_FRAME",
