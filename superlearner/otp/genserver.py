@@ -14,6 +14,13 @@ class GenServer:
     Handlers may be plain or ``async``. The state is what `init` and the handlers return, so that the runtime can
     inspect, checkpoint, migrate and replace it.
 
+    If a handler raises, or returns an invalid result, only its own process exits: `terminate` is called with the
+    reason, and the supervisor decides what to restart. Data that a handler keeps on ``self`` is not checkpointed; the
+    event ``state_on_self`` reports it.
+
+    Examples
+    --------
+    >>> from superlearner.otp import Reply, Runtime
     >>> class Counter(GenServer):
     ...     def init(self, start=0):
     ...         return start
@@ -22,15 +29,15 @@ class GenServer:
     ...         match request:
     ...             case "increment":
     ...                 return Reply(state + 1, state + 1)
-
-    >>> from superlearner.otp import Reply, Runtime
+    ...
+    ...     def handle_cast(self, message, state):
+    ...         match message:
+    ...             case ("add", amount):
+    ...                 return state + amount
     >>> with Runtime(Counter) as rt:
+    ...     rt.cast("Counter", ("add", 10))
     ...     rt.call("Counter", "increment")
-    1
-
-    If a handler raises, or returns an invalid result, only its own process exits: `terminate` is called with the
-    reason, and the supervisor decides what to restart. Data that a handler keeps on ``self`` is not checkpointed; the
-    event ``state_on_self`` reports it.
+    11
     """
 
     #: Receive the exit signals of linked processes as `ExitSignal` messages, and call `terminate` on shutdown.
@@ -46,7 +53,17 @@ class GenServer:
         return NoReply(args[0] if args else None)
 
     def handle_call(self, request: Any, sender: Sender, state: Any) -> Any:
-        """Return ``Reply(value, state)``, ``NoReply(state)`` or ``Stop(reason, reply=..., state=...)``."""
+        """Return ``Reply(value, state)``, ``NoReply(state)`` or ``Stop(reason, reply=..., state=...)``.
+
+        Parameters
+        ----------
+        request
+            What the caller has passed to `call`.
+        sender
+            The caller. After `NoReply`, keep it to `reply` later.
+        state
+            The current state.
+        """
         raise NotImplementedError(
             f"{type(self).__name__} has no handle_call, but was called with {request!r}"
         )
@@ -77,6 +94,13 @@ class GenServer:
         """Convert the previous version's state for this version; called when a reload replaces the class.
 
         Returning ``Stop(reason)`` or raising an exception fails the reload and keeps the old code.
+
+        Parameters
+        ----------
+        old_version
+            The `version` of the class that is replaced.
+        state
+            A copy of its state.
         """
         return NoReply(state)
 

@@ -42,24 +42,46 @@ async def _as_coroutine(function: Callable[..., Any], *args: Any) -> Any:
 class Runtime:
     """Runs an application: ``with Runtime(app) as rt: rt.call("counter", "increment")``.
 
-    Options and defaults:
-
-    - ``asynchronous``: False: the application runs in its own thread, and any thread may call the methods. True:
-      it runs on the running event loop, and the methods are awaited;
-    - ``node``, ``sandbox``, ``epoch``, ``first_serial``: used in its pids and events;
-    - ``restore``: a `snapshot` of an earlier run; each process restores its state from it at its first start;
-    - ``on_event``: called with each `Event`, on the runtime's event loop;
-    - ``start_timeout``: maximum seconds for the start; None: no limit;
-    - ``copy_messages``: copy each message instead of passing it by reference;
-    - ``gateway``: reaches the processes of other sandboxes; None: there are none.
-
     Entering the block raises `StartFailed` if the root supervisor cannot start. After it has exited, methods raise
     `NoProcess`; `events` and `tree` still work.
 
+    Parameters
+    ----------
+    app
+        A `supervisor` or `child` spec, or a `GenServer` or `Supervisor` class, which is registered under its own name.
+        ``"package.module:name"`` is imported.
+    asynchronous
+        False: the application runs in its own thread, and any thread may call the methods. True: it runs on the running
+        event loop, and the methods are awaited.
+    node, sandbox, epoch, first_serial
+        Used in its pids and events.
+    restore
+        A `snapshot` of an earlier run; each process restores its state from it at its first start.
+    on_event
+        Called with each `Event`, on the runtime's event loop.
+    start_timeout
+        Maximum seconds for the start; None: no limit.
+    copy_messages
+        Copy each message instead of passing it by reference.
+    gateway
+        Reaches the processes of other sandboxes; None: there are none.
+
+    Notes
+    -----
     A plain handler that does not return blocks all processes. On leaving the ``with`` block, such a handler gets its
     child spec's `shutdown` seconds and is then interrupted; if a waiting method is interrupted, it gets one second.
     Code that blocks in a native call cannot be interrupted: a warning in the log names it, and its thread is abandoned
     until it returns. With ``asynchronous=True`` the caller owns the event loop, and nothing is interrupted.
+
+    Examples
+    --------
+    >>> from superlearner.otp import GenServer, Reply, child
+    >>> class Counter(GenServer):
+    ...     def handle_call(self, amount, sender, total):
+    ...         return Reply(total + amount, total + amount)
+    >>> with Runtime(child(Counter, 10, name="counter")) as rt:
+    ...     rt.call("counter", 5)
+    15
     """
 
     def __init__(
@@ -283,14 +305,55 @@ class Runtime:
     # -- Messages -----------------------------------------------------------------------------------
 
     def call(self, target: Any, request: Any, timeout: float | None = 5.0) -> Any:
-        """Call a server by name or pid and return its reply.
+        """Call a server and return its reply.
 
-        Raises `NoProcess`, `CallTimeout` after `timeout` seconds (None: never), or `ProcessDied`.
+        Parameters
+        ----------
+        target
+            A name, a pid, or ``("partition supervisor", key)``.
+        request
+            Any value; it is passed to `handle_call`.
+        timeout
+            Seconds; None: no limit. The server still handles a request whose caller has timed out.
+
+        Raises
+        ------
+        NoProcess, CallTimeout, ProcessDied
+            There is no such process; there was no reply in time; the server exited before it replied.
+
+        Examples
+        --------
+        >>> from superlearner.otp import GenServer, Reply
+        >>> class Doubler(GenServer):
+        ...     def handle_call(self, number, sender, state):
+        ...         return Reply(2 * number, state)
+        >>> with Runtime(Doubler) as rt:
+        ...     rt.call("Doubler", 21)
+        42
         """
         return self._do(lambda engine: engine.call(target, request, timeout), "call", target, timeout)
 
     def cast(self, target: Any, message: Any) -> Any:
-        """Send a message to `handle_cast`, without a reply; if there is no such process, do nothing."""
+        """Send a message to `handle_cast`, without a reply; if there is no such process, do nothing.
+
+        Parameters
+        ----------
+        target
+            A name or a pid.
+        message
+            Any value.
+
+        Examples
+        --------
+        >>> from superlearner.otp import GenServer, child
+        >>> class Log(GenServer):
+        ...     def handle_cast(self, line, lines):
+        ...         return [*lines, line]
+        >>> with Runtime(child(Log, [], name="log")) as rt:
+        ...     rt.cast("log", "opened")
+        ...     rt.get_state("log")
+        ['opened']
+        """
         return self._call_now(lambda engine: engine.kernel.cast(target, message), "cast", _TIMEOUT_GRACE)
 
     def send(self, target: Any, message: Any) -> Any:
@@ -298,7 +361,23 @@ class Runtime:
         return self._call_now(lambda engine: engine.kernel.send(target, message), "send", _TIMEOUT_GRACE)
 
     def kill(self, target: Any, reason: Any = "kill") -> Any:
-        """Send an exit signal; ``"kill"`` cannot be trapped. Raises `NoProcess`."""
+        """Send an exit signal, without waiting for its effect; raises `NoProcess`.
+
+        Parameters
+        ----------
+        target
+            A name or a pid.
+        reason
+            ``"kill"`` cannot be trapped; a process that traps exits receives any other reason as a message.
+
+        Examples
+        --------
+        >>> from superlearner.otp import GenServer
+        >>> with Runtime(GenServer) as rt:
+        ...     rt.kill("GenServer")
+        ...     rt.events(kind="process_exited")[0].reason
+        'killed'
+        """
         return self._call_now(lambda engine: engine.kill(target, reason), "kill")
 
     def terminate(self, target: Any, reason: Any = "kill", timeout: float | None = 5.0) -> Any:
@@ -334,7 +413,22 @@ class Runtime:
         return self._do(lambda engine: engine.resume(target, timeout), "resume", target, timeout)
 
     def get_state(self, target: Any, timeout: float | None = 5.0) -> Any:
-        """Return a server's state, read between two messages; works while the server is suspended."""
+        """Return a server's state, read between two messages; works while the server is suspended.
+
+        Parameters
+        ----------
+        target
+            A name or a pid.
+        timeout
+            Seconds to wait for the messages that are ahead in its mailbox; None: no limit.
+
+        Examples
+        --------
+        >>> from superlearner.otp import GenServer, child
+        >>> with Runtime(child(GenServer, {"tea": 3}, name="stock")) as rt:
+        ...     rt.get_state("stock")
+        {'tea': 3}
+        """
         return self._do(lambda engine: engine.get_state(target, timeout), "get_state", target, timeout)
 
     def replace_state(self, target: Any, value: Any, timeout: float | None = 5.0) -> Any:
@@ -370,12 +464,29 @@ class Runtime:
         """Atomically replace the code of the running application with `app`, or raise `ReloadFailed`.
 
         Servers at the same place in the tree keep their pid and mailbox, and their `code_change` is called. New
-        children start; children missing in `app` stop. `timeout`: seconds that each server has to finish its current
-        message.
+        children start; children missing in `app` stop.
 
-        `crossed`: for a rollback, the versions after the target, including the current one. Servers that those versions
-        stopped get their states back. `ReloadFailed` is raised if one of them converted a state with `code_change` and
-        the earlier class has no `code_change`.
+        Parameters
+        ----------
+        app
+            The new version, in any form that `Runtime` takes.
+        timeout
+            Seconds that each server has to finish its current message.
+        crossed
+            For a rollback, the versions after the target, including the current one. Servers that those versions
+            stopped get their states back. `ReloadFailed` is raised if one of them converted a state with `code_change`
+            and the earlier class has no `code_change`.
+
+        Examples
+        --------
+        >>> from superlearner.otp import GenServer, child
+        >>> class InCents(GenServer):
+        ...     def code_change(self, old_version, euros):
+        ...         return 100 * euros
+        >>> with Runtime(child(GenServer, 3, id="price", name="price")) as rt:
+        ...     rt.reload(child(InCents, 0, id="price", name="price"))
+        ...     rt.get_state("price")
+        300
         """
         return self._do(lambda engine: engine.reload(app, timeout, crossed=crossed), "reload")
 
@@ -392,7 +503,15 @@ class Runtime:
         return self._inspect(lambda: self.tree_now, "tree")
 
     def events(self, since: int = 0, kind: str | None = None) -> Any:
-        """Return the events after number `since`, oldest first; works after the application has exited."""
+        """Return the recorded events, oldest first; works after the application has exited.
+
+        Parameters
+        ----------
+        since
+            Only the events after the one with this ``seq``.
+        kind
+            Only the events of this kind, such as ``"process_restarted"``.
+        """
         return self._inspect(lambda: self._log.since(since, kind=kind), "events")
 
     def _inspect(self, read: Callable[[], Any], what: str) -> Any:
@@ -435,7 +554,23 @@ class Runtime:
         return self._do(lambda engine: engine.ask_supervisor(verb, *args), verb)
 
     def start_child(self, supervisor: Any, spec: Any) -> Any:
-        """Add a child and start it; return its pid, or None if its `init` returned `Ignore`."""
+        """Add a child and start it; return its pid, or None if its `init` returned `Ignore`.
+
+        Parameters
+        ----------
+        supervisor
+            The name or pid of a supervisor.
+        spec
+            A `child` or supervisor spec, or a `GenServer` or `Supervisor` class.
+
+        Examples
+        --------
+        >>> from superlearner.otp import GenServer, child, supervisor
+        >>> with Runtime(supervisor([supervisor([], name="rooms", kind="dynamic")])) as rt:
+        ...     pid = rt.start_child("rooms", child(GenServer, "empty"))
+        ...     rt.get_state(pid)
+        'empty'
+        """
         return self._ask_supervisor("start_child", supervisor, spec)
 
     def terminate_child(self, supervisor: Any, id_or_pid: Any) -> Any:

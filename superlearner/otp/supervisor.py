@@ -55,21 +55,39 @@ class Supervisor:
 def child(target: Any, *args: Any, **options: Any) -> ChildSpec | SupervisorSpec:
     """Return the spec of a child: a behaviour class or a function, with its start arguments.
 
-    Options and defaults, as in OTP:
+    Parameters
+    ----------
+    target
+        A `GenServer` or `Supervisor` class, `Task`, or a function. Or a spec, to get a copy with other options:
+        ``child(spec, id="other")``.
+    *args
+        Passed to ``init``, or to the function, at every start.
+    id
+        Unique within the supervisor; by default, the name of the class or function.
+    name
+        The name under which it is registered, so that it can be called; by default, none.
+    restart
+        ``"permanent"`` (default): always restarted; ``"transient"``: only after an abnormal exit; ``"temporary"``
+        (the default of a `Task`): never.
+    shutdown
+        How long it may take to stop: seconds, ``"brutal_kill"`` or ``"infinity"``. The default is 5.0, and
+        ``"infinity"`` for a supervisor.
+    significant
+        Whether its exit may shut down the supervisor; see ``auto_shutdown`` of `supervisor`.
+    recover
+        Not in OTP. True keeps a GenServer's state: where a supervisor would restart it from ``init``, the whole sandbox
+        restarts from its last checkpoint instead. A plain `Runtime` has no checkpoints, and stops.
 
-    - ``id``: unique within the supervisor; default: the name of the class or function;
-    - ``name``: the name under which it is registered; default: none;
-    - ``restart``: ``"permanent"`` (default), ``"transient"`` or ``"temporary"`` (the default of a `Task`);
-    - ``shutdown``: ``"brutal_kill"``, seconds, or ``"infinity"``; default: 5.0, for supervisors ``"infinity"``;
-    - ``significant``: whether its exit may shut down the supervisor, see ``auto_shutdown``; default: False.
+    Raises
+    ------
+    InvalidSpec
+        The target or an option is not valid.
 
-    Beyond OTP, ``recover=True`` keeps a GenServer's state: where a supervisor would restart it from ``init``, the whole
-    sandbox restarts from its last checkpoint instead. A plain `Runtime` has no checkpoints, and stops.
-
-    ``child(spec, id="other")`` returns a copy of a spec with other options. Raises `InvalidSpec`.
-
-    >>> child(GenServer, id="counter").restart
-    'permanent'
+    Examples
+    --------
+    >>> spec = child(GenServer, 0, id="counter", name="counter")
+    >>> spec.args, spec.restart
+    ((0,), 'permanent')
     >>> child(GenServer, nmae="counter")
     Traceback (most recent call last):
         ...
@@ -112,18 +130,43 @@ _SUPERVISOR_OPTIONS = tuple(f.name for f in fields(SupervisorSpec) if f.init and
 def supervisor(children: Any = (), **options: Any) -> SupervisorSpec:
     """Return the spec of a supervisor with its children, in start order.
 
-    Options as in OTP, with Elixir's defaults:
+    The options are those of OTP, with Elixir's defaults.
 
-    - ``strategy``: ``"one_for_one"`` (default), ``"one_for_all"`` or ``"rest_for_one"``;
-    - ``max_restarts`` within ``max_seconds``: 3 in 5.0 s (OTP: 1 in 5 s); beyond that, the supervisor exits;
-    - ``auto_shutdown``: ``"never"`` (default; dynamic supervisors support no other), ``"any_significant"`` or
-      ``"all_significant"``;
-    - ``kind``: ``"static"`` (default), ``"dynamic"`` with ``max_children`` (None: no limit), or
-      ``"partition"`` with ``partitions``, addressed as ``(name, key)``;
-    - ``id``, ``name``, ``restart``, ``shutdown`` (default: ``"infinity"``), ``significant``: as for any child.
+    Parameters
+    ----------
+    children
+        A list of `child` specs, supervisor specs, and `GenServer` or `Supervisor` classes.
+    strategy
+        Which children restart when one exits. ``"one_for_one"`` (default): only that one; ``"one_for_all"``: all;
+        ``"rest_for_one"``: that one and those after it.
+    max_restarts, max_seconds
+        The supervisor exits after more than `max_restarts` restarts within `max_seconds`. The default is 3 in 5.0 s
+        (OTP: 1 in 5 s).
+    auto_shutdown
+        Whether it exits with its ``significant`` children: ``"never"`` (default; dynamic supervisors support no other),
+        ``"any_significant"`` or ``"all_significant"``.
+    kind
+        ``"static"`` (default); ``"dynamic"``, for children that `start_child` adds; or ``"partition"``, whose children
+        are addressed as ``(name, key)``.
+    max_children
+        The limit of a dynamic supervisor; None: no limit.
+    partitions
+        The number of children of a partition supervisor.
+    id, name, restart, shutdown, significant
+        As for any `child`; `shutdown` defaults to ``"infinity"``.
 
-    Raises `InvalidSpec`.
+    Raises
+    ------
+    InvalidSpec
+        A child or an option is not valid.
 
+    Examples
+    --------
+    >>> from superlearner.otp import Runtime
+    >>> children = [child(GenServer, id=name, name=name) for name in ("database", "cache")]
+    >>> with Runtime(supervisor(children, strategy="rest_for_one")) as rt:
+    ...     [info.id for info in rt.tree().children]
+    ['database', 'cache']
     >>> supervisor([], id="jobs", kind="dynamic", max_children=100).kind
     'dynamic'
     """

@@ -54,6 +54,21 @@ def call(
         Only for other sandboxes: the effect could not be stored; the id belongs to another request.
     NotInProcess
         The caller is a plain handler, which cannot wait: use ``async def``.
+
+    Examples
+    --------
+    >>> from superlearner.otp import GenServer, Reply, Runtime, child, supervisor
+    >>> class Prices(GenServer):
+    ...     def handle_call(self, article, sender, prices):
+    ...         return Reply(prices[article], prices)
+    >>> class Till(GenServer):
+    ...     async def handle_call(self, article, sender, total):
+    ...         total += await call("prices", article, timeout=30)
+    ...         return Reply(total, total)
+    >>> app = supervisor([child(Prices, {"tea": 3}, name="prices"), child(Till, 0, name="till")])
+    >>> with Runtime(app) as rt:
+    ...     rt.call("till", "tea")
+    3
     """
     process = this_process("call")
     if process.task is None and (asyncio.current_task() is None or process.current in {"init", "terminate"}):
@@ -68,25 +83,101 @@ def call(
 
 
 def cast(target: Any, message: Any) -> Done:
-    """Send a message to `handle_cast`, without a reply; if there is no such process, do nothing."""
+    """Send a message to `handle_cast`, without a reply; if there is no such process, do nothing.
+
+    Parameters
+    ----------
+    target
+        A name or a pid, as for `call`.
+    message
+        Any value.
+
+    Examples
+    --------
+    >>> from superlearner.otp import GenServer, Reply, Runtime, child, supervisor
+    >>> class Log(GenServer):
+    ...     def handle_cast(self, line, lines):
+    ...         return [*lines, line]
+    >>> class Door(GenServer):
+    ...     def handle_call(self, visitor, sender, state):
+    ...         cast("log", f"{visitor} came in")
+    ...         return Reply("welcome", state)
+    >>> with Runtime(supervisor([child(Log, [], name="log"), child(Door, name="door")])) as rt:
+    ...     rt.call("door", "Ann"), rt.get_state("log")
+    ('welcome', ['Ann came in'])
+    """
     this_process("cast").kernel.cast(target, message)
     return DONE
 
 
 def send(target: Any, message: Any) -> Done:
-    """Send a message to `handle_info` or `receive`; if there is no such process, do nothing."""
+    """Send a message to `handle_info` or `receive`; if there is no such process, do nothing.
+
+    Parameters
+    ----------
+    target
+        A name or a pid, as for `call`.
+    message
+        Any value.
+
+    Examples
+    --------
+    >>> from superlearner.otp import GenServer, Reply, Runtime
+    >>> class Echo(GenServer):
+    ...     async def handle_call(self, request, sender, state):
+    ...         send(self_(), request)
+    ...         return Reply(await receive(), state)
+    >>> with Runtime(Echo) as rt:
+    ...     rt.call("Echo", "hello")
+    'hello'
+    """
     this_process("send").kernel.send(target, message)
     return DONE
 
 
 def reply(sender: Sender, value: Any) -> Done:
-    """Reply to a call for which `handle_call` returned `NoReply`; a late reply is dropped."""
+    """Reply to a call for which `handle_call` returned `NoReply`; a late reply is dropped.
+
+    Parameters
+    ----------
+    sender
+        The argument of that name that `handle_call` received. See `send_after` for an example.
+    value
+        What the caller's `call` returns.
+    """
     this_process("reply").kernel.reply(sender, value)
     return DONE
 
 
 def send_after(target: Any, message: Any, seconds: float) -> Timer:
-    """Send a message after a delay in seconds; a name is looked up at that time."""
+    """Send a message after a delay; return a timer for `cancel_timer`.
+
+    The timer is not part of a checkpoint: set it again in `init` or `restore`.
+
+    Parameters
+    ----------
+    target
+        A name, which is looked up when the timer fires; or a pid, whose exit cancels the timer.
+    message
+        Any value; it is passed to `handle_info` or `receive`.
+    seconds
+        The delay.
+
+    Examples
+    --------
+    >>> from superlearner.otp import GenServer, NoReply, Runtime
+    >>> class Kettle(GenServer):
+    ...     def handle_call(self, request, sender, state):
+    ...         send_after(self_(), "boiled", 0.01)
+    ...         return NoReply(sender)
+    ...
+    ...     def handle_info(self, message, waiting):
+    ...         reply(waiting, message)
+    ...         return NoReply(None)
+    >>> with Runtime(Kettle) as rt:
+    ...     rt.call("Kettle", "boil")
+    'boiled'
+    """
     return this_process("send_after").kernel.send_after(target, message, seconds)
 
 
@@ -104,6 +195,18 @@ async def receive(match: Any = None, timeout: float | None = None) -> Any:
         A function of the message, a class or a tuple of classes, or a value to compare with.
     timeout
         Seconds after which a `Timeout` is returned; None: no limit.
+
+    Examples
+    --------
+    >>> from superlearner.otp import GenServer, Reply, Runtime
+    >>> class Picky(GenServer):
+    ...     async def handle_call(self, request, sender, state):
+    ...         send(self_(), "first")
+    ...         send(self_(), 2)
+    ...         return Reply([await receive(int), await receive()], state)
+    >>> with Runtime(Picky) as rt:
+    ...     rt.call("Picky", "go")
+    [2, 'first']
     """
     return await this_process("receive").receive(_matcher(match), timeout)
 
@@ -148,6 +251,19 @@ def spawn(
         Send the caller a `Down` when it exits.
     name
         Register it under this name; raises `NameTaken` if the name is in use.
+
+    Examples
+    --------
+    >>> from superlearner.otp import GenServer, NoReply, Runtime
+    >>> async def square(sender, number):
+    ...     reply(sender, number**2)
+    >>> class Calculator(GenServer):
+    ...     def handle_call(self, number, sender, state):
+    ...         spawn(square, sender, number)  # the server is free for the next call
+    ...         return NoReply(state)
+    >>> with Runtime(Calculator) as rt:
+    ...     rt.call("Calculator", 7)
+    49
     """
     refuse_unknown("spawn", unknown, ("link", "monitor", "name"))
     parent = this_process("spawn")
@@ -168,7 +284,29 @@ def spawn(
 
 
 def link(target: Any) -> Done:
-    """Link both processes: when one exits, the other gets its exit signal; ``noproc`` if there is no such process."""
+    """Link both processes: when one exits, the other gets its exit signal; ``noproc`` if there is no such process.
+
+    Parameters
+    ----------
+    target
+        The name or pid of a process in this sandbox.
+
+    Examples
+    --------
+    >>> from superlearner.otp import ExitSignal, GenServer, Reply, Runtime
+    >>> class Parent(GenServer):
+    ...     trap_exit = True  # otherwise the signal would end this process too
+    ...
+    ...     async def handle_call(self, request, sender, state):
+    ...         worker = spawn(receive)
+    ...         link(worker)
+    ...         exit_(worker, "out of paper")
+    ...         signal = await receive(ExitSignal)
+    ...         return Reply(signal.reason, state)
+    >>> with Runtime(Parent) as rt:
+    ...     rt.call("Parent", "go")
+    'out of paper'
+    """
     process = this_process("link")
     _refuse_remote(process, "link", target)
     try:
@@ -210,6 +348,30 @@ def monitor(target: Any) -> Ref:
     For a process of another sandbox, the reason is ``noconnection`` if its node or OS process was lost, or the sandbox
     was migrated: the process continues on another node with a new pid. If the sandbox is stopped, restarted or
     destroyed on request, the reason is ``shutdown``.
+
+    Parameters
+    ----------
+    target
+        A name or a pid, as for `call`. Unlike a link, a monitor never makes the caller exit.
+
+    Returns
+    -------
+    Ref
+        Identifies this monitor, in its `Down` and for `demonitor`.
+
+    Examples
+    --------
+    >>> from superlearner.otp import Down, GenServer, Reply, Runtime
+    >>> class Watcher(GenServer):
+    ...     async def handle_call(self, request, sender, state):
+    ...         worker = spawn(receive)
+    ...         monitor(worker)
+    ...         exit_(worker, "kill")
+    ...         down = await receive(Down)
+    ...         return Reply(down.reason, state)
+    >>> with Runtime(Watcher) as rt:
+    ...     rt.call("Watcher", "go")
+    'killed'
     """
     process = this_process("monitor")
     return process.kernel.monitor(process, target)
