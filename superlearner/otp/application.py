@@ -210,4 +210,6 @@ def _failed_line(error: BaseException) -> str:
         file = own[-1].filename
         line = own[-1].lineno
     folders = [folder for folder in map(os.path.abspath, sys.path) if file.startswith(folder + os.sep)]
-    return f" ({os.path.relpath(file, max(folders, key=len)) if folders else file}, line {line})"
+    if folders:
+        file = os.path.relpath(file, max(folders, key=len))
+    return f" ({file}, line {line})"

@@ -123,7 +123,8 @@ class Runtime:
     def start(self) -> Any:
         """Start the application; raise `StartFailed` if that fails, `AlreadyStarted` if it is running."""
         if self._engine is not None:
-            if not self._engine.ended.is_set() and not (self._thread and self._thread.over.is_set()):
+            thread_has_exited = self._thread is not None and self._thread.over.is_set()
+            if not self._engine.ended.is_set() and not thread_has_exited:
                 raise AlreadyStarted(self._engine.root.pid)
             self._options["first_serial"] = self._engine.kernel.next_serial  # pids are never reused
         return self._start_here() if self.asynchronous else self._start_thread()
@@ -190,10 +191,10 @@ class Runtime:
             self._thread = thread = LoopThread(main)
             thread.start()
             # `init` may take any time. But if another child fails to start, `terminate` must return in time.
-            stays = thread.unblock(ready, math.inf, math.inf if limit is None else limit)
-            if stays or thread.blocked(ready, UNWIND_TIME):
+            stuck = thread.unblock(ready, patience=math.inf, limit=math.inf if limit is None else limit)
+            if stuck or thread.blocked(ready, UNWIND_TIME):
                 self._kill()
-                reason = f"{stays} does not return" if stays else timed_out(self._start_timeout)
+                reason = f"{stuck} does not return" if stuck else timed_out(self._start_timeout)
                 raise StartFailed(reason) from next(iter(failure), None)
             if failure:
                 self._join(thread)
@@ -245,7 +246,8 @@ class Runtime:
         return self
 
     def __exit__(self, kind: type[BaseException] | None, *exc: object) -> None:
-        self._stop_thread("shutdown", None, INTERRUPT_TIME if kind is KeyboardInterrupt else None)
+        patience = INTERRUPT_TIME if kind is KeyboardInterrupt else None
+        self._stop_thread("shutdown", timeout=None, patience=patience)
 
     async def __aenter__(self) -> Self:
         await self.start()

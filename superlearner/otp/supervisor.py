@@ -93,29 +93,34 @@ def child(target: Any, *args: Any, **options: Any) -> ChildSpec | SupervisorSpec
         ...
     superlearner.errors.InvalidSpec: child has no option 'nmae': did you mean 'name'? ...
     """
-    refuse_unknown("child", {k: v for k, v in options.items() if k not in _CHILD_OPTIONS}, _CHILD_OPTIONS)
+    unknown = {k: v for k, v in options.items() if k not in _CHILD_OPTIONS}
+    refuse_unknown("child", unknown, _CHILD_OPTIONS)
     _warn_about_milliseconds(options.get("shutdown"))
+
     start = target.start if isinstance(target, ChildSpec) else target
-    if not (isinstance(start, type) and issubclass(start, GenServer)) and options.pop("recover", False):
-        raise InvalidSpec(
-            "recover=True applies only to a GenServer: set it on each child whose state must survive."
-        )
+    if not is_subclass(start, GenServer):
+        recover = options.pop("recover", False)
+        if recover:
+            raise InvalidSpec(
+                "recover=True applies only to a GenServer: set it on each child whose state must survive."
+            )
+
     if isinstance(target, ChildSpec | SupervisorSpec):
         if args:
             raise InvalidSpec(
                 "A spec already has its arguments: write child(spec, id=...) to change options."
             )
         return replace(target, **options)
+
+    is_function = callable(target) and not isinstance(target, type)
     defaults: dict[str, Any] = {"id": getattr(target, "__name__", type(target).__name__)}
-    if isinstance(target, type) and issubclass(target, Supervisor):
+    if is_subclass(target, Supervisor):
         defaults |= {"type": "supervisor", "shutdown": "infinity"}
     elif target is Task:
         defaults |= {"restart": "temporary"}
         if not args or not callable(args[0]):
             raise InvalidSpec("A Task needs a function to run: write child(Task, fn, *args).")
-    elif not (isinstance(target, type) and issubclass(target, GenServer)) and (
-        isinstance(target, type) or not callable(target)
-    ):
+    elif not (is_subclass(target, GenServer) or is_function):
         raise InvalidSpec(
             f"{target!r} cannot be a child: pass a GenServer or Supervisor class, Task and a function, or a "
             "function."
@@ -184,6 +189,11 @@ def _warn_about_milliseconds(shutdown: Any) -> None:
             "shutdown=%g is in seconds, not milliseconds as in Erlang and Elixir: did you mean shutdown=%g?"
         )
         logger.warning(question, shutdown, shutdown / 1000)
+
+
+def is_subclass(value: Any, base: type) -> bool:
+    """Return whether a value, which need not be a class, is a subclass of `base`."""
+    return isinstance(value, type) and issubclass(value, base)
 
 
 def is_behaviour(value: Any) -> bool:

@@ -12,10 +12,10 @@ from superlearner.otp._processes.process import (
     CALL,
     CAST,
     SYSTEM,
-    TRACED,
     Entry,
     Process,
     is_async,
+    without_stamp,
 )
 from superlearner.otp.messages import exit_reason
 
@@ -72,8 +72,9 @@ class FunctionProcess(Process):
     def deliver(self, entry: Entry) -> None:
         """Put an entry into the mailbox; refuse system requests, as no server loop would handle them."""
         if entry[0] == SYSTEM:
+            _work, future = entry[1]
             what = "A function has no state to inspect"
-            entry[1][1].set_exception(Unsupported(f"{what}: {self.behaviour!r} is not a GenServer."))
+            future.set_exception(Unsupported(f"{what}: {self.behaviour!r} is not a GenServer."))
             return
         super().deliver(entry)
 
@@ -86,7 +87,7 @@ class FunctionProcess(Process):
 
     def _as_message(self, entry: Entry) -> Any:
         # Without a server loop, a process receives calls and casts as tuples, as in OTP, and may use reply().
-        kind, payload = entry[1].entry if entry[0] == TRACED else entry
+        kind, payload = without_stamp(entry)
         if kind == CAST:
             return ("$gen_cast", payload)
         if kind == CALL:

@@ -27,7 +27,11 @@ from superlearner.otp._processes.process import (
 )
 from superlearner.otp.messages import short_repr
 
-_FORMS = {CALL: "call", CAST: "cast", INFO: "info", SYSTEM: "system"}
+#: Stands for the kind of an entry in the trace of a reply, which passes no mailbox.
+_REPLY = -1
+_FORMS = {CALL: "call", CAST: "cast", INFO: "info", SYSTEM: "system", _REPLY: "reply"}
+#: Characters of a message that a trace keeps.
+_MAX_MESSAGE_LENGTH = 200
 
 
 @immutable
@@ -169,7 +173,7 @@ class Tracer:
         """Record a reply, which reaches the waiting caller immediately."""
         clock = self._tick(callee, 0)
         self._ids += 1
-        entry = (-1, value)
+        entry = (_REPLY, value)
         self._note("send", clock, callee, sender.pid, entry, self._ids)
         self.note_receive(sender.pid, callee, clock, entry, self._ids)
 
@@ -189,7 +193,8 @@ class Tracer:
             payload = payload.request
         elif entry[0] == SYSTEM:
             payload = getattr(payload[0], "__name__", "").strip("_")
-        event = TraceEvent(kind, clock, str(pid), str(peer), form, short_repr(payload, 200), id, unix_time())
+        text = short_repr(payload, _MAX_MESSAGE_LENGTH)
+        event = TraceEvent(kind, clock, str(pid), str(peer), form, text, id, unix_time())
         for collector in tuple(self.collectors):  # a full one removes itself
             collector.add(event)
 

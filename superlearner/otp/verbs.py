@@ -71,7 +71,10 @@ def call(
     3
     """
     process = this_process("call")
-    if process.task is None and (asyncio.current_task() is None or process.current in {"init", "terminate"}):
+    in_plain_handler = process.task is None and (
+        asyncio.current_task() is None or process.current in {"init", "terminate"}
+    )
+    if in_plain_handler:
         raise NotInProcess(
             f"{process.behaviour}.{process.current} is a plain function and cannot wait for a call."
         )
@@ -214,9 +217,8 @@ async def receive(match: Any = None, timeout: float | None = None) -> Any:
 def _matcher(match: Any) -> Callable[[Any], bool] | None:
     if match is None:
         return None
-    if isinstance(match, type) or (
-        isinstance(match, tuple) and match and all(isinstance(m, type) for m in match)
-    ):
+    classes = match if isinstance(match, tuple) else (match,)
+    if classes and all(isinstance(one, type) for one in classes):
         return lambda message: isinstance(message, match)
     if callable(match):
         return lambda message: bool(match(message))
@@ -313,8 +315,10 @@ def link(target: Any) -> Done:
         process.link(process.kernel.find(target))
     except NoProcess:
         address = parse_address(target)  # a pid may be given as a string
-        nobody = Pid.of(process.pid.node, process.pid.sandbox, 0)
-        dead = address.target if address is not None and isinstance(address.target, Pid) else nobody
+        if address is not None and isinstance(address.target, Pid):
+            dead = address.target
+        else:
+            dead = Pid.of(process.pid.node, process.pid.sandbox, 0)
         _signal_self(process, dead, "noproc", by_link=True)
     return DONE
 
@@ -432,7 +436,9 @@ def whereis(name: Any) -> Any:
         return kernel.find(name).pid
     except NoProcess:
         address = kernel.remote_address(name)
-        return None if address is None or kernel.gateway is None else kernel.gateway.whereis(address)
+        if address is None or kernel.gateway is None:
+            return None
+        return kernel.gateway.whereis(address)
 
 
 # -- Supervisors ------------------------------------------------------------------------------------

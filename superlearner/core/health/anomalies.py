@@ -85,7 +85,8 @@ def drift(points: Sequence[Point], least: float) -> Anomaly | None:
     """Return how the moving average of the newer half has left the limits of the older one, if it has."""
     half = len(points) // 2
     before = [value for _, value in points[:half]]
-    center = average = fmean(before)
+    center = fmean(before)
+    average = center
     for _, value in points[half:]:
         average += WEIGHT * (value - average)
     unit = max(stdev(before) * sqrt(WEIGHT / (2 - WEIGHT)), least / SIGMAS)

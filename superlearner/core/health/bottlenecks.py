@@ -62,14 +62,15 @@ def of_node(node: NodeFacts, samples: Sequence[Sample], full_network: float) -> 
     network = steady(samples, "network")
     used = steady(samples, "memory")
     limit = steady(samples, "own_limit")
-    return [
-        Resource(node.name, "node", "cpu", None if cpu is None else cpu / 100),
-        *([Resource(node.name, "node", "memory limit", used / limit)] if used and limit else []),
-        Resource(node.name, "node", "memory of its machine", steady(samples, "machine")),
-        Resource(
-            node.name, "node", "network of its machine", None if network is None else network / full_network
-        ),
-    ]
+    cpu_share = None if cpu is None else cpu / 100
+    network_share = None if network is None else network / full_network
+
+    resources = [Resource(node.name, "node", "cpu", cpu_share)]
+    if used and limit:
+        resources.append(Resource(node.name, "node", "memory limit", used / limit))
+    resources.append(Resource(node.name, "node", "memory of its machine", steady(samples, "machine")))
+    resources.append(Resource(node.name, "node", "network of its machine", network_share))
+    return resources
 
 
 def of_sandbox(sandbox: SandboxFacts, samples: Sequence[Mapping[str, int | float | None]]) -> list[Resource]:

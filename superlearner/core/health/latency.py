@@ -29,7 +29,8 @@ class LatencyHistogram:
 
     def add(self, seconds: float) -> None:
         """Count one call."""
-        self._counts[int(log(seconds / _SHORTEST) * _RESOLUTION) if seconds > _SHORTEST else 0] += 1
+        bucket = int(log(seconds / _SHORTEST) * _RESOLUTION) if seconds > _SHORTEST else 0
+        self._counts[bucket] += 1
         if seconds > self._slowest:  # noqa: PLR1730 - the hot path: max() costs more
             self._slowest = seconds
 
@@ -46,6 +47,7 @@ class LatencyHistogram:
 
         def percentile(percent: int) -> float:
             bucket = buckets[bisect_left(ranks, ranks[-1] * percent / 100)]
-            return min(slowest, _SHORTEST * exp((bucket + 0.5) / _RESOLUTION))
+            centre = _SHORTEST * exp((bucket + 0.5) / _RESOLUTION)
+            return min(slowest, centre)
 
         return {"latency": slowest, "p50": percentile(50), "p99": percentile(99)}

@@ -18,6 +18,9 @@ from superlearner.core.health.thresholds import ROOM, Thresholds
 
 #: CPU use is the median of this many samples, to distinguish load from a burst.
 SAMPLES = 5
+#: The best score, and the score of a metric that has reached its limit.
+_BEST = 100
+_AT_LIMIT = 50
 Sample = Mapping[str, Any]
 
 
@@ -66,10 +69,10 @@ def points(value: float, limit: float, full: float) -> int:
     """
     half = limit / 2
     if value <= half:
-        return 100
+        return _BEST
     if value <= limit:
-        return round(100 - 50 * (value - half) / (limit - half))
-    return max(0, round(50 * (full - value) / (full - limit)))
+        return round(_BEST - (_BEST - _AT_LIMIT) * (value - half) / (limit - half))
+    return max(0, round(_AT_LIMIT * (full - value) / (full - limit)))
 
 
 def check(what: str, value: float | None, limit: float, full: float) -> Check:
@@ -118,7 +121,7 @@ def node_score(node: NodeFacts, samples: Sequence[Sample], limits: Thresholds) -
     if node.limit is not None:
         checks.append(check("memory limit", node.limit, 1.0, 2.0))
     if node.suspected:  # silent for half of its lease
-        checks.append(check("silence", 0.5, 0.5, 1.0))
+        checks.append(check("silence", value=0.5, limit=0.5, full=1.0))
     return _scored(f"Node {node.name}", node.name, checks)
 
 
@@ -168,7 +171,8 @@ ADVICE = {
 def _scored(who: str, name: str, checks: Iterable[Check]) -> Score:
     known = tuple(checks)
     scores = [one.score for one in known if one.score is not None]
-    advice = tuple(f"{who} {ADVICE[one.what]}" for one in known if one.score is not None and one.score <= 50)
+    problems = [one.what for one in known if one.score is not None and one.score <= _AT_LIMIT]
+    advice = tuple(f"{who} {ADVICE[what]}" for what in problems)
     return Score(name, min(scores, default=None), known, advice)
 
 
@@ -180,7 +184,7 @@ def disk_points(disk: DiskFacts) -> int:
     """
     if not disk.writable:
         return 0
-    return 100 if disk.free >= ROOM else round(50 * disk.free / ROOM)
+    return _BEST if disk.free >= ROOM else round(_AT_LIMIT * disk.free / ROOM)
 
 
 def cluster_score(
@@ -195,8 +199,8 @@ def cluster_score(
     nodes = tuple(nodes)
     sandboxes = tuple(sandboxes)
     advice = tuple(text for one in (*nodes, *sandboxes) for text in one.advice)
-    room = 100 if disk is None else disk_points(disk)
-    if disk is not None and room < 100:
+    room = _BEST if disk is None else disk_points(disk)
+    if disk is not None and room < _BEST:
         advice = (disk.advice, *advice)
     if not quorum:
         first = (
@@ -206,7 +210,7 @@ def cluster_score(
         return ClusterScore(0, "There is no quorum.", nodes, sandboxes, (first, *advice))
     means = [(_mean(scores), what, scores) for what, scores in (("nodes", nodes), ("sandboxes", sandboxes))]
     known = [(mean, what, scores) for mean, what, scores in means if mean is not None]
-    if disk is not None and room < min((mean for mean, *_ in known), default=100):
+    if disk is not None and room < min((mean for mean, *_ in known), default=_BEST):
         return ClusterScore(room, f"It is the score of the disk of {disk.path}.", nodes, sandboxes, advice)
     if not known:
         why = (

@@ -50,15 +50,17 @@ class AttributeCheck:
         changed = [name for name, value in vars(process.server).items() if self._has_changed(name, value)]
         if changed:
             # After several messages it is unknown which of them changed the attributes.
-            self._report(changed, process.current if handled <= self._checked_at + 1 else None)
+            handler = process.current if handled <= self._checked_at + 1 else None
+            self._report(changed, handler)
             self.due = math.inf
-            self._initial = self._lengths = {}
+            self._initial = {}
+            self._lengths = {}
         else:
             self._checked_at = handled
             self.due = handled + 1 if handled < _MAX_EVERY else 2 * handled
 
     def _has_changed(self, name: str, value: object) -> bool:
-        if self._initial.get(name, self) is not value:
+        if name not in self._initial or self._initial[name] is not value:
             return True
         return isinstance(value, _CONTAINERS) and len(value) != self._lengths.get(name)
 

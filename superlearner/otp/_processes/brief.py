@@ -6,7 +6,10 @@ import reprlib
 from itertools import islice
 from typing import Any
 
+#: Maximum number of characters in a summary.
 LENGTH = 40
+#: How many attributes of an object are shown.
+_MAX_ATTRIBUTES = 3
 
 
 class _Brief(reprlib.Repr):
@@ -29,7 +32,7 @@ class _Brief(reprlib.Repr):
         """Return the first plain attributes of any other object, or its class name."""
         attributes = getattr(x, "__dict__", {})
         plain = ((name, value) for name, value in attributes.items() if not name.startswith("_"))
-        parts = [f"{name}={self.repr1(value, 0)}" for name, value in islice(plain, 3)]
+        parts = [f"{name}={self.repr1(value, 0)}" for name, value in islice(plain, _MAX_ATTRIBUTES)]
         return ", ".join(parts) if parts and level > 0 else type(x).__name__
 
 

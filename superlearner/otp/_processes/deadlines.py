@@ -52,7 +52,8 @@ class Deadlines:
         while waiting and waiting[0].future is None:
             waiting.popleft()
         due = self._loop.time() + self._seconds
-        waiting.append(entry := Deadline(due, future, target))
+        entry = Deadline(due, future, target)
+        waiting.append(entry)
         if self._timer is None:
             self._timer = self._loop.call_at(due, self._expire)
         elif len(waiting) > self._max_entries:
@@ -61,7 +62,8 @@ class Deadlines:
         return entry
 
     def _expire(self) -> None:
-        self._timer, now = None, self._loop.time()
+        self._timer = None
+        now = self._loop.time()
         while self._waiting:
             first = self._waiting[0]
             if first.future is not None and not first.future.done():

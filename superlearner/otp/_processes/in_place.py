@@ -15,8 +15,10 @@ class InPlaceChanges:
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = loop
-        #: How many handlers exclude a checkpoint, and how many allow one at their ``await``s.
-        self.atomic = self.interruptible = 0
+        #: How many handlers exclude a checkpoint.
+        self.atomic = 0
+        #: How many handlers allow a checkpoint at their ``await``s.
+        self.interruptible = 0
         #: How many handled messages are known not to have changed a state.
         self.read_only = 0
         #: Called before each change that excludes a checkpoint.
@@ -59,8 +61,10 @@ class InPlaceChanges:
     def skip_message(self, *, counted: bool) -> None:
         """Record that the current message needs no checkpoint; `counted` if its handler adds it to `read_only`."""
         self.on_skip()
-        self.read_only += not counted
-        if self.on_begin is not None and not counted:  # once it runs, it would offset an unsaved change
+        if counted:
+            return
+        self.read_only += 1
+        if self.on_begin is not None:  # once it runs, it would offset an unsaved change
             self.on_begin()
 
     def postpone(self, key: Hashable, work: Callable[[], None]) -> None:

@@ -46,12 +46,10 @@ def _child(supervisor: SupervisorProcess, key: Any) -> ProcessInfo:
     assert supervisor.state is not None
     child = supervisor.state.children[key]
     process = supervisor.running.get(key)
-    if (
-        process is not None
-        and (child.status == "running" or process.announced)
-        and child.status != "restarting"
-    ):
-        return process_info(process)
+    has_started = process is not None and (child.status == "running" or process.announced)
+    if has_started and child.status != "restarting":
+        return process_info(supervisor.running[key])
+
     status = "exited" if child.at_rest else child.status
     path = tuple(map(str, (*(supervisor.path or ()), key)))
     return ProcessInfo(

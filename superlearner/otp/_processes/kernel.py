@@ -38,6 +38,8 @@ if TYPE_CHECKING:
 _WITH_TRACEBACK = {"process_exited", "start_failed"}
 #: Maximum number of names that are searched for similar ones.
 _MAX_SIMILAR = 1000
+#: Seconds that the cancelled tasks of dead processes have to finish at shutdown.
+_LEFTOVER_TIMEOUT = 1.0
 
 
 class Kernel:
@@ -134,10 +136,14 @@ class Kernel:
         detail: Mapping[str, Any] | None = None,
     ) -> Event:
         details = {key: plain(value) for key, value in (detail or {}).items()}
-        if kind in _WITH_TRACEBACK and (traceback := find_traceback(reason)) is not None:
+        traceback = find_traceback(reason) if kind in _WITH_TRACEBACK else None
+        if traceback is not None:
             details["traceback"] = traceback
         if process is not None and process.path is not None:
             details.setdefault("path", plain(process.path))
+        if name is None and process is not None:
+            name = label(process)
+
         event = self.log.append(
             Event(
                 kind,
@@ -146,7 +152,7 @@ class Kernel:
                 node=self.node,
                 epoch=self.epoch,
                 pid=None if process is None else str(process.pid),
-                name=plain(name if name is not None or process is None else label(process)),
+                name=plain(name),
                 reason=plain(normalize_reason(reason)),
                 cause=cause,
                 detail=details,
@@ -185,7 +191,8 @@ class Kernel:
         process = self.addresses.get(name)
         if process is None or name not in process.names:
             raise NoProcess(name)
-        del self.addresses[name], process.names[name]
+        del self.addresses[name]
+        del process.names[name]
         self.record("name_freed", process, name=name)
 
     def remove(self, process: Process) -> None:
@@ -205,9 +212,12 @@ class Kernel:
         who: dict[str, Any] = {}
         if process.ended_by is not None:
             who["who"] = process.ended_by
-            living = self.processes.get(process.ended_by)
-            if by := process.ended_by_name or (label(living) if living else None):
-                who["by"] = by
+            killer = self.processes.get(process.ended_by)
+            killer_name = process.ended_by_name
+            if not killer_name and killer is not None:
+                killer_name = label(killer)
+            if killer_name:
+                who["by"] = killer_name
         process.exit_event = self.record(
             "process_exited",
             process,
@@ -232,8 +242,11 @@ class Kernel:
 
     def remote_address(self, target: Any) -> SandboxAddress | None:
         """Return the address of a process in another sandbox; None for others, or without a gateway."""
-        address = (self.aliases.get(target) if type(target) is str else None) or parse_address(target)
-        return None if address is None or self.gateway is None or address.sandbox == self.sandbox else address
+        alias = self.aliases.get(target) if type(target) is str else None
+        address = alias or parse_address(target)
+        if address is None or self.gateway is None or address.sandbox == self.sandbox:
+            return None
+        return address
 
     def _similar_names(self, target: Any) -> list[str]:
         """Return candidates for a "did you mean" suggestion; none if `target` is a pid."""
@@ -426,7 +439,8 @@ class Kernel:
 
     def _fire(self, timer: Timer, target: Any, message: Any) -> None:
         del self._timers[timer]
-        if isinstance(target, Pid) and (owner := self.processes.get(target)) is not None:
+        owner = self.processes.get(target) if isinstance(target, Pid) else None
+        if owner is not None:
             owner.timers.discard(timer)
         self.send(target, message)
 
@@ -449,7 +463,8 @@ class Kernel:
         self._pumping = True
         try:
             while self._signals:
-                self._signals.popleft()()
+                signal = self._signals.popleft()
+                signal()
         finally:
             self._pumping = False
 
@@ -466,7 +481,7 @@ class Kernel:
         self._timers.clear()
         self._deadlines.close()
         if self.leftovers:
-            await asyncio.wait(list(self.leftovers), timeout=1.0)
+            await asyncio.wait(list(self.leftovers), timeout=_LEFTOVER_TIMEOUT)
 
 
 def _refuse_sender(target: Any) -> None:

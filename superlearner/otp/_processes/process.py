@@ -189,7 +189,7 @@ class Process:
                 return Timeout()
 
     def _as_message(self, entry: Entry) -> Any:
-        kind, payload = entry[1].entry if entry[0] == TRACED else entry
+        kind, payload = without_stamp(entry)
         return payload if kind == INFO else _NOT_A_MESSAGE
 
     def drop_down(self, ref: Ref) -> None:
@@ -215,7 +215,7 @@ class Process:
     def prioritize_urgent(self) -> bool:
         """While suspended: move the first system message, or the parent's exit signal, to the front."""
         for position, entry in enumerate(self.mailbox):
-            kind, payload = entry[1].entry if entry[0] == TRACED else entry
+            kind, payload = without_stamp(entry)
             if kind == SYSTEM or (payload.__class__ is ExitSignal and payload.pid == self.parent):
                 del self.mailbox[position]
                 self.mailbox.appendleft(entry)
@@ -253,11 +253,13 @@ class Process:
             result = await coro
         except BaseException as error:
             if not self.dead:
-                self.task = self._coro = None
+                self.task = None
+                self._coro = None
                 self.crash(error)
             return
         if not self.dead:
-            self.task = self._coro = None
+            self.task = None
+            self._coro = None
             try:
                 then(result)
             except BaseException as error:  # even inspecting the result may raise
@@ -316,6 +318,11 @@ class Process:
                 self.ended_by_name = cause.name
             self.die("killed" if word == "kill" and not by_link else reason)
 
+    @property
+    def exit_as_cause(self) -> str | None:
+        """Its exit event, as the ``cause`` of later events; None if none was recorded."""
+        return None if self.exit_event is None else str(self.exit_event.seq)
+
     def retire(self, retired: bool) -> None:
         """Record whether the stop that follows is deliberate."""
         self.retired = retired
@@ -339,6 +346,7 @@ class Process:
         self.set_outcome(("error", reason))
         self.kernel.remove(self)
         self._fail_callers(reason)
+
         for ref, watched in self.monitors.items():
             watched.unwatch(ref)
         links = list(self.links)
@@ -349,6 +357,7 @@ class Process:
         self.monitors = {}
         self._waiters = []
         self._stop_running()
+
         for other in links:
             other.links.pop(self, None)
             signal = partial(other.signal, self.pid, reason, by_link=True, cause=self.exit_event)
@@ -363,11 +372,13 @@ class Process:
     def _fail_callers(self, reason: Any) -> None:
         waiting = [*self.unanswered]
         for entry in self.mailbox:
-            kind, payload = entry[1].entry if entry[0] == TRACED else entry
+            kind, payload = without_stamp(entry)
             if kind == CALL:
                 waiting.append(payload)
-            elif kind == SYSTEM and not payload[1].done():
-                payload[1].set_exception(died(reason, self))
+            elif kind == SYSTEM:
+                _work, future = payload
+                if not future.done():
+                    future.set_exception(died(reason, self))
         self.mailbox.clear()
         self.unanswered.clear()
         for sender in waiting:
@@ -408,6 +419,11 @@ class Process:
 
 
 _NOT_A_MESSAGE = object()
+
+
+def without_stamp(entry: Entry) -> Entry:
+    """Return the kind and payload of an entry that may have been sent while tracing; it does not count as received."""
+    return entry[1].entry if entry[0] == TRACED else entry  # type: ignore[no-any-return]
 
 
 async def _awaiting(awaitable: Any) -> Any:

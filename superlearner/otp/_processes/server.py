@@ -114,10 +114,9 @@ class ServerProcess(Process):
                 self._start_ended("ignore", "normal")
             case Stop(reason=reason):
                 self._start_ended("error", reason)
-            case _ if not self._take_state(result, "init", _FIRST):
-                return
             case _:
-                self._restore_or_run()
+                if self._take_state(result, "init", _FIRST):
+                    self._restore_or_run()
 
     def _restore_or_run(self) -> None:
         saved = self.kernel.saved_states.pop(self.path, None) if self.path is not None else None
@@ -158,13 +157,16 @@ class ServerProcess(Process):
         if not self._terminating:
             self._check_attributes(reason)
         super().die(reason)
-        if self._loses_state(reason) and (root := self.kernel.root) is not None:
-            if self.recovers:
-                # Immediately, even if supervision is paused: no checkpoint may be taken without this state.
-                root.exit_cause = None if self.exit_event is None else str(self.exit_event.seq)
-                root.die(f"process {label(self)!r} exited: {one_line(reason)}")
-            elif self.state is not None and self.kernel.on_reset is not None:
-                self.kernel.on_reset(self)
+
+        root = self.kernel.root if self._loses_state(reason) else None
+        if root is None:
+            return
+        if self.recovers:
+            # Immediately, even if supervision is paused: no checkpoint may be taken without this state.
+            root.exit_cause = self.exit_as_cause
+            root.die(f"process {label(self)!r} exited: {one_line(reason)}")
+        elif self.state is not None and self.kernel.on_reset is not None:
+            self.kernel.on_reset(self)
 
     @property
     def recovers(self) -> bool:

@@ -44,7 +44,7 @@ from superlearner.otp._processes.server import ServerProcess
 from superlearner.otp.application import ChildByPath
 from superlearner.otp.genserver import GenServer
 from superlearner.otp.messages import Exit, ExitSignal, Ignore, exit_reason, find_error, normalize_reason
-from superlearner.otp.supervisor import Supervisor, child, is_behaviour
+from superlearner.otp.supervisor import Supervisor, child, is_behaviour, is_subclass
 from superlearner.otp.task import FunctionProcess, Task
 
 
@@ -122,7 +122,9 @@ class SupervisorProcess(Process):
     async def _restore_children(self) -> None:
         """Start the children that start_child had added before the checkpoint."""
         saved = self.kernel.saved_children.pop(self.path or (), None)
-        for key, spec in [] if saved is None else pickle.loads(saved):
+        if saved is None:
+            return
+        for key, spec in pickle.loads(saved):
             path = (*(self.path or ()), key)
             has_state = path in self.kernel.saved_states or spec.type == "supervisor"
             try:
@@ -165,7 +167,7 @@ class SupervisorProcess(Process):
             return  # not a child, or stopped already, or a live child that sent a signal itself
         del self._keys[signal.pid]
         process = self.running[key]
-        self._cause = None if process.exit_event is None else str(process.exit_event.seq)
+        self._cause = process.exit_as_cause
         exited = events.ChildExited(key, normalize_reason(process.reason), at=self.loop.time())
         await self._handle(exited)
         self._remove_deleted(key)
@@ -189,9 +191,7 @@ class SupervisorProcess(Process):
                 case StartChild() as start:
                     failure = await self._start(start)
                     if failure is not None:
-                        queue = deque(
-                            self._strategy_state.handle(events.ChildStartFailed(start.key, failure[0]))
-                        )
+                        queue = deque(self._strategy_state.handle(failure))
                 case StopChild() as stop:
                     await self._stop(stop, retired=self._retires(queue))
                 case StopTogether(children):
@@ -202,10 +202,8 @@ class SupervisorProcess(Process):
                     self.loop.call_soon(self.deliver, (CAST, events.RetryDue(key, cause=self._cause or "")))
                 case Decide(key):
                     # One message per child, in order, and before later messages.
-                    ended = self.running[key].exit_event
-                    self.deliver(
-                        (CAST, events.DecisionDue(key, cause="" if ended is None else str(ended.seq)))
-                    )
+                    cause = self.running[key].exit_as_cause or ""
+                    self.deliver((CAST, events.DecisionDue(key, cause=cause)))
                 case Refuse(error):
                     raise error
                 case RecordEvent() as record:
@@ -237,9 +235,9 @@ class SupervisorProcess(Process):
             self.kernel.record(record.kind, self, reason=record.reason, cause=self._cause, detail=detail)
             return
         name = label(process) if process is not None else str(record.key)
-        spec = self._strategy_state.children.get(record.key)
-        if spec is not None and spec.spec.name is not None:
-            name = spec.spec.name
+        known = self._strategy_state.children.get(record.key)
+        if known is not None and known.spec.name is not None:
+            name = known.spec.name
         event = self.kernel.record(
             record.kind, process, name=name, reason=record.reason, cause=self._cause, detail=detail
         )
@@ -247,8 +245,8 @@ class SupervisorProcess(Process):
 
     # -- One child --------------------------------------------------------------------------------
 
-    async def _start(self, start: StartChild) -> tuple[Any] | None:
-        """Start a child; return None, or the reason of its failure in a tuple, as None may be a reason."""
+    async def _start(self, start: StartChild) -> events.ChildStartFailed | None:
+        """Start a child; return the event of its failure, if it fails."""
         key = start.key
         path = (*(self.path or ()), key)
         process = new_process(self.kernel, start.spec, key, self, path)
@@ -257,7 +255,7 @@ class SupervisorProcess(Process):
             self.kernel.add(process, name_of(start.spec))
         except NameTaken as taken:
             process.dead = True
-            return (("already_started", taken.pid),)
+            return events.ChildStartFailed(key, ("already_started", taken.pid))
         self.link(process)
         self.running[key] = process
         self._keys[process.pid] = key
@@ -271,7 +269,7 @@ class SupervisorProcess(Process):
             self._strategy_state.handle(events.ChildStarted(key, None))
             self._remove_deleted(key)
             return None
-        return (reason,)
+        return events.ChildStartFailed(key, reason)
 
     def _announce(self, process: Process, start: StartChild) -> None:
         process.announced = True
@@ -450,16 +448,14 @@ def as_child(spec: Any) -> AnySpec:
 
 
 def new_process(kernel: Kernel, spec: AnySpec, id: Any, parent: Process, path: tuple[Any, ...]) -> Process:
-    if isinstance(spec, SupervisorSpec) or (
-        isinstance(spec.start, type) and issubclass(spec.start, Supervisor)
-    ):
-        return SupervisorProcess(kernel, replace(spec, id=id), parent=parent.pid, path=path)
     spec = replace(spec, id=id)
+    if isinstance(spec, SupervisorSpec) or is_subclass(spec.start, Supervisor):
+        return SupervisorProcess(kernel, spec, parent=parent.pid, path=path)
     if spec.start is Task:
         function, *args = spec.args
         return FunctionProcess(
             kernel, function, tuple(args), id=id, parent=parent.pid, path=path, type="task"
         )
-    if isinstance(spec.start, type) and issubclass(spec.start, GenServer):
+    if is_subclass(spec.start, GenServer):
         return ServerProcess(kernel, spec, parent=parent.pid, path=path)
     return FunctionProcess(kernel, spec.start, spec.args, id=id, parent=parent.pid, path=path)

@@ -121,8 +121,10 @@ def blocking_at(frame: FrameType | None) -> Blocking | None:
         if not _is_runtime_code(frame):
             code = frame
             process = None
-        elif process is None and isinstance(owner := frame.f_locals.get("self"), Process):
-            process = owner
+        elif process is None:
+            owner = frame.f_locals.get("self")
+            if isinstance(owner, Process):
+                process = owner
         frame = frame.f_back
     return None
 
@@ -134,7 +136,10 @@ def interrupt(thread: threading.Thread, blocking: Blocking, *, anywhere: bool = 
     """
     began = time.perf_counter()
     now = find_blocking(thread)
-    if now != blocking or now is None or not _is_application_code(now.code if anywhere else now.innermost):
+    if now is None or now != blocking:
+        return
+    frame = now.code if anywhere else now.innermost
+    if not _is_application_code(frame):
         return
     # While this thread holds the GIL, the other one cannot advance.
     if time.perf_counter() - began < sys.getswitchinterval() / 2:

@@ -185,7 +185,10 @@ class LoopThread:
         The threshold is `patience` seconds, or by default the `shutdown` of the process's child spec.
         """
         end = time.monotonic() + limit
-        while not until.wait(_TICK) and not self.over.is_set() and (now := time.monotonic()) < end:
+        while not until.wait(_TICK) and not self.over.is_set():
+            now = time.monotonic()
+            if now >= end:
+                break
             busy, since = self._look(now)
             if busy is not None and now - since > busy.time_allowed(patience):
                 return busy

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import copy
-from collections.abc import AsyncIterator, Callable, Hashable, Sequence
+from collections.abc import AsyncIterator, Callable, Container, Hashable, Sequence
 from contextlib import asynccontextmanager, nullcontext, suppress
 from contextvars import Context
 from dataclasses import dataclass, field
@@ -30,7 +30,7 @@ from superlearner.otp._state.conversion import ConversionError, converted
 from superlearner.otp.application import APPLICATION_ERRORS, as_application, bare_class
 from superlearner.otp.genserver import GenServer
 from superlearner.otp.messages import Ignore, NoReply, Stop, exit_reason, find_error, one_line, short_repr
-from superlearner.otp.supervisor import Supervisor
+from superlearner.otp.supervisor import Supervisor, is_subclass
 
 _NEW_STATE = "the new state (a state of None is NoReply(None)), or Stop(reason) to keep the old code"
 
@@ -58,33 +58,45 @@ async def reload(
         _check_options(plan, app)
     upgraded = await _find_converted(root, crossed)
     _check_returns(plan, upgraded)
-    ended = ", ".join(label(process) for process in plan.ending if isinstance(process, ServerProcess))
-    reason = (
-        f"stopped {ended}, which it does not contain; a rollback restarts them with their states"
-        if ended
-        else None
-    )
-    changed: list[str] = [str(process.id) for process, _ in plan.servers]
+    reason = _describe_ending(plan)
+    changed = [str(process.id) for process, _ in plan.servers]
+
     async with _suspended([process for process, _ in plan.servers], timeout):
         if not any(isinstance(process.server, ClassHost) for process, _ in plan.servers):
             current_reload().apply()  # an actor does this once its concurrent calls have finished
-        adopted = [
-            # A state that no version in between has converted still fits the earlier class.
-            (process, *await _convert_state(process, spec, convert=process in upgraded or not crossed))
-            for process, spec in plan.servers
-        ]
-        undo = [_replace_code(*change) for change in adopted]
-        adopted.clear()  # if the reload fails, its traceback must not keep the converted states alive
+        # In a rollback, a state that no version in between has converted still fits the earlier class.
+        to_convert = upgraded if crossed else dict(plan.servers)
+        undo = await _replace_servers(plan, to_convert)
         with snapshots.ended_restored(root.kernel) if crossed else nullcontext():
             await _apply(root, plan, undo)
         with snapshots.ended_kept(root.kernel, plan.ending):
             for supervisor, _ in plan.supervisors:
                 with suppress(NoProcess, ProcessDied):
                     await _ask(supervisor, SupervisorRequest("prune"))
+
     root.kernel.record("application_reloaded", root, reason=reason, detail={"changed": changed})
     dropped: list[Process] = [p for p in plan.ending if isinstance(p, ServerProcess) and p.state is not None]
     if dropped and root.kernel.on_dropped is not None:
         root.kernel.on_dropped(dropped)
+
+
+def _describe_ending(plan: _ReloadPlan) -> str | None:
+    names = ", ".join(label(process) for process in plan.ending if isinstance(process, ServerProcess))
+    if not names:
+        return None
+    return f"stopped {names}, which it does not contain; a rollback restarts them with their states"
+
+
+async def _replace_servers(
+    plan: _ReloadPlan, to_convert: Container[ServerProcess]
+) -> list[Callable[[], None]]:
+    """Give the servers their new code once all states are converted; return the functions that undo this."""
+    # Not a loop: if a conversion fails, its traceback must not keep the earlier converted states alive.
+    changes = [
+        (process, *await _convert_state(process, spec, convert=process in to_convert))
+        for process, spec in plan.servers
+    ]
+    return [_replace_code(*change) for change in changes]
 
 
 async def _plan_changes(
@@ -106,7 +118,7 @@ async def _plan_changes(
         if isinstance(process, SupervisorProcess):
             await _plan_changes(plan, process, await _supervisor_spec(new))
         elif isinstance(process, ServerProcess):
-            if isinstance(new, SupervisorSpec) or not _is_server(new.start):
+            if isinstance(new, SupervisorSpec) or not is_subclass(new.start, GenServer):
                 raise InvalidSpec(
                     f"The child {key!r} is a GenServer and cannot become something else: give it a different id."
                 )
@@ -123,11 +135,11 @@ def _check_options(plan: _ReloadPlan, app: SupervisorSpec) -> None:
             continue
         spec = process.spec
         if spec.recover or (process in kept and spec.name not in (None, cls.__name__)):
-            options = ", ".join(
-                f"{name}={value!r}"
-                for name in ("id", "name", "recover")
-                if (value := getattr(spec, name)) or name == "id"
-            )
+            options = f"id={spec.id!r}"
+            if spec.name:
+                options += f", name={spec.name!r}"
+            if spec.recover:
+                options += f", recover={spec.recover!r}"
             refused = ReloadFailed(
                 process.id, f"the class {cls.__name__} alone would drop its options {options}"
             )
@@ -202,14 +214,10 @@ async def _await_safely(awaitable: Any, context: Context | None = None) -> Any:
     return result
 
 
-def _is_server(start: Any) -> bool:
-    return isinstance(start, type) and issubclass(start, GenServer)
-
-
 async def _supervisor_spec(spec: AnySpec) -> SupervisorSpec | None:
     if isinstance(spec, SupervisorSpec):
         return spec
-    if isinstance(spec.start, type) and issubclass(spec.start, Supervisor):
+    if is_subclass(spec.start, Supervisor):
         try:
             current_reload().apply()  # `init` may name changed classes, although its own code is the same
             found = spec.start().init(*spec.args)
@@ -292,11 +300,12 @@ async def _convert_state(process: ServerProcess, spec: Any, *, convert: bool) ->
 
 def _replace_code(process: ServerProcess, spec: Any, server: GenServer, state: Any) -> Callable[[], None]:
     """Give a server its new code; return a function that restores the old code."""
-    old = (process.spec, process.server, process.state, process.trapping, process.behaviour)
+    old_server = process.server
+    before = (process.spec, process.state, process.trapping, process.behaviour)
 
     def undo() -> None:
-        process.spec, _, process.state, process.trapping, process.behaviour = old
-        process.adopt(old[1])
+        process.spec, process.state, process.trapping, process.behaviour = before
+        process.adopt(old_server)
         process.attribute_check = AttributeCheck(process)
 
     process.spec = spec

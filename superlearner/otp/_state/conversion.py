@@ -151,7 +151,7 @@ class _Copier(pickle.Pickler):
     dispatch_table = cloudpickle.Pickler.dispatch_table
 
     def __init__(self, file: io.BytesIO, state: Any, survey: _Survey, affected: set[int]) -> None:
-        super().__init__(file, 5)
+        super().__init__(file, protocol=5)
         self._state = state
         self._objects = survey.objects
         self._classes = survey.classes
@@ -222,8 +222,10 @@ def unified(state: Any, on_failure: Callable[[str], None]) -> Any:
     """Return a restored state with one class for each definition; earlier releases stored one for each client."""
     ids = {cls: identity.identify(cls).id for cls in list(identity.foreign)}
     first = {cls: identity.registry().classes[id] for cls, id in ids.items()}
-    if not (copies := {cls: kept for cls, kept in first.items() if kept is not cls}):
+    copies = {cls: kept for cls, kept in first.items() if kept is not cls}
+    if not copies:
         return state
+
     in_place = hasattr(state, "__dict__") and type(state) not in copies and type(state) in identity.records
     try:
         result = converted(vars(state) if in_place else state, lambda cls: copies.get(cls, cls))
@@ -232,9 +234,10 @@ def unified(state: Any, on_failure: Callable[[str], None]) -> Any:
             identity.records[cls].id = identity.unused(ids[cls])
         on_failure(f"it holds several copies of {_names(copies)}, which were kept apart: {error}")
         return state
-    if in_place:
-        vars(state).update(result)
-    return state if in_place else result
+    if not in_place:
+        return result
+    vars(state).update(result)
+    return state
 
 
 def _class_of(obj: Any) -> type:
@@ -248,12 +251,9 @@ def _survey(state: Any, successor: Successor, also: Mapping[type, type] | None =
     holders: dict[int, list[int]] = defaultdict(list)
     while pending:
         holder = pending.pop()
-        # An actor may be a thread.
-        for obj in (
-            gc.get_referents(holder)
-            if holder is state and isinstance(state, threading.Thread)
-            else _contents(holder)
-        ):
+        is_thread_actor = holder is state and isinstance(state, threading.Thread)
+        contents = gc.get_referents(holder) if is_thread_actor else _contents(holder)
+        for obj in contents:
             if type(obj) not in SCALARS:
                 holders[id(obj)].append(id(holder))
                 if id(obj) not in objects:
@@ -281,7 +281,8 @@ def _member(old: Any, cls: Any) -> Any:
         for flag in old:
             combined |= _member(flag, cls)
         return combined
-    if not isinstance(member := getattr(cls, old.name, None), cls):
+    member = getattr(cls, old.name, None)
+    if not isinstance(member, cls):
         raise ConversionError(
             f"the state holds {cls.__name__}.{old.name}, which the new {cls.__name__} lacks"
         )

@@ -18,7 +18,7 @@ from collections import ChainMap, deque
 from collections.abc import Callable, Mapping
 from operator import methodcaller
 from types import FunctionType, ModuleType
-from typing import Any
+from typing import Any, NamedTuple
 from weakref import WeakKeyDictionary
 
 Reducer = Callable[[Any], Any]
@@ -34,6 +34,17 @@ _HOOKS = (
 )
 #: By class: the combinations of state and argument types that have passed the checks.
 _passed: WeakKeyDictionary[type, set[tuple[str, ...]]] = WeakKeyDictionary()
+
+
+class Reduction(NamedTuple):
+    """What ``__reduce_ex__`` returns, unless that is a name."""
+
+    make: Any
+    args: tuple[Any, ...]
+    state: Any = None
+    items: Any = None
+    pairs: Any = None
+    state_setter: Any = None
 
 
 class Unloadable(pickle.PicklingError):
@@ -73,9 +84,9 @@ class CheckedReducers(dict[type, Reducer]):
         reduced = _REDUCE(obj)
         if not isinstance(obj, BaseException):  # whether an exception loads depends on its arguments
             self[cls] = _REDUCE
-        if not isinstance(reduced, tuple) or not 2 <= len(reduced) <= 5:
-            return reduced
-        make, args, state, *_ = *reduced, None
+        if not isinstance(reduced, tuple) or not 2 <= len(reduced) < len(Reduction._fields):
+            return reduced  # a name, or with a function of its own that sets the state
+        make, args, state, *_ = Reduction(*reduced)
         shape = tuple(type(part).__name__ for part in (state, *args))
         if shape not in _passed.get(cls, ()):
             try:
@@ -176,7 +187,8 @@ def _bind(function: Any, args: tuple[Any, ...]) -> None:
     names = code.co_varnames
     if len(args) > count and not code.co_flags & inspect.CO_VARARGS:
         raise TypeError(f"{function.__name__}() got too many arguments")
-    missing = list(names[len(args) : max(0, count - len(function.__defaults__ or ()))])
+    required = max(0, count - len(function.__defaults__ or ()))
+    missing = list(names[len(args) : required])
     keywords = names[count : count + code.co_kwonlyargcount]
     missing += [name for name in keywords if name not in (function.__kwdefaults__ or ())]
     if missing:
@@ -188,7 +200,8 @@ def _check_state(cls: type, state: Any) -> None:
     if hasattr(cls, "__setstate__"):
         return
     if hasattr(cls, "__getattr__"):
-        if (empty := _empty_instance(cls)) is not None and not callable(getattr(empty, "__setstate__", id)):
+        empty = _empty_instance(cls)
+        if empty is not None and hasattr(empty, "__setstate__") and not callable(empty.__setstate__):
             raise TypeError("__getattr__ must raise AttributeError for '__setstate__'")
         return
     parts = state if isinstance(state, tuple) and len(state) == 2 else (state,)
@@ -232,7 +245,7 @@ class _SkeletonPickler(pickle.Pickler):
     """Pickles the structure of a value, with a `_Placeholder` for each object: loading it runs no application code."""
 
     def __init__(self, file: io.BytesIO, reducers: Mapping[type, Reducer], nodes: set[type]) -> None:
-        super().__init__(file, 5)
+        super().__init__(file, protocol=5)
         self._reducers = reducers
         self._nodes = nodes
 
@@ -244,5 +257,7 @@ class _SkeletonPickler(pickle.Pickler):
         reduced = self._reducers.get(type(obj), _REDUCE)(obj)
         if isinstance(reduced, str):
             return _Placeholder, ()
-        _, args, state, items, pairs, *_ = tuple(reduced) + (None,) * 3
-        return _Placeholder, (type(obj) in self._nodes, args), [*(items or ()), *(pairs or ()), state]
+        parts = Reduction(*reduced)
+        needs_state = type(obj) in self._nodes
+        contents = [*(parts.items or ()), *(parts.pairs or ()), parts.state]
+        return _Placeholder, (needs_state, parts.args), contents

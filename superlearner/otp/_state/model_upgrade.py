@@ -17,6 +17,7 @@ from types import FunctionType, MemberDescriptorType
 from typing import Any, NamedTuple
 
 from superlearner.otp._classes.models import is_attrs, is_model, is_pydantic
+from superlearner.otp._state.loadable import Reduction
 
 #: The packages that write the ``__getstate__`` and ``__setstate__`` of a model.
 _LIBRARIES = ("dataclasses", "attr", "pydantic")
@@ -63,11 +64,11 @@ class Upgrade:
         reduced = obj.__reduce_ex__(5)
         if isinstance(reduced, str):
             return reduced
-        make, arguments, state, items, pairs, setter = (*reduced, None, None, None, None)[:6]
-        if setter is not None or make not in (self._old, *_CONSTRUCTORS):
+        parts = Reduction(*reduced)
+        if parts.state_setter is not None or parts.make not in (self._old, *_CONSTRUCTORS):
             return reduced  # its own functions decide what the copy is
         # In a list, because pickle skips a state of None.
-        return make, arguments, [state], items, pairs, self._set_state
+        return tuple(parts._replace(state=[parts.state], state_setter=self._set_state))
 
     def _set_state(self, obj: Any, wrapped: list[Any]) -> None:
         (state,) = wrapped

@@ -81,7 +81,8 @@ def actor_of(kernel: Kernel) -> ClassHost | None:
 
 def background_work(kernel: Kernel) -> list[str]:
     """Describe the resources that the sandbox's actor, if any, has outside its state."""
-    return [] if (actor := actor_of(kernel)) is None else actor.background_work()
+    actor = actor_of(kernel)
+    return [] if actor is None else actor.background_work()
 
 
 def check_background(kernel: Kernel, expected: Collection[str], how: str) -> None:

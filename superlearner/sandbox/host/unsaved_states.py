@@ -35,7 +35,8 @@ class UnsavedStates:
         """Return an explanation for each skipped state."""
         self._known = {path: known for path, known in self._known.items() if path in skipped}
         for path, error in skipped.items():
-            if self._known.get(path, ("",))[0] != error:
+            known_error, _ = self._known.get(path, ("", ""))
+            if known_error != error:
                 self._known[path] = error, self._explain(path, error)
         return {path: self._known[path][1] for path in skipped}
 
@@ -61,12 +62,14 @@ class UnsavedStates:
         Raises `pickle.PicklingError` if only the previous checkpoint has that pickle; it must then remain the newest.
         """
         for path, why in snapshot["skipped"].items():
-            if (previous := self._previous.get(path, b"")) is None:
+            if path not in self._previous:
+                continue
+            previous = self._previous[path]
+            if previous is None:
                 raise pickle.PicklingError(f"the state of {path_name(path)!r} cannot be saved: {why}")
-            if previous:
-                snapshot["states"][path] = previous
-                if path in self._segments:
-                    snapshot["segments"].setdefault(path, []).extend(self._segments[path])
+            snapshot["states"][path] = previous
+            if path in self._segments:
+                snapshot["segments"].setdefault(path, []).extend(self._segments[path])
         self.remember(snapshot)
 
     def remember(self, snapshot: Mapping[str, Any]) -> None:
