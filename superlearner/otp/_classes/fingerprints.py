@@ -18,6 +18,7 @@ from typing import Any
 
 import cloudpickle
 
+from superlearner._util.code_parts import closure_cells
 from superlearner._util.user_code import is_user_file
 from superlearner.otp._classes.read_only import is_read_only
 
@@ -96,7 +97,7 @@ def is_single_dispatch(function: Any) -> bool:
 
 def cells(function: FunctionType) -> Iterator[tuple[str, Any]]:
     """Yield the name and the cell of each closure variable that has a value."""
-    for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
+    for name, cell in closure_cells(function):
         with suppress(ValueError):
             _ = cell.cell_contents
             yield name, cell

@@ -23,6 +23,7 @@ from contextvars import Context
 from types import CodeType, FrameType, FunctionType, MethodType
 from typing import Any, NamedTuple
 
+from superlearner._util.code_parts import named_globals, unwrap_method
 from superlearner._util.user_code import is_user_file
 from superlearner.otp.lowlevel import is_received
 
@@ -193,15 +194,13 @@ def _summarise(cls: type) -> dict[str, _Summary]:
     found = {}
     for base in reversed(cls.__mro__[:-1]):
         for name, member in vars(base).copy().items():
-            function = member.__func__ if type(member) in (classmethod, staticmethod) else member
+            function = unwrap_method(member)
             if type(function) is not FunctionType:
                 if not name.startswith("__"):
                     found[f"the class attribute {name}"] = _Summary(base, base, name, _summary(member))
             elif _is_application(function.__code__, function.__globals__, cls):
-                scope = function.__globals__
-                for used in function.__code__.co_names:
-                    if used in scope:
-                        found[f"the global {used}"] = _Summary(base, scope, used, _summary(scope[used]))
+                for used, value in named_globals(function).items():
+                    found[f"the global {used}"] = _Summary(base, function.__globals__, used, _summary(value))
     return {description: one for description, one in found.items() if one.summary is not None}
 
 

@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from types import CodeType, FunctionType
 from typing import Any
 
+from superlearner._util.code_parts import named_globals
 from superlearner._util.garbage import parse
 from superlearner.core.history import Event
 
@@ -92,8 +93,7 @@ def functions(value: Any) -> list[FunctionType]:
                 visit(member)
         elif isinstance(one, FunctionType):
             found[id(one)] = one
-            for name in one.__code__.co_names:
-                helper = one.__globals__.get(name)
+            for helper in named_globals(one).values():
                 if getattr(helper, "__module__", None) == one.__module__:
                     visit(helper)
 

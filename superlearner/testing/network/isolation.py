@@ -21,6 +21,7 @@ from types import CellType, CodeType, FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any
 from weakref import WeakValueDictionary
 
+from superlearner._util.code_parts import closure_cells
 from superlearner._util.user_code import is_user_file
 from superlearner.errors import NotSerializable
 from superlearner.testing.virtual.environment import stand_in
@@ -192,7 +193,7 @@ class ProcessGlobals:
             self._visit(getattr(function, "__wrapped__", None))
             return
         used = [(one.opname, one.argval) for one in _instructions(function.__code__)]
-        for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
+        for name, cell in closure_cells(function):
             self._note(cell, "cell_contents", assigned=("STORE_DEREF", name) in used)
         self._note(function, "__defaults__")
         for (operation, name), (_, following) in itertools.pairwise(used):

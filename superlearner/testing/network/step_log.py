@@ -16,6 +16,7 @@ from pathlib import Path
 from types import FunctionType
 from typing import Any
 
+from superlearner._util.code_parts import unwrap_method
 from superlearner._util.user_code import is_user_file
 from superlearner.core.checking.protocol_trace import Effect, Frame, ProtocolTrace, TracedMessage
 from superlearner.testing.network.recorder import operations_in
@@ -129,7 +130,7 @@ def _locate(cls: type, function: str, line: int) -> traceback.FrameSummary:
             if f"{function}.".startswith(f"{code.co_qualname}.") and code.co_firstlineno <= line:
                 return traceback.FrameSummary(code.co_filename, line, function.rpartition(".")[2])
             parts = one.__globals__.values()
-        for part in (part.__func__ if type(part) in (classmethod, staticmethod) else part for part in parts):
+        for part in map(unwrap_method, parts):
             if issubclass(type(part), type | FunctionType) and part not in found:
                 found.append(part)
     return traceback.FrameSummary("<unknown>", line, function)
