@@ -142,7 +142,8 @@ RULES = {
 
 def mismatches(seen):
     if events := disturbed(seen):
-        job, stopped = events[-1].name, ", ".join(events[-1].detail["stops"])
+        job = events[-1].name
+        stopped = ", ".join(events[-1].detail["stops"])
         yield Mismatch(
             "The jobs are independent.", f"only the {job} is affected", f"also stopped: {stopped}", events
         )
@@ -157,7 +158,8 @@ def mismatches(seen):
         for evening in sorted(RESTARTED, reverse=job != "receipt"):
             if lives := wrongly(job, evening)(seen):
                 fates = ("it stays down", "it is restarted")
-                wanted, exit = job in RESTARTED[evening], f"after the {job} exits with {lives[0].reason!r}"
+                wanted = job in RESTARTED[evening]
+                exit = f"after the {job} exits with {lives[0].reason!r}"
                 yield Mismatch(RULES[job], f"{exit}, {fates[wanted]}", fates[not wanted], lives)
     for job in JOBS:
         asked = [call for call in seen.calls if call.subject == f"finished/{job}"]

@@ -141,7 +141,8 @@ def mismatches(seen):
         yield Mismatch(
             "A finished receipt stays down.", "no restart after its normal exit", "a restart", events
         )
-    restarts, right = fell(seen), RIGHT | {"receipt": ["receipt"]}
+    restarts = fell(seen)
+    right = RIGHT | {"receipt": ["receipt"]}
     restarts["receipt"] = started_after_kill(seen, "receipt")
     wrong = [victim for victim in right if restarts[victim] != right[victim]]
     yield Mismatch(

@@ -178,7 +178,8 @@ def patient(seen):
 
 
 def mismatches(seen):
-    answers, closed = seen.answers, seen.answers.get("outage")
+    answers = seen.answers
+    closed = seen.answers.get("outage")
     if events := storm(seen):
         crashes = len(seen.of("process_exited", "cards"))
         rule = "The adapter keeps running while the bank is closed."

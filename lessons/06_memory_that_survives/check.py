@@ -96,7 +96,8 @@ OUTAGES = ("kill_sandbox", "kill_node", "pause_node", "partition", "lose_reply",
 
 
 def bad_evening(trial, steps):
-    left, selling = list(steps), ExitStack()
+    left = list(steps)
+    selling = ExitStack()
 
     def strike():
         while left and isinstance(left[0], Fault):

@@ -85,7 +85,8 @@ def a_long_evening(trial, steps):
     hall = trial.start(Hall, "hall", checkpoint=Checkpoint(durability="reply"), labels={"part": "hall"})
     kiosk = child(trial.given, f"{hall.id}/Hall", id="kiosk", name="kiosk")
     trial.start(kiosk, anti_affinity={"part": "hall"})  # the kiosk must not die with the hall's node
-    chaos, patience = trial.cluster.chaos, 5
+    chaos = trial.cluster.chaos
+    patience = 5
     for step in steps:
         if step in ORDERS:
             trial.call("kiosk", step, step, timeout=patience)

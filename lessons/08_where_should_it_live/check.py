@@ -29,7 +29,8 @@ GROUP = Recall(
 
 def moved(seen):
     """Tell what has moved while a node was gone, with its halls on other nodes, and came back."""
-    choice, joined = "had" if seen.of("sandbox_moved") else "nothing", seen.of("node_joined")
+    choice = "had" if seen.of("sandbox_moved") else "nothing"
+    joined = seen.of("node_joined")
     elsewhere = seen.of("sandbox_restarted")
     return (choice, [*elsewhere, *joined]) if elsewhere and joined else None
 
@@ -91,7 +92,8 @@ def outages(*services):
 
 def nodes_die(trial, steps):
     """Kill nodes. Before each decision, load the cluster so that it is tempted to put a pair on one node."""
-    nodes, halls = [node.name for node in trial.cluster.nodes()], []
+    nodes = [node.name for node in trial.cluster.nodes()]
+    halls = []
 
     def node_of(name):
         return trial.sandbox(name).info().node

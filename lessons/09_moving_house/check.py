@@ -140,7 +140,8 @@ def seats(sold):
 def mismatches(seen):
     for event in seen.of("move_rolled_back"):
         yield Mismatch("The hall can migrate at any time.", "a migration", f"a rollback: {event.reason}")
-    replies, paper = [call.value for call in seen.calls], seen.answers["paper"]
+    replies = [call.value for call in seen.calls]
+    paper = seen.answers["paper"]
     right = [f"seat {number}" for number in range(1, len(replies) + 1)]
     if sorted(map(str, replies)) != sorted(right):
         yield Mismatch(

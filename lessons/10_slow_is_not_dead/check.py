@@ -35,7 +35,8 @@ EPOCH = Recall(
 
 def silence(seen):
     """Tell what came of a node that was silent for a while."""
-    lost, back = seen.of("node_lost"), seen.of("node_recovered")
+    lost = seen.of("node_lost")
+    back = seen.of("node_recovered")
     opened = seen.of("sandbox_restarted")
     if lost:
         return ("replaced", [*seen.of("node_suspected"), *lost, *opened]) if opened else None
@@ -156,7 +157,8 @@ def notes(trial, steps):
                 note = {"text": step.text, "epoch": epochs[step.hall], "clock": step.clock}
                 trial.call("Board", note, f"note {number}", timeout=patience, request_id=str(number))
 
-    numbered, patience = list(enumerate(steps)), 5
+    numbered = list(enumerate(steps))
+    patience = 5
     play(numbered[:-2])
     patience = 30  # for a failover
     with trial.explored():
@@ -183,7 +185,8 @@ def first_slip(seen):
     before = previous = Note("welcome", -1, 0)
     repeated = False
     for number, note in enumerate(step for step in seen.steps if step != FREEZE):
-        right, call = note if note.hall >= before.hall else before, calls[number]
+        right = note if note.hall >= before.hall else before
+        call = calls[number]
         if call.value != right.text:
             shown = calls[max(0, number - 2) : number + 1]
             # The check also writes for later halls, whose epochs the one real restart does not explain.

@@ -141,7 +141,8 @@ def served(said, waited):
 
 
 def mismatches(seen):
-    said, calls = seen.answers, dict(zip(seen.answers, seen.calls, strict=False))
+    said = seen.answers
+    calls = dict(zip(seen.answers, seen.calls, strict=False))
     if said["first ticket"] != "seat 1":
         yield finders.wrong_reply("The kiosk sells the hall's seats.", calls["first ticket"], "'seat 1'")
     for label in ("page", "ticket", "page again"):

@@ -37,7 +37,8 @@ def paid(seen):
 
 
 def after_two_losses(seen):
-    lost, last = seen.of("node_lost"), seen.calls[-1].value if seen.calls else None
+    lost = seen.of("node_lost")
+    last = seen.calls[-1].value if seen.calls else None
     choice = {"seat 1": "one", "seat 2": "two"}.get(last)
     return (
         (choice, [*lost, *seen.of("sandbox_restarted"), seen.calls[-1]]) if len(lost) > 1 and choice else None

@@ -235,9 +235,12 @@ def listed(lines, since=-1):
 
 
 def mismatches(mistakes, seen):
-    number, times, library = first_difference(seen), times_of(seen.steps), seen.answers["library"]
+    number = first_difference(seen)
+    times = times_of(seen.steps)
+    library = seen.answers["library"]
     mistake = next((one.id for one in mistakes if read(one.found, seen) is not None), "differs")
-    rule, why = RULES[mistake], ""
+    rule = RULES[mistake]
+    why = ""
     if mistake.startswith("too-"):
         earlier = [f"{times[one]:g} s" for one in range(1, number) if starts(library.steps[one])]
         limit = "max_restarts={}, max_seconds={:g}".format(*seen.steps[0].limit)
@@ -265,13 +268,15 @@ def lifelines(seen, number):
     """Return two plots of when each process ran, up to the step that differs."""
     from superlearner.views.panels import Band, Plot, Series
 
-    times, start = times_of(seen.steps), seen.steps[0]
+    times = times_of(seen.steps)
+    start = seen.steps[0]
     names = [*(worker.name for worker in reversed(start.workers)), SUPERVISOR]
     window = (
         [Band(max(0, times[number] - start.limit[1]), times[number], "max_seconds")] if start.limit else []
     )
     last = (at for log in ("library", "yours") for at, _ in seen.answers[log].timed[number])
-    plots, end = [], min(times[number + 1], max(last, default=times[number]) + 0.5)
+    plots = []
+    end = min(times[number + 1], max(last, default=times[number]) + 0.5)
     for log, title in (
         ("library", "Expected: the library's supervisor"),
         ("yours", "Observed: your supervisor"),
@@ -280,7 +285,8 @@ def lifelines(seen, number):
             (0, f"{SUPERVISOR} starts"),
             *(one for step in seen.answers[log].timed[: number + 1] for one in step),
         ]
-        running, exits = [], {"clean exit": [], "failure": []}
+        running = []
+        exits = {"clean exit": [], "failure": []}
         for name in names:
             running.append((0, name) if name == SUPERVISOR else (None, name))
             alive = False

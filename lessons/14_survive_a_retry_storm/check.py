@@ -84,7 +84,8 @@ def client_scenarios():
     for case in combined(
         1, rate=(12, 0.2), fault=faults, errors=(0, 0.05), declines=(0, 0.4), hopeless=(0, 5)
     ):
-        fault, scale = case.pop("fault"), 1 if case["rate"] > 1 else 8
+        fault = case.pop("fault")
+        scale = 1 if case["rate"] > 1 else 8
         outages = ((3 * scale, 10 * scale),) if fault in ("refused", "silent") else ()
         stall = (3 * scale, 3 * scale + 4) if fault == "stall" else (0, 0)
         yield scenario_of(seconds=14 * scale, outages=outages, silent=fault == "silent", stall=stall, **case)
@@ -341,7 +342,8 @@ def no_jitter(report):
 def over_budget(report):
     for start, end in report.scenario.outages:
         payments, attempts = (between(spans, start, end) for spans in (report.payments, report.attempts))
-        retries, most = len(attempts) - len({one.order for one in attempts}), 20 + len(payments) // 5
+        retries = len(attempts) - len({one.order for one in attempts})
+        most = 20 + len(payments) // 5
         if retries > most:
             expected = (
                 f"at most {most} retries for the {len(payments)} payments from {start:g} s to {end:g} s"
@@ -494,7 +496,8 @@ def too_sensitive(report):
         failures = [one.result == "failed" for one in between(report.attempts, start - 3)]
         if not report.scenario.errors or any(all(failures[n : n + 3]) for n in range(len(failures) - 2)):
             return None
-    payments, sent = between(report.payments, start), by_order(report)
+    payments = between(report.payments, start)
+    sent = by_order(report)
     rejected = [one for one in payments if one.order not in sent]
     if len(payments) < 100 or len(rejected) <= 0.02 * len(payments):
         return None
@@ -640,7 +643,8 @@ def expired(report):
 
 def needless_rejections(report):
     scenario = report.scenario
-    reached, sent = sum(at >= 10 for at in report.processed), len(between(report.attempts, 10))
+    reached = sum(at >= 10 for at in report.processed)
+    sent = len(between(report.attempts, 10))
     if (scenario.rate, scenario.tries) != (12, 1) or sent < 600 or reached >= 0.99 * sent:
         return None
     expected = f"at least 99% of the {sent} requests after 10 s reach the ledger"

@@ -8,7 +8,8 @@ from math import ceil, inf
 from superlearner.teaching.check import Trace
 
 #: The maximum number of call rows, and of timeline intervals not counting faults.
-ROWS, INTERVALS = 10, 6
+ROWS = 10
+INTERVALS = 6
 
 
 @dataclass(frozen=True)
@@ -45,7 +46,8 @@ def traces(report, finding, *, real):
 
 def timeline(report):
     """Return, for each interval of the run, its start, its fault, and its counts in words."""
-    scenario, failed = report.scenario, report.failed()
+    scenario = report.scenario
+    failed = report.failed()
     firsts = {one.order: one for one in reversed(report.attempts)}.values()
     faults = dict.fromkeys(scenario.outages, "outage") | {scenario.stall: "stall"}
     regular = range(0, ceil(scenario.seconds), ceil(scenario.seconds / INTERVALS))
@@ -65,7 +67,8 @@ def timeline(report):
 
 def one_payment(report, payment):
     """Return a row for each attempt of a payment."""
-    rows, before = [(payment.began, "·", f"{payment.order} begins")], None
+    rows = [(payment.began, "·", f"{payment.order} begins")]
+    before = None
     for number, one in enumerate((one for one in report.attempts if one.order == payment.order), 1):
         wait = f", after a wait of {one.began - before.ended:.3f} s" if before else ""
         rows.append((one.began, "→", f"attempt {number}{wait}, key={one.key!r}: {outcome(one)}"))
@@ -84,7 +87,8 @@ def outcome(span):
 
 def last_calls(report, until):
     """Return a row for each of the last calls that reached the bank, and for each series of rejections."""
-    sent, rows = defaultdict(list), []
+    sent = defaultdict(list)
+    rows = []
     for attempt in report.attempts:
         sent[attempt.order].append(attempt)
     payments = (payment for payment in report.payments if payment.began <= until)
@@ -117,13 +121,15 @@ def chart(report, finding):
         ("attempts", 1): [one.began for one in report.attempts],
         ("failed payments", 4): [one.began for one in report.failed()],
     }
-    starts, series = range(0, ceil(scenario.seconds), width), []
+    starts = range(0, ceil(scenario.seconds), width)
+    series = []
     for (label, color), found in times.items():
         counts = Counter(int(at // width) * width for at in found)
         series.append(Series(label, starts, [counts[start] / width for start in starts], "step", color))
     bands = [Band(*interval, "outage") for interval in scenario.outages]
     bands += [Band(*scenario.stall, "stall")] if scenario.stall[1] else []
-    start, end = finding.during[0], min(finding.during[1], scenario.seconds)
+    start = finding.during[0]
+    end = min(finding.during[1], scenario.seconds)
     bands.append(
         Band(start, max(end, start + scenario.seconds / 200), "rule broken", finding.observed, "#d0506a")
     )

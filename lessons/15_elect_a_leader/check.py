@@ -15,7 +15,8 @@ from superlearner.teaching.protocols.runner import NODES, DirectedRun, Suite, br
 
 def crash(run):
     run.sleep(3)
-    rate, crashed = run.messages_sent / 3, run.time
+    rate = run.messages_sent / 3
+    crashed = run.time
     run.kill("gamma")
     while run.time < crashed + 2 and not all("gamma" in run.ask(name, "suspects") for name in run.states):
         run.sleep(0.1)
@@ -70,7 +71,8 @@ DETECTOR = Suite(
 
 def steady_state(run):
     run.stabilize()
-    sent, writes = run.messages_sent, run.writes
+    sent = run.messages_sent
+    writes = run.writes
     run.sleep(1)
     costs = {"Messages per second with a stable leader": run.messages_sent - sent}
     return costs | (
@@ -80,7 +82,8 @@ def steady_state(run):
 
 def failover(run):
     run.stabilize()
-    began, writes = run.time, run.writes
+    began = run.time
+    writes = run.writes
     for _ in range(2):
         if run.violation is None:
             run.kill(election.status_of(run, next(iter(run.states))).leader)

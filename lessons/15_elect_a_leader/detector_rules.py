@@ -17,7 +17,8 @@ from superlearner.testing.network.world import World
 __tracebackhide__ = True
 
 #: Seconds in which a detector must notice a change, and how much longer the check waits.
-DEADLINE, GRACE = 1.5, 0.1
+DEADLINE = 1.5
+GRACE = 0.1
 #: A partition this long drops 0.3 s of traffic, because it also drops the messages in flight.
 GLITCH = 0.3 - LATENCY
 #: Within this many seconds of the last full poll, only the member that took the step is polled.
@@ -39,7 +40,8 @@ class _Link:
 
 def valid_reply(run: World) -> None:
     """Ask the members whom they suspect, and record which peers they can reach."""
-    memo, running = run.memo, run.states
+    memo = run.memo
+    running = run.states
     step = run.steps[-1] if run.steps else None
     routine = step is not None and step.kind in ("deliver", "timer")
     if not routine:
@@ -71,7 +73,9 @@ def _update_links(run: World, running: dict[str, Any]) -> None:
             )
             # After a glitch the next outage may come too soon to tell the two apart.
             link.excused_until = run.time + DEADLINE + GRACE if reachable else inf
-            link.reachable, link.since, link.step = reachable, run.time, len(run.steps)
+            link.reachable = reachable
+            link.since = run.time
+            link.step = len(run.steps)
         link.serious |= peer not in running
 
 

@@ -84,7 +84,8 @@ def steady_state(run):
     perform(run, "cy", "read")
     for requests in ([("write", price) for price in (40, 25, 55, 30)], [("read",)] * 4):
         run.sleep(0.3)
-        sent, kind = run.messages_sent, requests[0][0]
+        sent = run.messages_sent
+        kind = requests[0][0]
         costs[f"Time per {kind} (s)"] = sum(perform(run, "bob", *request) for request in requests) / len(
             requests
         )
@@ -125,7 +126,8 @@ def same_price(run):
 
 def features(run):
     """Return the features that distinguish the causes of a violation."""
-    trace, writes = run.trace, [one for one in run.history if one.kind == "write"]
+    trace = run.trace
+    writes = [one for one in run.history if one.kind == "write"]
     sent = {
         message.id: (index, message.source)
         for index, frame in enumerate(trace.frames)
@@ -158,7 +160,8 @@ def suite(*, atomic):
     return Suite(partial(register_network, atomic=atomic), scenarios, runs=100, features=features)
 
 
-REGULAR_REGISTER, ATOMIC_REGISTER = suite(atomic=False), suite(atomic=True)
+REGULAR_REGISTER = suite(atomic=False)
+ATOMIC_REGISTER = suite(atomic=True)
 
 
 # -- The questions
@@ -297,7 +300,8 @@ ASK = exercise(
     ),
 )
 
-STALE, DIVERGED = "sees_finished_writes", "writes_have_one_order"
+STALE = "sees_finished_writes"
+DIVERGED = "writes_have_one_order"
 NO_MAJORITY = Mistake(
     "no-majority",
     broke("heard_from_a_majority"),

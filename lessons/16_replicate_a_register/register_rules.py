@@ -62,7 +62,8 @@ def _replies(run: World) -> list[Any] | None:
 def returns_replies(run: World) -> None:
     """Require a list of genuine replies to this request."""
     if (operation := run.returned) is not None:
-        request, replies = operation.argument, comparable(operation.value)
+        request = operation.argument
+        replies = comparable(operation.value)
         genuine = [None if request == ACKNOWLEDGE else (name, request) for name in NODES]
         valid = isinstance(replies, list | tuple | set) and all(reply in genuine for reply in replies)
         assert valid, f"{text_of(replies)} is not a list of replies to {request!r}, such as {genuine[0]}."

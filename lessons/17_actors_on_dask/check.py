@@ -90,7 +90,8 @@ def in_any_order():
 
 def night(number, *, again=False, dies=False, overlap=None, abrupt=False, kill=None):
     """Return the steps of a night with some of the conditions that the lesson lists."""
-    rng, steps = random.Random(seeded(number)), []
+    rng = random.Random(seeded(number))
+    steps = []
     batches = make_batches(seeded(number))[: 4 if kill else 6]
     for place, batch in enumerate(batches):
         if dies:  # after each number of calls in turn, or at random
@@ -117,7 +118,9 @@ def nights():
     """Yield each condition alone, which is easier to understand, and then combinations of them."""
     yield in_any_order()
     alone = ({"dies": True}, {"overlap": "finishes"}, {"overlap": "dies"}, {"abrupt": True})
-    flag, overlaps, kills = (False, True), (None, "finishes", "dies"), ("process", "node")
+    flag = (False, True)
+    overlaps = (None, "finishes", "dies")
+    kills = ("process", "node")
     mixed = combined(0, again=flag, dies=flag, overlap=overlaps, abrupt=flag, kill=kills)
     # The costs are measured in the last one.
     for number, case in enumerate([*alone, {"kill": "process", "again": True}, *mixed, {}], 1):
@@ -200,7 +203,8 @@ def simpler(steps):
     if len(batches) <= 3:
         candidates += [changed(lambda run, count=count: shortened(run, count)) for count in (1, 2)]
         for place, step in enumerate(steps):
-            before, after = steps[:place], steps[place + 1 :]
+            before = steps[:place]
+            after = steps[place + 1 :]
             candidates += [(*before, step), (*before, *after)]
             candidates += [
                 (*before, step._replace(meanwhile=(one,)), *after) for one in getattr(step, "meanwhile", ())
@@ -349,7 +353,8 @@ class RunningSum:
     """The correct ledger that each broken one changes in one place."""
 
     def __init__(self):
-        self.keys, self.sum = set(), 0
+        self.keys = set()
+        self.sum = 0
 
     def add(self, key, amount):
         if self._is_new(key, amount):
@@ -376,7 +381,8 @@ class ComparesAmounts(RunningSum):
 
 class RemembersOneKey(RunningSum):
     def _is_new(self, key, _amount):
-        new, self.keys = key not in self.keys, {key}
+        new = key not in self.keys
+        self.keys = {key}
         return new
 
 

@@ -54,8 +54,10 @@ class Connection:
     """The actor, as one run of a task sees it. Calls are sent in order, as late as possible."""
 
     def __init__(self, actor, send):
-        self._actor, self._send = actor, send
-        self._unsent, self._lock = [], threading.RLock()
+        self._actor = actor
+        self._send = send
+        self._unsent = []
+        self._lock = threading.RLock()
         self._bytes = 0
 
     def __getattr__(self, name):
@@ -94,7 +96,9 @@ class Pending(Future):
 
     def __init__(self, connection, text, method):
         super().__init__()
-        self._connection, self._text, self._method = connection, text, method
+        self._connection = connection
+        self._text = text
+        self._method = method
         self._waiters = Waiters(connection)
 
     def done(self):
@@ -141,7 +145,9 @@ class Job:
     """The learner's actor and task. Records what happens as trace rows, and as calls in the replay."""
 
     def __init__(self, trial):
-        self.trial, self.cluster, self.name = trial, trial.cluster, trial.sandbox(ACTOR).id
+        self.trial = trial
+        self.cluster = trial.cluster
+        self.name = trial.sandbox(ACTOR).id
         prepared = trial.run(trial.given, self.cluster, self.name, timeout=PATIENCE)
         if not isinstance(prepared, tuple | list) or len(prepared) != 2 or not callable(prepared[1]):
             raise CheckAborted("prepare must return a pair: the actor and the task function.")
@@ -180,7 +186,9 @@ class Job:
     def run(self, step, worker="task"):
         """Run the task once; return whether it finished."""
         self.runs += 1
-        name, sent, batch = f"Run {self.runs}", 0, step.batch
+        name = f"Run {self.runs}"
+        sent = 0
+        batch = step.batch
 
         def send(text, call):
             nonlocal sent
@@ -225,7 +233,9 @@ class Job:
         return totals
 
     def verify(self, batches):
-        began, totals, expected = self.trial.now(), self.totals(), true_totals(batches)
+        began = self.trial.now()
+        totals = self.totals()
+        expected = true_totals(batches)
         call = self.trial.show_call("the check", ACTOR, "totals()", message_text(totals), began)
         self.trial.answers |= {"calls": self.calls / self.runs, "bytes": self.bytes // self.runs}
         # A show without sales may be listed or not.
@@ -234,7 +244,8 @@ class Job:
 
     def on_dask(self, batches):
         """Report double counting. Other mistakes show here only by chance, so the simulated runs judge them."""
-        expected, self.runs = true_totals(batches), len(batches)
+        expected = true_totals(batches)
+        self.runs = len(batches)
         with self.cluster.get_client() as client:
             futures = [client.submit(self.task, batch, self.actor, pure=False) for batch in batches]
             self.trial.run(client.gather, futures, timeout=PATIENCE)

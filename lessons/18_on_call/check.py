@@ -114,14 +114,17 @@ class Requests:
     """Records the REST requests of a run, for the trace and for the replay."""
 
     def __init__(self, trial, caller):
-        self.trial, self.caller, self.calls = trial, caller, []
+        self.trial = trial
+        self.caller = caller
+        self.calls = []
         self.rows = trial.answers["rows"] = []
 
     def note(self, text, at=None, mark="·"):
         self.rows.append((at or self.trial.now(), mark, local_names(text, self.trial.sandbox().id)))
 
     def send(self, send, method, path, body, access):
-        began, reply = self.trial.now(), "no response"
+        began = self.trial.now()
+        reply = "no response"
         request = f"{method} {path}{f' {body.decode()}' if body not in (None, b'{}') else ''}"
         request += f" with {access} access" * (access != "admin")
         try:
@@ -207,7 +210,8 @@ def other_teams(trial, shop, where):
 
 def rehearse(trial, rehearsals):
     for rehearsal in rehearsals:  # none on the real cluster
-        cluster, requests = trial.cluster, Requests(trial, "your runbook")
+        cluster = trial.cluster
+        requests = Requests(trial, "your runbook")
         shop = Incident(
             trial.start, seeded(rehearsal.seed), printer=rehearsal.printer, popular=rehearsal.popular
         )
@@ -217,7 +221,8 @@ def rehearse(trial, rehearsals):
             for hall in shop.halls:
                 cluster.sandbox(hall).restart()
         shop.wait_for_page(pause=0.1)
-        paged, before = shop.failed, {box.id: box for box in cluster.sandboxes()}
+        paged = shop.failed
+        before = {box.id: box for box in cluster.sandboxes()}
         alerting = {alert.sandbox for alert in cluster.alerts("firing")}
         for node in NODES:
             hosted = ", ".join(
@@ -236,7 +241,8 @@ def rehearse(trial, rehearsals):
 
 def damage(trial, shop, calls, before, foreign, result):
     """Yield the problems that a runbook left behind. `before` holds the sandboxes at the time of the page."""
-    cluster, broken = trial.cluster, shop.broken_node
+    cluster = trial.cluster
+    broken = shop.broken_node
 
     def request(*words):
         """Return the last write request that contains one of these words, or else the last request."""
@@ -290,10 +296,8 @@ def damage(trial, shop, calls, before, foreign, result):
         rule = "Return the broken node or None, and the halls that fail because of the bug."
         yield "cause", Mismatch(rule, repr((broken, shop.popular)), repr(result), request())
     firing = [alert for alert in cluster.alerts("firing") if alert.sandbox in (*shop.halls, foreign or "")]
-    own, done = (
-        {alert.sandbox for alert in firing if alert.sandbox != foreign},
-        {alert.sandbox for alert in firing if alert.acknowledged},
-    )
+    own = {alert.sandbox for alert in firing if alert.sandbox != foreign}
+    done = {alert.sandbox for alert in firing if alert.acknowledged}
     if own != done:
         rule = "Acknowledge every firing alert about your halls, and no other."
         yield (
@@ -434,7 +438,9 @@ class Sales:
     """Calls a hall, and compares each reply with a list of the seats' owners."""
 
     def __init__(self, trial, box):
-        self.trial, self.box, self.owners = trial, box, []
+        self.trial = trial
+        self.box = box
+        self.owners = []
 
     def expect(self, request, reply):
         got = self.box.call("Hall", request, timeout=PATIENCE, idempotent=request[0] == "seats")
@@ -487,7 +493,8 @@ class Action(NamedTuple):
 
     def __str__(self):
         names = ", ".join(map(repr, self.names))
-        who, several = names or "nobody", len(self.names) > 1
+        who = names or "nobody"
+        several = len(self.names) > 1
         return {
             "start": "your hall starts from scratch",
             "start old": "version 1 starts",
@@ -574,7 +581,8 @@ def shorter_scenario(steps):
 
 def measure_state(trial):
     """Record how much the state grows per seat. Measuring growth leaves out the fixed size of pickled classes."""
-    sales, sizes = Sales(trial, trial.start(application(trial.given), "measured", **OPTIONS)), []
+    sales = Sales(trial, trial.start(application(trial.given), "measured", **OPTIONS))
+    sizes = []
     for customers in (range(2), range(2, 10)):
         sales.buy(*(f"customer {number}" for number in [*customers, *customers]))
         sizes.append(len(cloudpickle.dumps(sales.box.get_state("Hall"))))
@@ -655,7 +663,8 @@ def wrong_reply(error, phase, owners):
     sold = ", ".join(f"{seat} to {owner!r}" for seat, owner in enumerate(earlier, 1))
     rule = f"{when}, seats are sold in order and each customer keeps theirs."
     if type(got) is type(right) is list and sorted(got, key=repr) == sorted(right, key=repr):
-        phase, rule = "order", "A customer's seats are listed in ascending order."
+        phase = "order"
+        rule = "A customer's seats are listed in ascending order."
     return phase, Mismatch(rule, f"{right} for {request!r}. Sold before: {sold or 'nothing'}", short(got))
 
 
@@ -796,7 +805,8 @@ def try_requests(trial, api):
     boxes = {name: trial.start(application(), name, node=node, **OPTIONS) for name, node in placed.items()}
     for box in boxes.values():
         box.call("Hall", ("buy", "Ann"), timeout=PATIENCE)
-    halls, wanted = trial.sandbox("hall").id, sorted(boxes[name].id for name in ("hall-1", "hall-2"))
+    halls = trial.sandbox("hall").id
+    wanted = sorted(boxes[name].id for name in ("hall-1", "hall-2"))
 
     requests = Requests(trial, "the check")
     requests.note("At first: " + ", ".join(f"{name} on {node}" for name, node in placed.items()))
@@ -844,7 +854,8 @@ def try_requests(trial, api):
             yield name, Mismatch(rule, expected, observed, requests.calls[-1:])
 
     # A prefix that matches nothing keeps these requests harmless, whatever the operation allows.
-    nothing, valid = f"{halls}-none", "A request needs a node and a prefix; dry_run is optional."
+    nothing = f"{halls}-none"
+    valid = "A request needs a node and a prefix; dry_run is optional."
     yield from status("interface", valid, [200], "beta", "admin", prefix=nothing, dry_run=True)
     access = "A token with operate access may call it, and one with read access may not."
     yield from status("access", access, [403], "beta", "read", prefix=nothing)

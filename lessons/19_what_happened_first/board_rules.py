@@ -29,7 +29,9 @@ class Kiosk(GenServer):
     design: type
 
     def init(self, me, peers):
-        self.me, self.peers, self.shown = me, peers, []
+        self.me = me
+        self.peers = peers
+        self.shown = []
         return self.design(me, list(peers))
 
     def handle_cast(self, message, board):
@@ -51,7 +53,8 @@ class Record:
 
     def __init__(self):
         #: For each post, the posts that it depends on, and the step in which it was made.
-        self.causes, self.posted = {}, {}
+        self.causes = {}
+        self.posted = {}
         #: The post that each message is about, by payload, which its duplicates share.
         self.carried = {}
         #: For each kiosk, the posts that it shows, and those that have arrived; each with its step.
@@ -70,13 +73,15 @@ def shows_only_posts(run):
     record.new = []
     if not (run.steps and (run.received or run.sent)):
         return
-    name, step = run.steps[-1].member, len(run.steps)
+    name = run.steps[-1].member
+    step = len(run.steps)
     record.new = run.ask(name, "shown")[len(record.shown[name]) :]
     if run.received:
         record.waiting[name].setdefault(record.carried[run.received.payload], step)
     else:
         [text] = record.new
-        record.causes[text], record.posted[text] = list(record.shown[name]), step
+        record.causes[text] = list(record.shown[name])
+        record.posted[text] = step
         record.carried |= {message.payload: text for message in run.sent}
     for text in record.new:
         known = isinstance(text, str) and text in record.posted
@@ -110,8 +115,10 @@ def causal_order(run):
 def no_needless_wait(run):
     """Require that a post that has arrived stays hidden only while one that it depends on is missing."""
     if run.received:
-        record, name = run.memo["record"], run.received.target
-        shown, waiting = record.shown[name], record.waiting[name]
+        record = run.memo["record"]
+        name = run.received.target
+        shown = record.shown[name]
+        waiting = record.waiting[name]
         for text, arrived in list(waiting.items()):
             if text in shown:
                 del waiting[text]

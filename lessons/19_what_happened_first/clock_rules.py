@@ -19,7 +19,8 @@ class Kiosk(GenServer):
     design: type
 
     def init(self, me, peers):
-        self.peers, self.stamps = peers, []
+        self.peers = peers
+        self.stamps = []
         return self.design(me, list(peers))
 
     def handle_cast(self, message, clock):
@@ -66,12 +67,15 @@ def timestamps_are_returned(run):
 
     It also records the event of the last step, with its true place in happens-before.
     """
-    memo, event = run.memo, None
+    memo = run.memo
+    event = None
     if run.steps and (run.received or run.steps[-1].kind == "request"):
         name = run.steps[-1].member
-        events, stamp = memo.setdefault(name, []), run.ask(name, "stamps")[-1]
+        events = memo.setdefault(name, [])
+        stamp = run.ask(name, "stamps")[-1]
         assert stamp is not None, f"{name}'s {'receive' if run.received else 'tick'} returned None."
-        previous, send = events[-1] if events else None, run.received and memo[run.received.payload]
+        previous = events[-1] if events else None
+        send = run.received and memo[run.received.payload]
         causes = [cause for cause in (previous, send) if cause]
         past = {kiosk: max((cause.past[kiosk] for cause in causes), default=0) for kiosk in KIOSKS}
         past[name] += 1
@@ -119,7 +123,8 @@ def higher_than_the_previous_event(run):
 def _rivals(run, event):
     """Yield the events that are hardest to compare with this one: at the edge of its past, the first, and the last."""
     for kiosk in KIOSKS:
-        events, known = run.memo.get(kiosk, []), event.past[kiosk]
+        events = run.memo.get(kiosk, [])
+        known = event.past[kiosk]
         yield from (*events[max(0, known - 2) : known + 1], *events[:1], *events[-1:])
 
 

@@ -27,7 +27,8 @@ class Gate(GenServer):
     design: type
 
     def init(self, me, peers, disk):
-        self.peers, self.disk = peers, disk
+        self.peers = peers
+        self.disk = disk
         return self.design(me, list(peers)) if (saved := disk.load()) is None else saved
 
     def handle_cast(self, message, replica):
@@ -66,7 +67,9 @@ class Record:
         #: The vector of each copy, by payload, which its duplicates share.
         self.carried = {}
         #: The gate that has just changed, if any; the updates that it has, and its value.
-        self.gate, self.known, self.value = None, [], None
+        self.gate = None
+        self.known = []
+        self.value = None
         #: What is special about the violation, for the choice of a hint.
         self.features = set()
 
@@ -77,7 +80,8 @@ def has_a_value(run):
     It also records the last step.
     """
     record = run.memo.get("record") or run.memo.setdefault("record", Record())
-    record.gate, record.features = None, set()
+    record.gate = None
+    record.features = set()
     if not run.steps or run.instance_of(name := run.steps[-1].member) is None:  # also after a power failure
         return
     seen = record.seen[name]
@@ -212,7 +216,9 @@ class ServingGate(GenServer):
     design: type
 
     def init(self, me, peers, disk):
-        self.me, self.peers, self.disk = me, peers, disk
+        self.me = me
+        self.peers = peers
+        self.disk = disk
         fresh = self.design(me, list(peers)), dict.fromkeys(GATES, 0), None
         replica, self.seen, self.reply = disk.load() or fresh
         send_after(self_(), "gossip", INTERVAL)
@@ -250,7 +256,8 @@ class Host:
     """Edits the guest list at one gate, and retries while that is down."""
 
     def __init__(self, name, gates):
-        self.gate, self.number = HOSTS[name], 0
+        self.gate = HOSTS[name]
+        self.number = 0
 
     async def edit(self, method, guest):
         self.number += 1

@@ -18,7 +18,9 @@ __tracebackhide__ = True
 #: Seconds in which the running gates must agree once the faults have ended.
 DEADLINE = 10.0
 #: In rush hour: refunds per second, for how many seconds, and the messages per second that are too many.
-RATE, SECONDS, LIMIT = 50, 2, 2000
+RATE = 50
+SECONDS = 2
+LIMIT = 2000
 
 
 def request_of(run):
@@ -33,11 +35,13 @@ class Record:
 
     def __init__(self):
         #: What each running gate reports, and what the last step has made a gate forget without a restart.
-        self.reports, self.forgotten = {}, set()
+        self.reports = {}
+        self.forgotten = set()
         #: For each gate, the step of each refund that it has acknowledged.
         self.acknowledged = {}
         #: For each ticket: when it was refunded, and when a gate last learnt of it.
-        self.refunded, self.learnt = {}, {}
+        self.refunded = {}
+        self.learnt = {}
         #: The gates that have just been asked.
         self.asked = []
 
@@ -48,12 +52,15 @@ def valid_reply(run):
     It asks the gates that have just run, and records their replies.
     """
     record = run.memo.get("record") or run.memo.setdefault("record", Record())
-    step, request = run.steps[-1] if run.steps else None, request_of(run)
+    step = run.steps[-1] if run.steps else None
+    request = request_of(run)
     if request:
         record.refunded.setdefault(request[1], run.time)
-    record.asked, record.forgotten = [], set()
+    record.asked = []
+    record.forgotten = set()
     for name in [step.member] if step and step.member else run.members:
-        before, instance = record.reports.pop(name, set()), run.instance_of(name)
+        before = record.reports.pop(name, set())
+        instance = run.instance_of(name)
         if instance is None or instance.server.status != "running":
             continue
         reply = run.ask(name, "refunds")
@@ -74,7 +81,8 @@ def refunds_immediately(run):
     """Require that a gate reports a refund as soon as the cast arrives."""
     record = run.memo["record"]
     if (request := request_of(run)) and record.asked:  # otherwise the power has failed
-        [name], ticket = record.asked, request[1]
+        [name] = record.asked
+        ticket = request[1]
         assert ticket in record.reports[name], (
             f"{name} has been told to refund {ticket}, but does not report it."
         )
@@ -131,7 +139,8 @@ STADIUM = {"nodes": 25, "latency": 0.1, "always": (*RULES, flood)}
 
 def rush_hour(run):
     """Measure as challenge 3e does, in which every second operation is a read."""
-    gates, chance = list(run.network.classes), random.Random(run.seed)
+    gates = list(run.network.classes)
+    chance = random.Random(run.seed)
     for ticket in range(RATE * SECONDS):
         run.request(chance.choice(gates), ("refund", ticket))
         run.sleep(1 / RATE)

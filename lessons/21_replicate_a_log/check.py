@@ -38,7 +38,8 @@ def story(title, script, options=None, *, measures=False, **arguments):
 
 def features(run):
     """Tell the causes of one violation apart."""
-    record, name = rules.record_of(run), run.steps[-1].member if run.steps else ""
+    record = rules.record_of(run)
+    name = run.steps[-1].member if run.steps else ""
     found = set(record.features)
     reigns = Counter(leader.name for leader in record.leaders.values())
     if name in record.status and record.status[name].leader != name:
@@ -59,7 +60,8 @@ def suite(stage, runs):
         return {"always": [*rules.safety(stage), *extra], **options}
 
     calm = also(rules.leader_stays, *[rules.few_messages] * (stage >= 4), faults=[])
-    repair, sparing = also(rules.quick_repair, rules.few_repeats), also(rules.few_copies, faults=[])
+    repair = also(rules.quick_repair, rules.few_repeats)
+    sparing = also(rules.few_copies, faults=[])
     # Each with the stage that introduces it. Those in which time passes come late, since they shrink less well.
     scenarios = (
         (1, story("the nodes start, and get one command", stories.first_command)),

@@ -14,7 +14,8 @@ from superlearner.testing import Network
 from superlearner.testing.network.deployment import Deployment
 
 #: Seconds between two looks at the leader's log, and how many a customer takes before it asks another node.
-_POLL, _PATIENCE = 0.04, 12
+_POLL = 0.04
+_PATIENCE = 12
 _NODES = ("alpha", "beta", "gamma")
 
 
@@ -22,7 +23,8 @@ class Customer:
     """Sends an order until it sees it committed."""
 
     def __init__(self, name: str, nodes: list[str]) -> None:
-        self.nodes, self.node = nodes, nodes[0]
+        self.nodes = nodes
+        self.node = nodes[0]
 
     async def order(self, seat: str) -> int:
         """Return the index at which an order is committed."""

@@ -24,11 +24,13 @@ __tracebackhide__ = True
 #: Seconds in which the logs must agree once the faults have ended.
 DEADLINE = 10.0
 #: For each follower: the most messages per second, and how many more each command allows.
-IDLE_MESSAGES, COMMAND_MESSAGES = 60, 6
+IDLE_MESSAGES = 60
+COMMAND_MESSAGES = 6
 #: How often a command may be sent to one follower.
 COPIES = 3
 #: The most messages in which a new leader must repair a log, and how many entries that it has they may repeat.
-REPAIR_MESSAGES, REPEATED_ENTRIES = 20, 20
+REPAIR_MESSAGES = 20
+REPEATED_ENTRIES = 20
 
 Entry = tuple[int, Any]
 
@@ -133,8 +135,10 @@ def valid_reply(run: World) -> None:
 
     This asks the nodes that have just run. The other rules read what it records.
     """
-    record, step = record_of(run), run.steps[-1] if run.steps else None
-    record.changes, record.asked = [], None
+    record = record_of(run)
+    step = run.steps[-1] if run.steps else None
+    record.changes = []
+    record.asked = None
     if step and step.kind == "request" and (before := record.status[step.member]).leader == step.member:
         match run.drawn(step.detail) if isinstance(step.detail, int) else step.detail:
             case [("command", command)]:
@@ -153,7 +157,8 @@ def valid_reply(run: World) -> None:
 
 
 def _observe(run: World, record: Record, name: str) -> None:
-    member, before = run.members[name], record.status.get(name)
+    member = run.members[name]
+    before = record.status.get(name)
     if member.instance is None:
         if run.steps and run.steps[-1].failing_write:
             record.status.pop(name, None)
@@ -162,7 +167,8 @@ def _observe(run: World, record: Record, name: str) -> None:
     assert member.instance.server.status == "running", f"{name} is still waiting in init."
     record.status[name] = now = _status_of(run, name)
     if record.starts.get(name) != member.starts:
-        record.starts[name], before = member.starts, None
+        record.starts[name] = member.starts
+        before = None
     if now != before:
         record.changes.append(Change(name, before, now, _shared(before.log, now.log) if before else 0))
 
@@ -208,14 +214,19 @@ def logs_match(run: World) -> None:
     record = record_of(run)
     for name, _, now, kept in record.changes:
         for index in range(kept + 1, len(now.log) + 1):
-            entry, previous = now.log[index - 1], now.log[index - 2] if index > 1 else None
+            entry = now.log[index - 1]
+            previous = now.log[index - 2] if index > 1 else None
             if (first := record.entries.get((index, entry[0]))) is None:
                 _require_submitted(record, name, index, entry)
                 record.entries[index, entry[0]] = Fact((previous, entry), name, now.term, len(run.steps))
             elif first.value != (previous, entry):
-                at, own, other = index, entry, first.value[1]
+                at = index
+                own = entry
+                other = first.value[1]
                 if own == other:
-                    at, own, other = index - 1, previous, first.value[0]
+                    at = index - 1
+                    own = previous
+                    other = first.value[0]
                 raise Contradiction(
                     f"Logs whose entry {index} has term {entry[0]} must be identical up to there. Entry {at} is now "
                     f"{own} on {name}, but it was {other} on {first.name}.",
@@ -314,13 +325,15 @@ def commits_agree(run: World) -> None:
 def _last_committed(run: World) -> tuple[int, Fact, list[str]]:
     """Return the last committed entry's index, the entry, and who lacks it. Logs match, so it stands for all."""
     record = record_of(run)
-    index, last = len(record.committed), record.committed[-1]
+    index = len(record.committed)
+    last = record.committed[-1]
     return index, last, [name for name, status in record.status.items() if not status.has(index, last.value)]
 
 
 def committed_on_a_majority(run: World) -> None:
     """Require that a majority has every committed entry, stopped nodes included."""
-    record, nodes = record_of(run), run.network.classes
+    record = record_of(run)
+    nodes = run.network.classes
     if record.changes and record.committed:
         index, last, lacking = _last_committed(run)
         if len(lacking) > len(nodes) / 2:
@@ -393,7 +406,8 @@ def term_is_kept(run: World) -> None:
             )
     # Turning down an outdated message promises nothing.
     if run.sent and not (run.received and _is_outdated(record, run.received)):
-        name, term = run.sent[0].source, record.terms.get(run.sent[0].id, 0)
+        name = run.sent[0].source
+        term = record.terms.get(run.sent[0].id, 0)
         if name not in record.spoke or term > record.spoke[name].term:
             record.spoke[name] = Fact(None, name, term, len(run.steps))
 
@@ -409,7 +423,8 @@ def _seats_in(message: Message) -> list[str]:
 def few_messages(run: World) -> None:
     """Require that at most 60 messages per second, plus 6 per command, are sent for each follower."""
     run.memo["commands"] = commands = run.memo.get("commands", 0) + bool(record_of(run).asked)
-    followers, seconds = len(run.network.classes) - 1, max(1.0, run.time)
+    followers = len(run.network.classes) - 1
+    seconds = max(1.0, run.time)
     limit = round(followers * (IDLE_MESSAGES * seconds + COMMAND_MESSAGES * commands))
     assert run.messages_sent <= limit, (
         f"The nodes have sent {run.messages_sent} messages in {run.time:.1f} s. With {followers} followers and "
@@ -450,7 +465,8 @@ class Repair:
 
 def quick_repair(run: World) -> None:
     """Require that a leader repairs a follower's log with at most 20 messages."""
-    record, message = record_of(run), run.received
+    record = record_of(run)
+    message = run.received
     leader = message and record.leaders.get(record.terms[message.id])
     if not leader or leader.name != message.source:
         return

@@ -15,7 +15,10 @@ from superlearner.testing.network.run import NetworkRun
 
 A, B, C, D, E = NODES
 #: Bounds on what a story waits for: timers until a node sends, deliveries in a row, and elections and heartbeats.
-_TIMERS, _DELIVERIES, _ELECTIONS, _HEARTBEATS = 100, 300, 8, 150
+_TIMERS = 100
+_DELIVERIES = 300
+_ELECTIONS = 8
+_HEARTBEATS = 150
 
 
 class NotReached(Exception):
@@ -26,7 +29,8 @@ class Director:
     """Plays the network. Between its actions every node is cut off, and no time passes."""
 
     def __init__(self, run: NetworkRun) -> None:
-        self.run, self._seats = run, count(1)
+        self.run = run
+        self._seats = count(1)
 
     def status(self, name: str) -> Status:
         if self.run.violation is not None:
@@ -42,7 +46,8 @@ class Director:
 
     def wake(self, name: str, *peers: str) -> None:
         """Fire a node's timers until it has sent something, and has a message in flight to each of these peers."""
-        run, sent = self.run, self.run.messages_sent
+        run = self.run
+        sent = self.run.messages_sent
         with suppress(InvalidSpec):  # it has no timer, or the run has failed
             for _ in range(_TIMERS):
                 if run.messages_sent > sent and {message.target for message in run.in_flight}.issuperset(
@@ -91,7 +96,8 @@ class Director:
         self.connect(leader, *followers)
         delivered: list[Message] = []
         for _ in range(_HEARTBEATS):
-            log, before = self.status(leader).log, len(delivered)
+            log = self.status(leader).log
+            before = len(delivered)
             done = all(self.status(name).log[: len(log)] == log for name in followers)
             self.wake(leader, *followers)
             delivered += self.deliver()
@@ -150,9 +156,12 @@ def first_command(play: Director) -> None:
 
 def calm(play: Director) -> dict[str, float]:
     """Three commands in turn, ten at once, and idle seconds."""
-    run, leader = play.run, play.settle()
+    run = play.run
+    leader = play.settle()
     run.sleep(1)
-    began, sent, writes = run.time, run.messages_sent, run.writes
+    began = run.time
+    sent = run.messages_sent
+    writes = run.writes
     for _ in range(3):
         play.agree()
     costs = {
@@ -179,7 +188,8 @@ def one_at_a_time(play: Director) -> dict[str, float]:
 
 def crashes(play: Director) -> dict[str, float]:
     """Of five nodes, a follower stops, and then the leader, with a command in flight."""
-    run, leader = play.run, play.agree()
+    run = play.run
+    leader = play.agree()
     run.kill(next(name for name in run.states if name != leader))
     play.submit(leader := play.agree())
     run.kill(leader)
@@ -190,7 +200,8 @@ def crashes(play: Director) -> dict[str, float]:
 
 def partition(play: Director, *, followers: int) -> None:
     """A leader is cut off with a minority, while commands arrive on both sides."""
-    run, leader = play.run, play.agree()
+    run = play.run
+    leader = play.agree()
     run.partition([[leader, *[name for name in run.states if name != leader][:followers]]])
     for _ in range(2):
         run.sleep(0.6)

@@ -10,12 +10,17 @@ from superlearner.teaching import ChartQuestion, Mistake, Prediction, Recall
 from superlearner.teaching.protocols.finale import Finale
 from superlearner.teaching.protocols.runner import DirectedRun, Suite, broke, exercise
 
-CALM, TOGETHER = "nothing fails", "kiosks send requests together, and nothing fails"
-OVERWRITTEN, INHERITED = "a new leader overwrites two proposals", "a new leader inherits a proposal"
-LOST, LOST_CAS = "a reply is lost, and the leader changes", "the reply to a cas is lost"
-RESTART, OLD_REQUEST = "a reply is lost, and all members restart", "an old request arrives again"
+CALM = "nothing fails"
+TOGETHER = "kiosks send requests together, and nothing fails"
+OVERWRITTEN = "a new leader overwrites two proposals"
+INHERITED = "a new leader inherits a proposal"
+LOST = "a reply is lost, and the leader changes"
+LOST_CAS = "the reply to a cas is lost"
+RESTART = "a reply is lost, and all members restart"
+OLD_REQUEST = "an old request arrives again"
 OLD_REFUSAL = "a cas that has failed arrives again"
-DEPOSED, BEHIND = "a deposed leader gets a read", "a new leader gets a read before it has committed anything"
+DEPOSED = "a deposed leader gets a read"
+BEHIND = "a new leader gets a read before it has committed anything"
 DEPOSED_CAS = "a deposed leader gets a cas"
 LAGGING = "a follower catches up, and then gets a retry as the leader"
 SAFE = [rules.valid_reply, rules.like_a_single_copy]

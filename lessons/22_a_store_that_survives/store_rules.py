@@ -23,11 +23,14 @@ from superlearner.testing.network.world import World
 
 #: Failures show the learner's lines, not these.
 __tracebackhide__ = True
-MEMBERS, KIOSKS = NODES[:3], ("ann", "bob", "cy")
+MEMBERS = NODES[:3]
+KIOSKS = ("ann", "bob", "cy")
 #: Seconds for which a kiosk waits for a reply, and in which an operation must return once the faults have ended.
-TIMEOUT, DEADLINE = 0.5, 5.0
+TIMEOUT = 0.5
+DEADLINE = 5.0
 #: The snapshot interval of a check, and the most bytes on a disk at rest.
-INTERVAL, DISK_LIMIT = 2, 1000
+INTERVAL = 2
+DISK_LIMIT = 1000
 
 
 class Kiosk:
@@ -36,7 +39,10 @@ class Kiosk:
     retries = True
 
     def __init__(self, name: str, members: list[str]) -> None:
-        self.name, self.members, self.number, self.contact = name, members, 0, members[0]
+        self.name = name
+        self.members = members
+        self.number = 0
+        self.contact = members[0]
 
     async def read(self, key: str) -> Any:
         """Return the value of a key."""
@@ -99,7 +105,8 @@ class Keys:
 
     def step(self, state: Any, operation: Operation) -> tuple[bool, Any]:
         """Return whether an operation gives its result in this state, and the state afterwards."""
-        data, key = dict(state), key_of(operation)
+        data = dict(state)
+        key = key_of(operation)
         result = data.get(key)
         if operation.kind == "add":
             result = data[key] = (result or 0) + operation.argument[1]
@@ -218,7 +225,9 @@ def never_goes_back(run: World) -> None:
     """Require that a member keeps what it has committed, and while it runs, the entries of its current term."""
     if not run.steps or (name := run.steps[-1].member) not in run.states:
         return
-    now, last, start = status_of(run, name), last_index(run, name), run.members[name].starts
+    now = status_of(run, name)
+    last = last_index(run, name)
+    start = run.members[name].starts
     step, before, before_last, before_start = run.memo.get(("seen", name), (0, now, last, start))
     run.memo["seen", name] = len(run.steps), now, last, start
     if start != before_start:
@@ -243,7 +252,8 @@ def still_raft(run: World) -> None:
     """Require that Raft's rules still hold: a term has one leader, and a log continues its snapshot."""
     if not run.steps or (name := run.steps[-1].member) not in run.states:
         return
-    (term, leader, log, _), (index, covered) = status_of(run, name), run.ask(name, "snapshot")
+    (term, leader, log, _) = status_of(run, name)
+    (index, covered) = run.ask(name, "snapshot")
     if leader == name:
         first = run.memo.setdefault(("leader", term), name)
         assert first == name, f"Term {term} has two leaders: {first} and {name}."
@@ -262,7 +272,8 @@ def catches_up(run: World) -> None:
 def stays_small(run: World) -> None:
     """Require that the log and the disk stay small."""
     for name in run.states:
-        entries, size = len(status_of(run, name).log), stored_bytes(run, name)
+        entries = len(status_of(run, name).log)
+        size = stored_bytes(run, name)
         assert entries <= INTERVAL, (
             f"At rest, {name}'s log has {entries} entries, with a snapshot due every {INTERVAL}."
         )

@@ -10,7 +10,9 @@ from store_rules import KIOSKS, MEMBERS, leader_of
 
 from superlearner.errors import InvalidSpec
 
-ADD, READ, BUY = ("add", "sold", 1), ("read", "sold"), ("cas", "A1", None, "ann")
+ADD = ("add", "sold", 1)
+READ = ("read", "sold")
+BUY = ("cas", "A1", None, "ann")
 
 
 def flow(run, group, held=()):
@@ -98,7 +100,8 @@ def calm(run):
     begin(run)
     costs = {}
     for name, operation in (("write", ADD), ("read", READ)):
-        writes, took = run.writes, 0.0
+        writes = run.writes
+        took = 0.0
         for kiosk in KIOSKS:
             run.request(kiosk, *operation)
             run.sleep(0.55)
@@ -109,7 +112,8 @@ def calm(run):
 
 def together(run):
     begin(run)
-    give_back, seat = ("cas", "A1", "ann", None), ("read", "A1")
+    give_back = ("cas", "A1", "ann", None)
+    seat = ("read", "A1")
     for operations in (
         [BUY] * 3,
         [seat] * 3,

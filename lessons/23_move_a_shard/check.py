@@ -38,7 +38,9 @@ def configure(run, jazz, rock="alpha", operator="cy"):
 def calm(run):
     buy(run, "ann")
     run.stabilize()
-    written, closed, sent = run.writes, 0, 0
+    written = run.writes
+    closed = 0
+    sent = 0
     configure(run, "beta")
     for _ in range(100):
         before = run.in_flight
@@ -180,7 +182,8 @@ def lose_and_echo(run):
             run.deliver(run.in_flight[-1])
 
 
-ONCE, BOTH = [("beta",)], [("beta", "gamma")]
+ONCE = [("beta",)]
+BOTH = [("beta", "gamma")]
 THERE_AND_BACK = [("beta",), ("alpha",)]
 LINK_FAULTS = (
     DirectedRun("nothing fails", calm, measures=True),
@@ -209,7 +212,8 @@ CRASHES = (
 
 def features(run):
     """Tell the causes of one violation apart."""
-    frames, record = run.trace.frames, run.memo["record"]
+    frames = run.trace.frames
+    record = run.memo["record"]
     found = {
         "sends first": any(
             one.sent and any(e.kind == "power_failure" for e in one.effects) for one in frames

@@ -8,7 +8,8 @@ from superlearner.testing.network.variables import text_of
 
 KEYS = [f"show {number}" for number in range(4000)]
 #: The least and the most that a server may have, as multiples of an equal share.
-LEAST, MOST = 0.5, 1.5
+LEAST = 0.5
+MOST = 1.5
 
 
 REQUIREMENTS = {
@@ -25,7 +26,9 @@ class Broken(Exception):
     """A requirement does not hold. `counts` are numbers of keys by owner, which `counted` describes."""
 
     def __init__(self, rule, expected, observed, counted, counts):
-        self.rule, self.counted, self.counts = rule, counted, counts
+        self.rule = rule
+        self.counted = counted
+        self.counts = counts
         self.mismatch = Mismatch(REQUIREMENTS[rule], expected, observed)
 
 
@@ -74,7 +77,8 @@ def require_same(rule, before, after, change, *, unless=None):
 
 
 def require_balance(owners, servers):
-    loads, share = Counter(owners.values()), len(owners) / len(servers)
+    loads = Counter(owners.values())
+    share = len(owners) / len(servers)
     for server in servers:
         if not LEAST * share <= loads[server] <= MOST * share:
             raise Broken(

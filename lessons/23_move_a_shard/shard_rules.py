@@ -13,7 +13,9 @@ from superlearner.testing.network.violations import Unordered
 #: Failures show the learner's lines, not these.
 __tracebackhide__ = True
 
-SERVERS, SHOWS, CLIENTS = NODES[:3], ("jazz", "rock"), ("ann", "bob", "cy")
+SERVERS = NODES[:3]
+SHOWS = ("jazz", "rock")
+CLIENTS = ("ann", "bob", "cy")
 FIRST = dict.fromkeys(SHOWS, "alpha")
 #: Seconds in which everything must settle after the faults have ended.
 DEADLINE = 5.0
@@ -22,7 +24,9 @@ NETWORK_FAULTS = ("lose_message", "duplicate_message", "delay_message", "partiti
 
 class Client:
     def __init__(self, name, servers):
-        self.name, self.servers, self.owners = name, servers, dict(FIRST)
+        self.name = name
+        self.servers = servers
+        self.owners = dict(FIRST)
 
     async def buy(self, show, serial):
         """Try the servers in turn, beginning with the one that had this show last time."""
@@ -154,7 +158,8 @@ def tickets_in_order(run):
     """Require that each ticket is new, and higher than all that were handed out before it was requested."""
     if (sale := run.returned) is None or sale.kind != "buy":
         return
-    show, got = sale.argument[0], f"{sale.client} got ticket {text_of(sale.value)}"
+    show = sale.argument[0]
+    got = f"{sale.client} got ticket {text_of(sale.value)}"
     others = [one for one in sales(run.history, show) if one.number != sale.number]
     if type(sale.value) is not int or not 1 <= sale.value <= len(others) + 1:
         raise Unordered(f"{got} for {show}, but it must be a number from 1 to {len(others) + 1}.", [sale])

@@ -39,7 +39,8 @@ def buy(run, *orders, seconds=PROMPT):
 def calm(run):
     """Sell a seat, and then offer again what two refused orders have held for a moment."""
     run.request("ann", "buy", *FIRST)
-    sent, writes = 0, run.writes
+    sent = 0
+    writes = run.writes
     for _ in range(round(DEADLINE / 0.025)):
         before = run.in_flight
         run.sleep(0.025)
@@ -190,7 +191,8 @@ CRASHES = (
 
 def features(run):
     """Tell the causes of one violation apart."""
-    record, found = run.memo["record"], set()
+    record = run.memo["record"]
+    found = set()
     for frame in run.trace.frames:
         role = "shop" if frame.member == "shop" else "participant"
         power_failed = any(effect.kind == "power_failure" for effect in frame.effects)

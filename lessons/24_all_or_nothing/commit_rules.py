@@ -20,7 +20,9 @@ CUSTOMERS = ("ann", "bob")
 #: The index of each service's item in an order.
 ITEM = {"hall": 1, "bank": 2}
 #: Seconds in which an order must finish: if nothing fails, if a service is down, and after the faults have ended.
-PROMPT, OUTAGE, DEADLINE = 1.0, 3.0, 5.0
+PROMPT = 1.0
+OUTAGE = 3.0
+DEADLINE = 5.0
 NETWORK_FAULTS = ("lose_message", "duplicate_message", "delay_message", "partition", "clock_jump")
 ALL_FAULTS = (*NETWORK_FAULTS, "restart")
 
@@ -99,7 +101,8 @@ def valid_outcome(run):
         if message.source not in CUSTOMERS and message.target not in CUSTOMERS:
             record.messages.setdefault((message.source, message.target, message.payload.data), message)
         elif message.kind == "reply" and message.target in CUSTOMERS:
-            (_, order), outcome = message.related.value, message.value
+            (_, order) = message.related.value
+            outcome = message.value
             assert outcome in ("pending", "committed", "aborted"), (
                 f'The shop replied {text_of(outcome)} to order {order}, and not "pending", "committed" or "aborted".'
             )
@@ -209,7 +212,8 @@ def in_time(run):
     """
     if "clock_jump" in run.network.allowed or not run.steps:
         return
-    record, step = run.memo["record"], run.steps[-1]
+    record = run.memo["record"]
+    step = run.steps[-1]
     if step.kind in ("kill", "restart", "partition", "heal"):
         run.memo.update(due=None, disturbed=run.time)
     elif step.kind == "request":
@@ -222,7 +226,8 @@ def in_time(run):
 
 
 def _due(run, operation):
-    record, order = run.memo["record"], operation.argument
+    record = run.memo["record"]
+    order = operation.argument
     if operation.kind != "buy" or len(run.states) < len(run.network.classes):
         return None
     if cut := [service for service in SERVICES if not run.connected("shop", service)]:

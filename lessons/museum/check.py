@@ -164,7 +164,8 @@ PLANS = Prediction(
 
 
 def settings_saved(seen):
-    dark, asked = seen.of("node_lost"), asked_for(seen, "a setting")
+    dark = seen.of("node_lost")
+    asked = asked_for(seen, "a setting")
     if not dark or len(asked) < 2:
         return None
     saved = [call.outcome for call in asked].count("ok")
@@ -245,7 +246,8 @@ COASTS = Prediction(
 
 
 def databases_left(seen):
-    counted, lost = answers_to(seen, "How many?"), seen.of("node_lost")
+    counted = answers_to(seen, "How many?")
+    lost = seen.of("node_lost")
     if not counted or not lost:
         return None
     whole = [call.value for call in counted].count(1)

@@ -30,7 +30,8 @@ class Replica(GenServer):
 
 def never_back_in_time(run):
     for name, node in run.states.items():
-        shown, highest = node["shown"], run.memo.get("highest", 20)
+        shown = node["shown"]
+        highest = run.memo.get("highest", 20)
         before = run.memo.setdefault((name, node["reads"]), highest)
         if shown is not None:
             assert shown >= before, f"{name} shows ${shown}, but an earlier read has shown ${before}"
