@@ -384,7 +384,7 @@ BUDGET = stage(
             f"Every payment finishes within {PATIENCE:g} s.",
             f"A customer waited for more than {PATIENCE:g} s.",
             "Limit each payment's attempts and its backoff. If no token is left, give up instead of waiting for one.",
-            {"0.2 * 2**attempt": "20 * 2**attempt"},
+            {"FIRST_BACKOFF = 0.2": "FIRST_BACKOFF = 20"},
         ),
         rule(
             "unmasked",
@@ -392,7 +392,7 @@ BUDGET = stage(
             "When 5% of requests fail, at least 98% of payments get a reply, even 20 s after an outage.",
             "Only 5% of requests failed, but more than 2% of payments did.",
             "Rare errors should be retried. Does your budget refill after an outage has emptied it?",
-            {"self.tokens + 0.1": "self.tokens"},
+            {"self.tokens + self.TOKENS_PER_PAYMENT": "self.tokens"},
         ),
         rule(
             "one-retry",
@@ -400,7 +400,7 @@ BUDGET = stage(
             "When one order in 50 fails twice, its third attempt gets through.",
             "Orders that failed twice did not get a third attempt, although failures were rare.",
             "Allow each payment at least three attempts, and make the bucket large enough for them.",
-            {"attempt == 3": "attempt == 1"},
+            {"MAX_ATTEMPTS = 4": "MAX_ATTEMPTS = 2"},
         ),
         rule(
             "no-backoff",
@@ -408,7 +408,7 @@ BUDGET = stage(
             "The wait before the first retry averages at least 20 ms, and the next wait is about twice as long.",
             "Your client retries too soon, or its backoff does not grow.",
             "Do you await asyncio.sleep before each retry? Does the wait depend on the number of attempts so far?",
-            {"0.2 * 2**attempt": "0.2"},
+            {" * 2**attempt": ""},
         ),
         rule(
             "no-jitter",
@@ -416,7 +416,7 @@ BUDGET = stage(
             "The waits between attempts vary at random.",
             "Your backoff has too little jitter, so payments that fail together also retry together.",
             "Draw each wait at random, for example with random.uniform.",
-            {"random.uniform(0, 0.2 * 2**attempt)": "0.2 * 2**attempt"},
+            {"random.uniform(0, backoff)": "backoff"},
         ),
         rule(
             "over-budget",
@@ -425,7 +425,7 @@ BUDGET = stage(
             "In an outage, your client sent more retries than the budget allows.",
             "All payments must share one budget. Without a cap, tokens pile up while the bank is healthy. Take "
             "a token for every retry, before you wait. Only new payments may add tokens, not the passage of time.",
-            {"min(self.tokens + 0.1, 10)": "self.tokens + 0.1"},
+            {"min(self.tokens + self.TOKENS_PER_PAYMENT, self.MAX_TOKENS)": "self.tokens + 0.1"},
         ),
         rule(
             "no-recovery",
@@ -441,9 +441,11 @@ BUDGET = stage(
             {
                 "        self.tokens = min(": "        if self.tokens < 1 and time.monotonic() - self.slow < 20:\n"
                 "            raise Unavailable()\n        began = time.monotonic()\n        self.tokens = min(",
-                "self.tokens = 10\n": "self.tokens, self.slow = 10, -100\n",
-                "                if attempt == 3": "                if time.monotonic() - began > 3:\n"
-                "                    self.slow, self.tokens = time.monotonic(), -9\n                if attempt == 3",
+                "self.tokens = self.MAX_TOKENS\n": "self.tokens = self.MAX_TOKENS\n        self.slow = -100\n",
+                "                if attempt == ": "                if time.monotonic() - began > 3:\n"
+                "                    self.slow = time.monotonic()\n"
+                "                    self.tokens = -9\n"
+                "                if attempt == ",
             },
         ),
     ),
@@ -553,7 +555,7 @@ BREAKER = stage(
     "breaker",
     (NOISY, REFUSED, RECURRING, *breaker_scenarios(), DECLINED, SILENT),
     (
-        wrong_result({"+ 2\n            raise": "+ 2\n            return None"}),
+        wrong_result({"self.PAUSE\n            raise": "self.PAUSE\n            return None"}),
         rule(
             "altered",
             altered,
@@ -568,7 +570,7 @@ BREAKER = stage(
             "When 5% of requests fail and many cards are declined, at least 98% of calls reach the bank.",
             "Your breaker opened although the bank was healthy, apart from a few errors.",
             "Count consecutive failures, and reset the count after any reply. One or two failures prove nothing.",
-            {"self.failures < 5": "self.failures < 1"},
+            {"MAX_FAILURES = 5": "MAX_FAILURES = 1"},
         ),
         rule(
             "stays-closed",
@@ -576,7 +578,7 @@ BREAKER = stage(
             "From 4 s into an outage, at most two calls per second reach the bank on average.",
             "During an outage, more than two calls per second reached the bank.",
             "Does the breaker open in time, and does a failed probe start a new pause?",
-            {"time.monotonic() + 2": "time.monotonic()"},
+            {"PAUSE = 2": "PAUSE = 0"},
         ),
         rule(
             "many-probes",
@@ -585,7 +587,7 @@ BREAKER = stage(
             "During an outage, several calls were in flight at the same time.",
             "While a probe awaits its reply, other calls arrive. Is it marked as in flight before you await it, and "
             "can only the probe itself clear that mark?",
-            {"self.probing or ": "", "time.monotonic() + 2": "time.monotonic() + 4"},
+            {"self.probing or ": "", "PAUSE = 2": "PAUSE = 4"},
         ),
         rule(
             "slow-rejection",
@@ -693,7 +695,7 @@ SHEDDING = stage(
             "The ledger never starts a request whose deadline has passed.",
             "The ledger worked on a request whose caller had already timed out.",
             "A deadline can pass while the request is queued. At which point do you compare it with the clock?",
-            {"time.monotonic() + 0.05 > request.deadline": "False"},
+            {"time.monotonic() + self.SERVICE_TIME > request.deadline": "False"},
         ),
         rule(
             "needless",
@@ -702,7 +704,7 @@ SHEDDING = stage(
             "The bank had capacity to spare, but more than 1% of requests were rejected.",
             "Random arrivals come in bursts, so allow a queue. If you count requests, does the count also go down "
             "after an exception? Deadlines use time.monotonic(), not time.time().",
-            {"self.admitted >= 12": "self.admitted >= 2"},
+            {"MAX_ADMITTED = 12": "MAX_ADMITTED = 2"},
         ),
         rule(
             "no-recovery",
@@ -710,7 +712,7 @@ SHEDDING = stage(
             "With eager clients, payments that begin 3 s or more after a stall all succeed.",
             "Payments were still failing 3 s after the stall.",
             "A request takes 50 ms. Do you still forward one that has less time left? And is your queue bounded?",
-            {"self.admitted >= 12": "False", " + 0.05 > request": " > request"},
+            {"self.admitted >= self.MAX_ADMITTED": "False", " + self.SERVICE_TIME > request": " > request"},
         ),
         rule(
             "low-goodput",
@@ -729,7 +731,7 @@ SHEDDING = stage(
             "Under overload, at least nine in ten unserved requests are rejected within half a second.",
             "Under overload, requests waited for more than half a second, only to fail.",
             "You can tell on arrival that a request has no chance. How many can the ledger serve in one second?",
-            {"self.admitted >= 12": "False"},
+            {"self.admitted >= self.MAX_ADMITTED": "False"},
         ),
     ),
     id="shedding",

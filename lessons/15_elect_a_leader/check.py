@@ -316,14 +316,14 @@ VOTE = exercise(
             "A node became leader without a majority in its term.",
             "It takes three of the five nodes, all in the same term. Does a voter adopt the candidate's term, and does "
             "each voter count only once?",
-            {"> (len(node.peers) + 1) / 2": ">= len(node.peers) / 2"},
+            {"> members / 2": ">= len(node.peers) / 2"},
         ),
         Mistake(
             "wrong-leader",
             broke("follows_the_winner"),
             "A node reported a leader that had not won the node's current term.",
             "Clear the leader whenever the term changes, and learn the new one only from a heartbeat of that term.",
-            {"node.votes = term, None,": "node.votes = term, node.leader,"},
+            {"        node.leader = None\n": ""},
         ),
         Mistake(
             "term-goes-back",
@@ -340,7 +340,7 @@ VOTE = exercise(
             "Five healthy nodes did not elect a leader.",
             "If the terms rise in lockstep, every node is voting for itself: what would let one go first? Otherwise, "
             "follow one vote request in the debugger, and see where the election stops.",
-            {"random.uniform(0.4, 0.8)": "0.5"},
+            {"random.uniform(*self.ELECTION_TIMEOUT)": "0.5"},
         ),
         Mistake(
             "no-leader",
@@ -364,7 +364,7 @@ VOTE = exercise(
             "Leaders kept being replaced, although nothing had failed.",
             "The heartbeat interval must be shorter than any election timeout, and each heartbeat must reset the "
             "follower's timer.",
-            {"self.set_timer(node, 0.1)": "self.set_timer(node, 1)"},
+            {"HEARTBEAT_INTERVAL = 0.1": "HEARTBEAT_INTERVAL = 1"},
         ),
         Mistake(
             "no-status",
@@ -379,7 +379,7 @@ VOTE = exercise(
             "Your voters flooded the network.",
             "Do your messages or timers multiply, with each one triggering several more? Ten heartbeats per "
             "second are enough.",
-            {"self.set_timer(node, 0.1)": "self.set_timer(node, 0.001)"},
+            {"HEARTBEAT_INTERVAL = 0.1": "HEARTBEAT_INTERVAL = 0.001"},
         ),
     ),
     hints=(

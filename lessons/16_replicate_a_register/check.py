@@ -339,7 +339,7 @@ VERSIONS = exercise(
             broke(STALE, during="duplicate"),
             "A late request from an old write replaced a newer value.",
             "A replica should acknowledge every write. Should it also store every write?",
-            {"(version, value) if version > stored[0] else stored": "(version, value)"},
+            {"if version > stored_version:": "if True:"},
         ),
         Mistake(
             "version-order",
@@ -358,7 +358,7 @@ VERSIONS = exercise(
             "A write is needed even if its value looks current: another client may have replaced it, or only a "
             "minority may have it. Does every write store a new version?",
             {
-                "(counter, _), _ = await self.newest()": "(counter, _), old = await self.newest()\n"
+                "version, _ = await self.newest()": "version, old = await self.newest()\n"
                 "        if old == value:\n            return"
             },
         ),

@@ -218,7 +218,7 @@ APPEND = exercise(
             broke("one_leader_per_term"),
             "Two nodes won the same term.",
             "This is lesson 15's election: one vote per term, and a tally that starts empty in each term.",
-            {"(term, None, None, set())": "(term, None, None, node.votes)"},
+            {"        node.votes = set()\n": ""},
         ),
         Mistake(
             "no-leader",
@@ -240,7 +240,7 @@ APPEND = exercise(
             broke("flood"),
             "Your nodes flooded the network.",
             "Does every reply cause another message? Send again only if the reply has changed the next index.",
-            {"self.set_timer(node, 0.1)": "self.set_timer(node, 0.0005)"},
+            {"HEARTBEAT_INTERVAL = 0.1": "HEARTBEAT_INTERVAL = 0.0005"},
         ),
     ),
     hints=(
@@ -481,14 +481,14 @@ BACKTRACK = exercise(
             broke("few_messages", "flood"),
             "Your nodes sent too many messages.",
             "Ten heartbeats a second are enough. Does a reply cause another message even if it brought no news?",
-            {"self.set_timer(node, 0.1)": "self.set_timer(node, 0.02)"},
+            {"HEARTBEAT_INTERVAL = 0.1": "HEARTBEAT_INTERVAL = 0.02"},
         ),
         Mistake(
             "resends",
             broke("few_copies"),
             "A leader kept sending entries that a follower had acknowledged.",
             "Does a success move the follower's next index past those entries, and does a message start there?",
-            {"= index, index + 1": "= index, index"},
+            {"node.next_index[peer] = index + 1": "node.next_index[peer] = index"},
         ),
         Mistake(
             "stuck",

@@ -411,7 +411,7 @@ HANDOVER = exercise(
             broke("sells_once", during="moved"),
             "One purchase sold two tickets, although only one server was serving at a time.",
             "The old owner's reply was lost, and the customer asked the new one. What must travel with the counter?",
-            {"= version, shard": '= version, {"sold": shard["sold"]}'},
+            {'state["shards"][show] = shard': 'state["shards"][show] = {"sold": shard["sold"]}'},
         ),
         Mistake(
             "repeated",
@@ -419,7 +419,7 @@ HANDOVER = exercise(
             "One purchase sold two tickets.",
             "Remember each customer's latest serial and its ticket. A request with that serial, or a lower one, is "
             "not new.",
-            {"serial > latest[customer][0]": "True"},
+            {"serial > last_serial": "True"},
         ),
         Mistake(
             "lost-sale",
@@ -427,7 +427,7 @@ HANDOVER = exercise(
             "A customer got the wrong ticket, or a sale was forgotten.",
             "A retry must get its original ticket. Does the new owner continue from the latest counter, and does "
             '"buy" sell only the shows that "status" reports?',
-            {"return latest[customer][1]": 'return shard["sold"] - 1'},
+            {"return ticket": 'return shard["sold"] - 1'},
         ),
         Mistake(
             "closed",
@@ -458,7 +458,7 @@ HANDOVER = exercise(
             broke("clients_are_answered"),
             "A call was never answered.",
             "Reply to every configuration, even an old one, and give a retry its ticket again.",
-            {"return latest[customer][1]": 'return latest[customer][1] if serial > 1 else "not here"'},
+            {"return ticket": 'return ticket if serial > 1 else "not here"'},
         ),
         Mistake(
             "unconfirmed",
@@ -557,7 +557,7 @@ RESTART = exercise(
             "A requirement of stage two no longer holds.",
             "Does your `Server` pass stage two? If so, compare the state that your new `init` returns with the old "
             "one.",
-            {"serial > latest[customer][0]": "True"},
+            {"serial > last_serial": "True"},
         ),
     ),
     hints=(

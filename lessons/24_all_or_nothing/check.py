@@ -319,7 +319,7 @@ def flood(example):
     )
 
 
-ABORT_AFTER_FOUR = 'if state["outcomes"][order] == "pending" and attempts >= 4:'
+ABORT_AFTER_FOUR = 'if state["outcomes"][order] == "pending" and attempts >= self.PREPARE_ATTEMPTS:'
 IS_NEW = 'if order not in state["outcomes"]:'
 RECORD_STATUS = '        state["orders"][order] = status'
 
@@ -407,7 +407,7 @@ COMMIT = exercise(
             },
         ),
         bad_reply({'Reply(state["orders"], state)': 'Reply(list(state["orders"]), state)'}),
-        flood({"(order, attempts + 1), 0.3)": "(order, attempts + 1), 0)"}),
+        flood({"(order, attempts + 1), self.RESEND_INTERVAL)": "(order, attempts + 1), 0)"}),
     ),
     hints=(
         (
@@ -491,7 +491,7 @@ RECOVERY = exercise(
             {' for other in orders if orders[other] != "aborted"}': " for other in orders}"},
         ),
         bad_reply({'Reply(state["orders"], state)': 'Reply(list(state["orders"]), state)'}),
-        flood({"(order, attempts + 1), 0.3)": "(order, attempts + 1), 0)"}),
+        flood({"(order, attempts + 1), self.RESEND_INTERVAL)": "(order, attempts + 1), 0)"}),
         Mistake(
             "stage-one",
             broke(),
@@ -556,9 +556,7 @@ UNDO = exercise(
             "An order was refused the seat that it already had.",
             "The first reply may have been lost. Is the seat taken by another order, or by this one? And can another "
             "order's undo affect this one?",
-            {
-                "seats.setdefault(seat, order) == order:": "seat not in seats and seats.setdefault(seat, order):"
-            },
+            {"seats.get(seat) in (None, order):": "seat not in seats:"},
         ),
         Mistake(
             "not-released",
