@@ -33,7 +33,8 @@ def keeper_killed(seen):
     if not killed:
         return None
     later = seen.after(killed[0])
-    if taken := [event for event in later.of("process_exited", "keeper") if "NameTaken" in str(event.reason)]:
+    taken = [event for event in later.of("process_exited", "keeper") if "NameTaken" in str(event.reason)]
+    if taken:
         gave_up = later.of("supervisor_gave_up")
         return ("blocked", [killed[0], taken[0], *gave_up]) if gave_up else None
     started = later.of("process_started", "hall")
@@ -109,8 +110,11 @@ def differs(how=lambda _yours, _library: True):
         if seen.line and how is not name_taken:
             return None  # the learner's code raised, and the verdict shows the line
         number = first_difference(seen)
-        pair = number is not None and (seen.answers[log].steps[number] for log in ("yours", "library"))
-        return () if pair and how(*pair) else None
+        if number is None:
+            return None
+        yours = seen.answers["yours"].steps[number]
+        library = seen.answers["library"].steps[number]
+        return () if how(yours, library) else None
 
     return find
 
@@ -221,6 +225,10 @@ RULES = {
 }
 #: The maximum number of starts and exits listed for one step.
 LISTED = 12
+#: Seconds after the start of a step from which a start or exit is listed with its time.
+NOTICEABLE = 0.005
+#: The colours of the plots, as indexes into the palette.
+COLORS = {"running": 2, "clean exit": 7, "failure": 4}
 
 
 def times_of(steps):
@@ -229,7 +237,7 @@ def times_of(steps):
 
 def listed(lines, since=-1):
     """List starts and exits, with the time of those that come noticeably after `since`."""
-    shown = [f"{line} at {at:.2f} s" if at > since + 0.005 else line for at, line in lines[:LISTED]]
+    shown = [f"{line} at {at:.2f} s" if at > since + NOTICEABLE else line for at, line in lines[:LISTED]]
     more = f", and {len(lines) - LISTED} more" if len(lines) > LISTED else ""
     return (", ".join(shown) or "no starts or exits") + more
 
@@ -266,45 +274,56 @@ def over_time(seen):
 
 def lifelines(seen, number):
     """Return two plots of when each process ran, up to the step that differs."""
-    from superlearner.views.panels import Band, Plot, Series
+    from superlearner.views.panels import Band, Plot
 
     times = times_of(seen.steps)
     start = seen.steps[0]
     names = [*(worker.name for worker in reversed(start.workers)), SUPERVISOR]
-    window = (
-        [Band(max(0, times[number] - start.limit[1]), times[number], "max_seconds")] if start.limit else []
-    )
-    last = (at for log in ("library", "yours") for at, _ in seen.answers[log].timed[number])
+    window = []
+    if start.limit:
+        _, max_seconds = start.limit
+        window.append(Band(max(0, times[number] - max_seconds), times[number], "max_seconds"))
+
+    titles = {"library": "Expected: the library's supervisor", "yours": "Observed: your supervisor"}
+    last = max((at for log in titles for at, _ in seen.answers[log].timed[number]), default=times[number])
+    end = min(times[number + 1], last + 0.5)
     plots = []
-    end = min(times[number + 1], max(last, default=times[number]) + 0.5)
-    for log, title in (
-        ("library", "Expected: the library's supervisor"),
-        ("yours", "Observed: your supervisor"),
-    ):
-        lines = [
-            (0, f"{SUPERVISOR} starts"),
-            *(one for step in seen.answers[log].timed[: number + 1] for one in step),
-        ]
-        running = []
-        exits = {"clean exit": [], "failure": []}
-        for name in names:
-            running.append((0, name) if name == SUPERVISOR else (None, name))
-            alive = False
-            for at, line in lines:
-                if line.startswith(f"{name} "):
-                    alive = " starts" in line
-                    running += [(at, name)] if alive else [(at, name), (None, name)]
-                    if not alive:
-                        clean = "normal" in line or "shutdown" in line
-                        exits["clean exit" if clean else "failure"].append((at, name, line))
-            running += [(end, name)] * alive + [(None, name)]
-        series = [Series("running", *zip(*running, strict=True), "line", 2)]
-        for (label, found), color in zip(exits.items(), (7, 4), strict=True):
-            if found:
-                at, who, notes = zip(*found, strict=True)
-                series.append(Series(label, at, who, "points", color, notes=notes))
-        plots.append(Plot(title, series, "time (s)", bands=window, x_range=(0, end)))
+    for log, title in titles.items():
+        lines = [(0, f"{SUPERVISOR} starts")]
+        for step in seen.answers[log].timed[: number + 1]:
+            lines += step
+        plots.append(Plot(title, series_of(lines, names, end), "time (s)", bands=window, x_range=(0, end)))
     return plots
+
+
+def series_of(lines, names, end):
+    """Return a line for the times at which each process ran, and points for its exits."""
+    from superlearner.views.panels import Series
+
+    running = []  # a time of None interrupts the line
+    exits = {"clean exit": [], "failure": []}
+    for name in names:
+        running.append((0, name) if name == SUPERVISOR else (None, name))
+        alive = False
+        for at, line in lines:
+            if not line.startswith(f"{name} "):
+                continue
+            running.append((at, name))
+            alive = " starts" in line
+            if not alive:
+                running.append((None, name))
+                clean = "normal" in line or "shutdown" in line
+                exits["clean exit" if clean else "failure"].append((at, name, line))
+        if alive:
+            running.append((end, name))
+        running.append((None, name))
+
+    series = [Series("running", *zip(*running, strict=True), "line", COLORS["running"])]
+    for label, found in exits.items():
+        if found:
+            at, who, notes = zip(*found, strict=True)
+            series.append(Series(label, at, who, "points", COLORS[label], notes=notes))
+    return series
 
 
 def simpler(steps):
@@ -368,7 +387,7 @@ OVERDUE = (*SLOW[:2], Worker("till", cleanup=0.4, shutdown=0.3))
 
 def every_reason(restart, strategy="one_for_one", limit=()):
     """Give each reason a child of its own."""
-    reasons = REASONS + LOOKALIKES * (restart == "transient")
+    reasons = REASONS + LOOKALIKES if restart == "transient" else REASONS
     workers = tuple(Worker(f"job{number}", restart, cleanup=0.01) for number in range(len(reasons)))
     exits = [Exits(worker.name, reason) for worker, reason in zip(workers, reasons, strict=True)]
     return Start(workers, strategy, limit), *exits, SHUT_DOWN
@@ -396,14 +415,11 @@ def random_tests(number, strategy="one_for_one", limits=((),)):
                 steps.append(Exits(first, rng.choice(REASONS), rng.choice((1, 1, 2))))
         end = rng.choice((SHUT_DOWN, PARENT_FAILS))
         if case["limit"] and case["together"]:  # the parent's signal may arrive during a restart
-            yield (
-                Start(workers, strategy, case["limit"]),
-                *steps,
-                Exits(NAMES[0], wait=0.1),
-                replace(end, racing=True),
-            )
-            continue
-        ends = [replace(end, wait=0.1), Exits(rng.choice(NAMES), "kill")] if case["overlap"] else [end]
+            ends = [Exits(NAMES[0], wait=0.1), replace(end, racing=True)]
+        elif case["overlap"]:
+            ends = [replace(end, wait=0.1), Exits(rng.choice(NAMES), "kill")]
+        else:
+            ends = [end]
         yield Start(workers, strategy, case["limit"]), *steps, *ends
 
 
@@ -602,7 +618,10 @@ INTENSITY = stage(
                 "rest_for_one",
                 (3, 9.5),
             ),
-            *(Exits("seats", "normal"), Exits("prices"), Exits("seats"), SHUT_DOWN),
+            Exits("seats", "normal"),
+            Exits("prices"),
+            Exits("seats"),
+            SHUT_DOWN,
         ),
         every_reason("transient", "rest_for_one", (8, 20.5)),
         (Start(PUNCTUAL, "rest_for_one", (1, 4.5)), Exits("prices"), SHUT_DOWN),

@@ -34,7 +34,13 @@ def final_goodput(seen):
     if not asked:
         return None
     rate = asked[-1].value
-    return "zero" if rate < 4 else "normal" if rate < 17 else "full", asked[-1:]
+    if rate < 4:
+        choice = "zero"
+    elif rate < 17:
+        choice = "normal"
+    else:
+        choice = "full"
+    return choice, asked[-1:]
 
 
 STALL = Prediction(
@@ -126,9 +132,9 @@ def simpler(steps):
     for count in sorted({1, len(outages) // 2, len(outages) - 1}):
         if 0 < count < len(outages):
             yield (replace(scenario, outages=outages[:count], seconds=outages[count][0]),)
-    if not scenario.stubborn and (half := scenario.seconds // 2) >= max(
-        5, *(end + 8 for _, end in (scenario.stall, *outages) if end), 0
-    ):
+    half = scenario.seconds // 2
+    recovered = [end + 8 for _, end in (scenario.stall, *outages) if end]
+    if not scenario.stubborn and half >= max([5, *recovered]):
         yield (replace(scenario, seconds=half),)
 
 
@@ -150,7 +156,17 @@ def rule(id, broken, requirement, message, hint, example):
 
 def stage(role, scenarios, rules, **options):
     def findings(seen):
-        return ((text, found) for _, broken, text in rules if (found := broken(seen.answers["report"])))
+        """Yield each broken requirement, with its `Finding`."""
+        for _, broken, requirement in rules:
+            if found := broken(seen.answers["report"]):
+                yield requirement, found
+
+    def mismatches(seen):
+        return (Mismatch(text, found.expected, found.observed) for text, found in findings(seen))
+
+    def traces_of(seen):
+        first = next((found for _, found in findings(seen)), None)
+        return traces(seen.answers["report"], first, real=seen.run.real)
 
     return Exercise(
         script=script(role),
@@ -159,12 +175,8 @@ def stage(role, scenarios, rules, **options):
         simpler=simpler,
         mistakes=tuple(mistake for mistake, *_ in rules),
         passed=lambda seen: None if any(findings(seen)) else (),
-        mismatches=lambda seen: (
-            Mismatch(text, found.expected, found.observed) for text, found in findings(seen)
-        ),
-        traces=lambda seen: traces(
-            seen.answers["report"], next(findings(seen), (None, None))[1], real=seen.run.real
-        ),
+        mismatches=mismatches,
+        traces=traces_of,
         **options,
     )
 
@@ -193,7 +205,8 @@ def by_order(report):
 def late_failures(report):
     """Yield the payments that failed although they began after a fault, each with the end of that fault."""
     faults = report.scenario.outages or [report.scenario.stall]
-    for (_, end), until in zip(faults, [*(start for start, _ in faults[1:]), inf], strict=True):
+    next_starts = [start for start, _ in faults[1:]] + [inf]
+    for (_, end), until in zip(faults, next_starts, strict=True):
         yield from ((payment, end) for payment in between(report.failed(), end, until))
 
 
@@ -219,18 +232,16 @@ def unsupported_result(report):
     """Find a payment that ended with anything but the ledger's decision or `Unavailable`."""
     possible = {"paid": report.charges, "declined": report.declined}
     for payment in report.payments:
-        if payment.result not in ("failed", "pending") and payment.order not in possible.get(
-            payment.result, ()
-        ):
-            did = "charged" if payment.order in report.charges else "did not charge"
-            expected = f"the bank's own reply for {payment.order}, or Unavailable"
-            observed = f"the result was {payment.result}, and the bank {did} this order"
-            keys = {one.key for one in by_order(report)[payment.order]} - {None}
-            if other := next(
-                (one for one in report.attempts if one.key in keys and one.order != payment.order), None
-            ):
-                observed += f". {other.order} was sent with the same key, {other.key!r}"
-            return attempts_of(payment, expected, observed)
+        if payment.result in ("failed", "pending") or payment.order in possible.get(payment.result, ()):
+            continue
+        did = "charged" if payment.order in report.charges else "did not charge"
+        expected = f"the bank's own reply for {payment.order}, or Unavailable"
+        observed = f"the result was {payment.result}, and the bank {did} this order"
+        keys = {one.key for one in by_order(report)[payment.order]} - {None}
+        same_key = [one for one in report.attempts if one.key in keys and one.order != payment.order]
+        if same_key:
+            observed += f". {same_key[0].order} was sent with the same key, {same_key[0].key!r}"
+        return attempts_of(payment, expected, observed)
     return None
 
 
@@ -276,42 +287,40 @@ def retried_decline(report):
 
 
 def too_slow(report):
-    for payment in report.payments if report.scenario != SMOKE else ():
+    if report.scenario == SMOKE:
+        return None
+    for payment in report.payments:
         if payment.seconds > PATIENCE:
-            took = (
-                f"it took {payment.seconds:.1f} s"
-                if payment.seconds < inf
-                else "it was still pending at the end of the run"
-            )
-            attempts = f"Attempts: {len(by_order(report)[payment.order])}"
-            return attempts_of(
-                payment, f"{payment.order} finishes within {PATIENCE:g} s", f"{took}. {attempts}"
-            )
+            if payment.seconds < inf:
+                took = f"it took {payment.seconds:.1f} s"
+            else:
+                took = "it was still pending at the end of the run"
+            observed = f"{took}. Attempts: {len(by_order(report)[payment.order])}"
+            return attempts_of(payment, f"{payment.order} finishes within {PATIENCE:g} s", observed)
     return None
 
 
 def unmasked(report):
     scenario = report.scenario
     settled = max((end + 20 for _, end in scenario.outages), default=0)
-    failed, payments = (len(between(spans, settled)) for spans in (report.failed(), report.payments))
-    if not only(scenario, "errors", "declines", "outages") or payments < 400 or failed <= 0.02 * payments:
+    failed = len(between(report.failed(), settled))
+    payments = len(between(report.payments, settled))
+    allowed = 0.02 * payments
+    if not only(scenario, "errors", "declines", "outages") or payments < 400 or failed <= allowed:
         return None
-    since = f"the {payments} payments after {settled:g} s"
-    return Finding(
-        f"at most {int(0.02 * payments)} of {since} fail", f"{failed} failed", (settled, scenario.seconds)
-    )
+    expected = f"at most {int(allowed)} of the {payments} payments after {settled:g} s fail"
+    return Finding(expected, f"{failed} failed", (settled, scenario.seconds))
 
 
 def one_retry(report):
-    failed = report.failed()
-    if report.scenario != STUBBORN or len(failed) <= 0.1 * (
-        orders := len(report.payments) // STUBBORN.stubborn
-    ):
+    if report.scenario != STUBBORN:
         return None
-    observed = f"{len(failed)} payments failed"
-    return attempts_of(
-        failed[-1], f"the {orders} orders that fail twice are paid on their third attempt", observed
-    )
+    failed = report.failed()
+    orders = len(report.payments) // STUBBORN.stubborn
+    if len(failed) <= 0.1 * orders:
+        return None
+    expected = f"the {orders} orders that fail twice are paid on their third attempt"
+    return attempts_of(failed[-1], expected, f"{len(failed)} payments failed")
 
 
 def retried_twice(report):
@@ -329,11 +338,10 @@ def no_backoff(report):
 
 
 def no_jitter(report):
-    if (
-        report.scenario != STUBBORN
-        or not waits(report, 2)
-        or pstdev(first := waits(report, 1)) >= 0.04 * mean(first)
-    ):
+    if report.scenario != STUBBORN or not waits(report, 2):
+        return None
+    first = waits(report, 1)
+    if pstdev(first) >= 0.04 * mean(first):
         return None
     observed = f"all {len(first)} were between {1000 * min(first):.0f} ms and {1000 * max(first):.0f} ms"
     return attempts_of(retried_twice(report), "the waits before a first retry vary by ±10% or more", observed)
@@ -341,7 +349,8 @@ def no_jitter(report):
 
 def over_budget(report):
     for start, end in report.scenario.outages:
-        payments, attempts = (between(spans, start, end) for spans in (report.payments, report.attempts))
+        payments = between(report.payments, start, end)
+        attempts = between(report.attempts, start, end)
         retries = len(attempts) - len({one.order for one in attempts})
         most = 20 + len(payments) // 5
         if retries > most:
@@ -350,6 +359,13 @@ def over_budget(report):
             )
             return Finding(expected, f"{retries} retries", (start, end))
     return None
+
+
+def no_recovery(report):
+    _, stall_ends = report.scenario.stall
+    if not stall_ends or not only(report.scenario, "stall", "declines"):
+        return None
+    return not_recovered(report, 15)
 
 
 BUDGET = stage(
@@ -429,11 +445,7 @@ BUDGET = stage(
         ),
         rule(
             "no-recovery",
-            lambda report: (
-                only(report.scenario, "stall", "declines")
-                and report.scenario.stall[1]
-                and not_recovered(report, 15)
-            ),
+            no_recovery,
             "Payments that begin 15 s or more after a four-second stall all succeed.",
             "Payments were still failing 15 s after the stall.",
             "The bank has spare capacity for only 8 requests per second. Does your client retry more than that, or "
@@ -496,7 +508,8 @@ def too_sensitive(report):
         replies = (one.began for one in between(report.attempts, start) if one.result in ("paid", "declined"))
         start = max(start + 6, next(replies, inf) + 3)
         failures = [one.result == "failed" for one in between(report.attempts, start - 3)]
-        if not report.scenario.errors or any(all(failures[n : n + 3]) for n in range(len(failures) - 2)):
+        three_in_a_row = any(all(failures[n : n + 3]) for n in range(len(failures) - 2))
+        if not report.scenario.errors or three_in_a_row:
             return None
     payments = between(report.payments, start)
     sent = by_order(report)
@@ -517,7 +530,8 @@ def too_sensitive(report):
 
 def stays_closed(report):
     for sent, (start, end) in while_open(report, report.attempts):
-        if len(sent) > (most := int(2 * (end - start))):
+        most = int(2 * (end - start))
+        if len(sent) > most:
             expected = f"at most {most} calls reach the bank from {start:g} s to {end:g} s"
             return Finding(
                 expected, f"{len(sent)} calls reached it", (start, end), calls_until=sent[most].began
@@ -547,8 +561,10 @@ def slow_rejection(report):
 
 
 def stays_open(report):
-    found = report.scenario.outages and not report.scenario.errors and not_recovered(report, 6)
-    return found and replace(found, calls_until=found.during[1])
+    if not report.scenario.outages or report.scenario.errors:
+        return None
+    found = not_recovered(report, 6)
+    return replace(found, calls_until=found.during[1]) if found else None
 
 
 BREAKER = stage(
@@ -633,14 +649,14 @@ BREAKER = stage(
 
 
 def expired(report):
-    for one in report.expired if report.scenario != SMOKE else ():
-        expected = f"the ledger does not start {one.order} after its deadline at {one.began:.3f} s"
-        observed = f"it started at {one.ended:.3f} s. Requests started too late: {len(report.expired)}"
-        found = attempts_of(payment_of(report, one.order), expected, observed)
-        return replace(
-            found, afterwards=((one.ended, "✕", f"the ledger starts {one.order}, which you forwarded"),)
-        )
-    return None
+    if report.scenario == SMOKE or not report.expired:
+        return None
+    first = report.expired[0]
+    expected = f"the ledger does not start {first.order} after its deadline at {first.began:.3f} s"
+    observed = f"it started at {first.ended:.3f} s. Requests started too late: {len(report.expired)}"
+    found = attempts_of(payment_of(report, first.order), expected, observed)
+    row = (first.ended, "✕", f"the ledger starts {first.order}, which you forwarded")
+    return replace(found, afterwards=(row,))
 
 
 def needless_rejections(report):
@@ -655,15 +671,16 @@ def needless_rejections(report):
 
 def slow_recovery(report):
     scenario = report.scenario
-    return (
-        (scenario.rate, scenario.tries) == (12, 4)
-        and only(scenario, "stall", "declines")
-        and not_recovered(report, 3)
-    )
+    if (scenario.rate, scenario.tries) != (12, 4) or not only(scenario, "stall", "declines"):
+        return None
+    return not_recovered(report, 3)
 
 
 def low_goodput(report):
-    if report.scenario != SURGE or (goodput := mean(report.per_second()["goodput"][2:])) >= 18:
+    if report.scenario != SURGE:
+        return None
+    goodput = mean(report.per_second()["goodput"][2:])
+    if goodput >= 18:
         return None
     return Finding("at least 18 payments per second", f"{goodput:.1f} per second", (2, SURGE.seconds))
 

@@ -39,8 +39,10 @@ def traces(report, finding, *, real):
         return [Trace(heading, timeline(report))]
     if finding.payment is not None:
         rows = one_payment(report, finding.payment)
+    elif finding.calls_until is not None:
+        rows = last_calls(report, finding.calls_until)
     else:
-        rows = timeline(report) if finding.calls_until is None else last_calls(report, finding.calls_until)
+        rows = timeline(report)
     return [Trace(heading, [*rows, *finding.afterwards], visual=lambda: [chart(report, finding)])]
 
 
@@ -98,16 +100,13 @@ def last_calls(report, until):
             attempts = (one for payment in (first, *others) for one in sent[payment.order])
             rows += [(one.began, "→", f"{one.order} reaches the bank: {outcome(one)}") for one in attempts]
         elif others:
-            rows.append(
-                (
-                    first.began,
-                    "·",
-                    f"your breaker rejects {1 + len(others)} calls, until {others[-1].began:.2f} s",
-                )
-            )
+            text = f"your breaker rejects {1 + len(others)} calls, until {others[-1].began:.2f} s"
+            rows.append((first.began, "·", text))
         else:
             rows.append((first.began, "·", f"your breaker rejects {first.order}"))
-    return [(None, "", "(earlier calls omitted)")] * (len(rows) > ROWS) + rows[-ROWS:]
+    if len(rows) > ROWS:
+        return [(None, "", "(earlier calls omitted)"), *rows[-ROWS:]]
+    return rows
 
 
 def chart(report, finding):
@@ -127,7 +126,8 @@ def chart(report, finding):
         counts = Counter(int(at // width) * width for at in found)
         series.append(Series(label, starts, [counts[start] / width for start in starts], "step", color))
     bands = [Band(*interval, "outage") for interval in scenario.outages]
-    bands += [Band(*scenario.stall, "stall")] if scenario.stall[1] else []
+    if scenario.stall[1]:
+        bands.append(Band(*scenario.stall, "stall"))
     start = finding.during[0]
     end = min(finding.during[1], scenario.seconds)
     bands.append(

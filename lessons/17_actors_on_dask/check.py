@@ -107,7 +107,7 @@ def night(number, *, again=False, dies=False, overlap=None, abrupt=False, kill=N
         steps.append(Run(batch, None, tuple(meanwhile), abrupt))
         if kill and place == 1:
             steps.append(Kill(kill))
-    repeated = rng.sample(batches, 3 * again)
+    repeated = rng.sample(batches, 3) if again else []
     steps += [Run(batch, abrupt=abrupt) for batch in repeated]
     if dies:  # a task that has finished once need not finish again
         steps += [Run(batch, after) for after, batch in enumerate(repeated, 1)]
@@ -171,11 +171,13 @@ def simpler(steps):
         return tuple(change(step) if isinstance(step, Run) else step for step in steps)
 
     def only(kind):
-        return changed(
-            lambda run: run._replace(
-                meanwhile=tuple(one for one in run.meanwhile if isinstance(one[1], kind))
-            )
-        )
+        """Return the schedule in which only steps of this kind interrupt a run."""
+
+        def change(run):
+            kept = [(after, step) for after, step in run.meanwhile if isinstance(step, kind)]
+            return run._replace(meanwhile=tuple(kept))
+
+        return changed(change)
 
     def shortened(run, count):
         meanwhile = [
@@ -225,20 +227,26 @@ def wrong(condition=None, *, too_high=False):
 
 def wrong_totals(seen):
     shows = sorted({*seen.answers["expected"], *seen.answers["totals"]}, key=str)
-    yield Mismatch(
-        "Once every task has finished, the totals count each sale exactly once.",
-        *(
-            ", ".join(f"{show}: {seen.answers[side].get(show, 0)}" for show in shows)
-            for side in ("expected", "totals")
-        ),
-    )
+
+    def listed(totals):
+        return ", ".join(f"{show}: {totals.get(show, 0)}" for show in shows)
+
+    rule = "Once every task has finished, the totals count each sale exactly once."
+    yield Mismatch(rule, listed(seen.answers["expected"]), listed(seen.answers["totals"]))
 
 
 def calls_made(seen):
     rows = [(at - seen.began, mark, text) for at, mark, text in seen.answers["rows"]]
-    cut = [(None, "", f"({len(rows) - ROWS} earlier steps omitted)")] * (len(rows) > ROWS)
-    heading = f"What your tasks did ({'real' if seen.run.real else 'simulated'})"
-    return [Trace(heading, cut + rows[-ROWS:])] if rows and ("totals" in seen.answers or seen.crash) else []
+    if not rows or not ("totals" in seen.answers or seen.crash):
+        return []
+    return [Trace(f"What your tasks did ({'real' if seen.run.real else 'simulated'})", last_rows(rows))]
+
+
+def last_rows(rows):
+    """Return as many rows as a trace shows, after one that says how many were omitted."""
+    if len(rows) <= ROWS:
+        return rows
+    return [(None, "", f"({len(rows) - ROWS} earlier steps omitted)"), *rows[-ROWS:]]
 
 
 ADD = "    takings.add(key, batch.sales).result()"
@@ -405,7 +413,7 @@ WITH_BROKEN = "your test is explored with the broken ledgers"
 
 
 #: The line of the contract that each broken ledger breaks.
-BREAKS = dict(zip(BROKEN, (2, 3, 2, 4, 2), strict=True))
+BREAKS = {CountsRepeats: 2, ComparesAmounts: 3, RemembersOneKey: 2, RestartsEmpty: 4, ForgetsKeys: 2}
 
 
 def explored(trial, version, runs, then=lambda _cluster: None):
@@ -422,11 +430,8 @@ def show_run(trial, found, heading, headline):
     """Keep a run of the learner's test for the verdict."""
     view = view_of(found) | {"violation": headline}
     steps = [(step["at"] - view["steps"][0]["at"], "·", step["text"]) for step in view["steps"]]
-    cut = [(None, "", f"({len(steps) - ROWS} earlier steps omitted)")] * (len(steps) > ROWS)
-    trial.answers["trace"], trial.output = (
-        Trace(heading, cut + steps[-ROWS:], visual=view),
-        found.output.rstrip(),
-    )
+    trial.answers["trace"] = Trace(heading, last_rows(steps), visual=view)
+    trial.output = found.output.rstrip()
 
 
 def show_pass(trial, version, headline, *, crash=False):
@@ -441,17 +446,31 @@ def show_pass(trial, version, headline, *, crash=False):
 
 def second_amount(found):
     """Report a key that a run added with two amounts, if any: a long replay may hide that call."""
-    first = {}
+    amounts = {}
     for report in found.record(Recording)[0].messages:
-        match = report.phase == "sent" and re.fullmatch(
-            r"add\((?:key=)?(.+), (?:amount=)?(-?\d+)\)", report.text
-        )
-        if match and (amount := first.setdefault(match[1], match[2])) != match[2]:
-            return (
-                f"\nYour test adds {match[1]} with {amount} and then with {match[2]}, "
-                "which the contract does not cover."
-            )
+        if report.phase != "sent":
+            continue
+        if match := re.fullmatch(r"add\((?:key=)?(.+), (?:amount=)?(-?\d+)\)", report.text):
+            key, amount = match.groups()
+            first = amounts.setdefault(key, amount)
+            if amount != first:
+                return (
+                    f"\nYour test adds {key} with {first} and then with {amount}, "
+                    "which the contract does not cover."
+                )
     return ""
+
+
+def describe_failure(found):
+    """Return the part of a counterexample's text that is about the learner's test."""
+    # That text has the faults, the failing line with its values, and then how to reproduce it.
+    lines = re.split(r"\n\s*(?:Output:|Reproduce|In the sandbox)", str(found))[0].splitlines()
+    foreign = ("File ", "trial.given(", "raise TypeError(f")
+    own = [line.strip() for line in lines if not any(part in line for part in foreign)]
+    failure = "\n".join(line for line in own if line)
+    if "\nassert " in failure:
+        failure = "assert " + failure.rpartition("\nassert ")[2]
+    return failure + second_amount(found)
 
 
 def with_correct_ledgers(trial):
@@ -461,13 +480,7 @@ def with_correct_ledgers(trial):
             raise CheckAborted(report.note)
         if (found := report.counterexample) is not None:
             show_run(trial, found, "The run that failed with a correct ledger (simulated)", found.summary)
-            # Its text has the faults, the failing line with its values, and then how to reproduce it.
-            lines = re.split(r"\n\s*(?:Output:|Reproduce|In the sandbox)", str(found))[0].splitlines()
-            foreign = ("File ", "trial.given(", "raise TypeError(f")
-            own = (line.strip() for line in lines if not any(part in line for part in foreign))
-            failure = "\n".join(filter(None, own))
-            failure = "assert " + failure.rpartition("\nassert ")[2] if "\nassert " in failure else failure
-            failure += second_amount(found)
+            failure = describe_failure(found)
             if not isinstance(found.error, AssertionError):
                 raise CheckAborted(f"With a correct ledger, your test raised an exception. {failure}")
             rule = "Your test passes for any ledger that keeps the contract."
@@ -492,7 +505,9 @@ def with_broken_ledgers(trial):
         reports.append(explored(trial, version, runs=100))
         if reports[-1].counterexample is None:
             crash = version in (RestartsEmpty, ForgetsKeys)
-            which = f"ledger {number}, which breaks line {BREAKS[version]} of the contract{' after a crash' * crash}"
+            which = f"ledger {number}, which breaks line {BREAKS[version]} of the contract"
+            if crash:
+                which += " after a crash"
             show_pass(trial, version, f"Your test did not catch {which}.", crash=crash)
             observed = f"your test passed all {reports[-1].runs} runs with it"
             mismatch = Mismatch(
@@ -506,7 +521,10 @@ def with_broken_ledgers(trial):
 
 def try_test(trial, steps):
     for step in steps:  # none on the real cluster
-        {WITH_CORRECT: with_correct_ledgers, WITH_BROKEN: with_broken_ledgers}[step](trial)
+        if step == WITH_CORRECT:
+            with_correct_ledgers(trial)
+        else:
+            with_broken_ledgers(trial)
 
 
 def problem(name):

@@ -130,7 +130,12 @@ class Waiters(list):
 
     def append(self, waiter):
         super().append(waiter)
-        waiter.event.wait = lambda _timeout=None: self._connection._flush(waiter.event.is_set) or True
+
+        def wait(_timeout=None):
+            self._connection._flush(waiter.event.is_set)
+            return True
+
+        waiter.event.wait = wait
 
 
 def call_task(task, batch, takings):
@@ -158,7 +163,9 @@ class Job:
         self.actor, self.task = prepared
         self.rows = trial.answers["rows"] = []
         self.begun = set()
-        self.runs = self.calls = self.bytes = 0
+        self.runs = 0
+        self.calls = 0
+        self.bytes = 0
 
     def note(self, mark, text):
         self.rows.append((self.trial.now(), mark, text))
@@ -195,10 +202,17 @@ class Job:
             if sent == step.dies:
                 raise WorkerDied
             for other in (other for after, other in step.meanwhile if after == sent):
-                self.kill(other) if isinstance(other, Kill) else self.run(other, "overlapping task")
-            sent, self.calls, began, reply = sent + 1, self.calls + 1, self.trial.now(), "an exception"
+                if isinstance(other, Kill):
+                    self.kill(other)
+                else:
+                    self.run(other, "overlapping task")
+            sent += 1
+            self.calls += 1
+            began = self.trial.now()
+            reply = "an exception"
             try:
-                reply = message_text(value := call())
+                value = call()
+                reply = message_text(value)
                 return value
             finally:
                 self.trial.show_call(worker, ACTOR, text, reply, began)
@@ -206,7 +220,7 @@ class Job:
 
         sales = ", ".join(f"{show} {price}" for show, price in batch.sales)
         self.note("·", f"{name} begins: the task of kiosk {batch.kiosk}, number {batch.number} ({sales})")
-        self.begun.add(batch[:2])
+        self.begun.add((batch.kiosk, batch.number))
         if not self.begun.issuperset((batch.kiosk, number) for number in range(1, batch.number)):
             self.note("", "(out of order: a lower-numbered batch of this kiosk has not started yet)")
         connection = Connection(self.actor, send)

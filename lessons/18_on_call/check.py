@@ -59,18 +59,27 @@ CAUSE = ChartQuestion(
 )
 
 
+def halls_of(calls):
+    return {call.subject.partition("/")[0] for call in calls}
+
+
 def after_restart(seen):
     restarts = seen.of("operation_called", "restart_sandbox")
     if not restarts:
         return None
     before = [call for call in seen.calls if call.invoked < restarts[0].at]
     after = [call for call in seen.calls if call.invoked > restarts[0].at]
-    failed = [[call for call in calls if call.outcome != "ok"] for calls in (before, after)]
-    was, now = ({call.subject.partition("/")[0] for call in calls} for calls in failed)
-    if not was or not after:
+    failed_before = [call for call in before if call.outcome != "ok"]
+    failed_after = [call for call in after if call.outcome != "ok"]
+    if not failed_before or not after:
         return None
-    choice = "same" if now >= was else "fewer" if now else "none"
-    return choice, [failed[0][-1], restarts[-1], (failed[1] or after)[-1]]
+    if halls_of(failed_after) >= halls_of(failed_before):
+        choice = "same"
+    elif failed_after:
+        choice = "fewer"
+    else:
+        choice = "none"
+    return choice, [failed_before[-1], restarts[-1], (failed_after or after)[-1]]
 
 
 RESTART = Prediction(
@@ -84,6 +93,10 @@ RESTART = Prediction(
     happened=after_restart,
     why="They run the same code on the same nodes, and get the same kinds of order.",
 )
+
+
+#: The most bytes of a response that a trace shows.
+LONGEST_SHOWN = 150
 
 
 def problem(*names):
@@ -125,13 +138,17 @@ class Requests:
     def send(self, send, method, path, body, access):
         began = self.trial.now()
         reply = "no response"
-        request = f"{method} {path}{f' {body.decode()}' if body not in (None, b'{}') else ''}"
-        request += f" with {access} access" * (access != "admin")
+        request = f"{method} {path}"
+        if body not in (None, b"{}"):
+            request += f" {body.decode()}"
+        if access != "admin":
+            request += f" with {access} access"
         try:
             response = send(method, path, body, access)
-            reply = (
-                "200" if method == "GET" or len(response) > 150 else f"200 {json.loads(response or b'null')}"
-            )
+            if method == "GET" or len(response) > LONGEST_SHOWN:
+                reply = "200"
+            else:
+                reply = f"200 {json.loads(response or b'null')}"
         except RemoteFailure as error:
             reply = f"{error.status} {shorten(str(error), 110)}"
             raise
@@ -142,6 +159,8 @@ class Requests:
 
 
 def requests_made(heading, first, last):
+    """Return the `traces` of an exercise: for a failure, so many of the first and of the last requests."""
+
     def traces(seen):
         decisive = [call.invoked for call in getattr(seen.answers.get("mismatch"), "evidence", ())]
         rows = [
@@ -151,7 +170,7 @@ def requests_made(heading, first, last):
         if len(rows) > first + last + 1:
             rows[first:-last] = [(None, "", f"({len(rows) - first - last} requests omitted)")]
         title = f"{heading} ({'real' if seen.run.real else 'simulated'})"
-        return [] if no_problem(seen) is not None and not seen.aborted else [Trace(title, rows)]
+        return [Trace(title, rows)] if "problem" in seen.answers or seen.aborted else []
 
     return traces
 
@@ -208,6 +227,15 @@ def other_teams(trial, shop, where):
     return search.id
 
 
+def describe_sandbox(box, shop, alerting):
+    text = box.id
+    if box.id not in shop.halls:
+        text += " (another team's)"
+    if box.id in alerting:
+        text += f" (alert; {box.restarts} restarts)"
+    return text
+
+
 def rehearse(trial, rehearsals):
     for rehearsal in rehearsals:  # none on the real cluster
         cluster = trial.cluster
@@ -215,7 +243,7 @@ def rehearse(trial, rehearsals):
         shop = Incident(
             trial.start, seeded(rehearsal.seed), printer=rehearsal.printer, popular=rehearsal.popular
         )
-        foreign = rehearsal.others and other_teams(trial, shop, rehearsal.others)
+        foreign = other_teams(trial, shop, rehearsal.others) if rehearsal.others else None
         if rehearsal.restarted:
             requests.note("A colleague restarts all six halls")
             for hall in shop.halls:
@@ -225,14 +253,11 @@ def rehearse(trial, rehearsals):
         before = {box.id: box for box in cluster.sandboxes()}
         alerting = {alert.sandbox for alert in cluster.alerts("firing")}
         for node in NODES:
-            hosted = ", ".join(
-                id
-                + " (another team's)" * (id not in shop.halls)
-                + f" (alert; {box.restarts} restarts)" * (id in alerting)
-                for id, box in sorted(before.items())
-                if box.node == node
-            )
-            requests.note(f"On {node}{', which is broken' * (node == shop.broken_node)}: {hosted}")
+            hosted = [
+                describe_sandbox(box, shop, alerting) for _, box in sorted(before.items()) if box.node == node
+            ]
+            where = f"On {node}, which is broken" if node == shop.broken_node else f"On {node}"
+            requests.note(f"{where}: {', '.join(hosted)}")
         result = run_runbook(trial, busy_api(cluster, shop, requests), list(shop.halls))
         requests.note(f"Your runbook returns {result!r}")
         trial.answers |= {"lost": shop.failed - paged, "requests": len(requests.calls)}
@@ -246,14 +271,11 @@ def damage(trial, shop, calls, before, foreign, result):
 
     def request(*words):
         """Return the last write request that contains one of these words, or else the last request."""
-        changes = [
-            call
-            for call in calls
-            if call.argument[:3] != "GET" and any(word in call.argument for word in words)
-        ]
-        return (changes or calls)[-1:] or [
-            trial.show_call("your runbook", "API", "no request", "nothing", trial.now())
-        ]
+        if not calls:
+            return [trial.show_call("your runbook", "API", "no request", "nothing", trial.now())]
+        writes = [call for call in calls if not call.argument.startswith("GET")]
+        matching = [call for call in writes if any(word in call.argument for word in words)]
+        return (matching or calls)[-1:]
 
     out = set(NODES) - {node.name for node in cluster.nodes() if node.status == "up"}
     drained = Mismatch(
@@ -268,31 +290,24 @@ def damage(trial, shop, calls, before, foreign, result):
     healthy = (
         box for box in before.values() if box.node != broken and box.id not in (*shop.popular, foreign)
     )
-    if disturbed := [box.id for box in healthy if pids.get(box.id) != box.pid]:
+    disturbed = [box.id for box in healthy if pids.get(box.id) != box.pid]
+    if disturbed:
         rule = "Do not restart or migrate a sandbox that is healthy and on a healthy node."
-        yield (
-            "disturbed",
-            Mismatch(
-                rule, "all of them keep running", f"interrupted: {listed(disturbed)}", request(*disturbed)
-            ),
-        )
+        observed = f"interrupted: {listed(disturbed)}"
+        yield "disturbed", Mismatch(rule, "all of them keep running", observed, request(*disturbed))
     if broken is not None and broken not in out:
         yield "in service", drained
     if tickets := shop.lost_tickets():
-        yield (
-            "tickets",
-            Mismatch("Lose no tickets.", "0 tickets lost", f"{tickets} tickets lost", request("DELETE")),
-        )
-    if (lost := trial.answers["lost"]) > BUDGET:
+        observed = f"{tickets} tickets lost"
+        yield "tickets", Mismatch("Lose no tickets.", "0 tickets lost", observed, request("DELETE"))
+    lost = trial.answers["lost"]
+    if lost > BUDGET:
         early = calls.index(request("/nodes/")[0])
+        expected = f"at most {BUDGET} orders lost"
         observed = f"{lost} orders lost, with {early} requests before the drain"
-        yield (
-            "budget",
-            Mismatch(
-                "Stay within the error budget.", f"at most {BUDGET} orders lost", observed, request("/nodes/")
-            ),
-        )
-    if (result[0], sorted(set(result[1]), key=str)) != (broken, shop.popular):
+        yield "budget", Mismatch("Stay within the error budget.", expected, observed, request("/nodes/"))
+    blamed_node, blamed_halls = result
+    if blamed_node != broken or sorted(set(blamed_halls), key=str) != shop.popular:
         rule = "Return the broken node or None, and the halls that fail because of the bug."
         yield "cause", Mismatch(rule, repr((broken, shop.popular)), repr(result), request())
     firing = [alert for alert in cluster.alerts("firing") if alert.sandbox in (*shop.halls, foreign or "")]
@@ -300,12 +315,8 @@ def damage(trial, shop, calls, before, foreign, result):
     done = {alert.sandbox for alert in firing if alert.acknowledged}
     if own != done:
         rule = "Acknowledge every firing alert about your halls, and no other."
-        yield (
-            "alerts",
-            Mismatch(
-                rule, f"acknowledged: {listed(own)}", f"acknowledged: {listed(done)}", request("/alerts/")
-            ),
-        )
+        expected = f"acknowledged: {listed(own)}"
+        yield "alerts", Mismatch(rule, expected, f"acknowledged: {listed(done)}", request("/alerts/"))
 
 
 def run_runbook(trial, api, halls):
@@ -443,7 +454,8 @@ class Sales:
         self.owners = []
 
     def expect(self, request, reply):
-        got = self.box.call("Hall", request, timeout=PATIENCE, idempotent=request[0] == "seats")
+        verb, _ = request
+        got = self.box.call("Hall", request, timeout=PATIENCE, idempotent=verb == "seats")
         if comparable(got) != reply:
             raise WrongReply(request, reply, got)
 
@@ -454,9 +466,8 @@ class Sales:
 
     def ask(self, *customers):
         for customer in customers:
-            self.expect(
-                ("seats", customer), [seat for seat, owner in enumerate(self.owners, 1) if owner == customer]
-            )
+            seats = [seat for seat, owner in enumerate(self.owners, 1) if owner == customer]
+            self.expect(("seats", customer), seats)
 
     def reload(self, hall, customers):
         """Reload while these new customers buy."""
@@ -495,12 +506,13 @@ class Action(NamedTuple):
         names = ", ".join(map(repr, self.names))
         who = names or "nobody"
         several = len(self.names) > 1
+        in_flight = f", with orders from {names} in flight" if names else ""
         return {
             "start": "your hall starts from scratch",
             "start old": "version 1 starts",
             "buy": f"{who} {'each buy' if several else 'buys'} a seat",
             "ask": f"{who} {'look' if several else 'looks'} up their seats",
-            "reload": f"your hall is reloaded{names and f', with orders from {names} in flight'}",
+            "reload": f"your hall is reloaded{in_flight}",
             "crash": "its OS process is killed",
         }[self.verb]
 
@@ -527,16 +539,23 @@ NAMES = (
     "version",
 )
 ON_YOUR_CLUSTER = (
-    *(act("start"), act("buy", "Ann", "Bob"), act("ask", "Ann", "Jo"), act("buy", "Ann", "Cid", "Ann")),
-    *(act("start old"), act("buy", "Dan", "Bob", "Eve", "Ann"), act("reload", "Fay", "Cid", "Gus")),
-    *(
-        act("buy", "Bob", "Hal", "Bob"),
-        act("ask", "Bob", "Dan"),
-        act("reload", "Ida"),
-        act("buy", "Bob"),
-        act("ask", "Bob"),
-    ),
-    *(act("crash"), act("ask", "Bob"), act("buy", "Dan")),
+    act("start"),
+    act("buy", "Ann", "Bob"),
+    act("ask", "Ann", "Jo"),
+    act("buy", "Ann", "Cid", "Ann"),
+    # An upgrade from version 1
+    act("start old"),
+    act("buy", "Dan", "Bob", "Eve", "Ann"),
+    act("reload", "Fay", "Cid", "Gus"),
+    act("buy", "Bob", "Hal", "Bob"),
+    act("ask", "Bob", "Dan"),
+    # A second reload, and a crash
+    act("reload", "Ida"),
+    act("buy", "Bob"),
+    act("ask", "Bob"),
+    act("crash"),
+    act("ask", "Bob"),
+    act("buy", "Dan"),
 )
 
 
@@ -546,16 +565,24 @@ def upgrade_scenarios():
     for number, case in enumerate(combined(1, sold=(None, 0, 1, 12), again=flag, crash=flag, busy=flag)):
         rng = random.Random(seeded(number))
         new = rng.sample(NAMES, len(NAMES))
-        steps = [act("start")]
-        if case["sold"] is not None:
-            during = new[case["sold"] :][: 2 * case["busy"]]
-            steps = [act("start old"), act("buy", *new[: case["sold"]]), act("reload", *during)]
-        events = [*[act("reload")] * case["again"], *[act("crash")] * case["crash"]]
+        sold = case["sold"]
+        if sold is None:
+            steps = [act("start")]
+        else:
+            during = new[sold : sold + 2] if case["busy"] else []
+            steps = [act("start old"), act("buy", *new[:sold]), act("reload", *during)]
+
+        events = []
+        if case["again"]:
+            events.append(act("reload"))
+        if case["crash"]:
+            events.append(act("crash"))
         for event in [*rng.sample(events, len(events)), act("ask", "a stranger")]:
             few = rng.sample(new, 3)
-            steps += [act("ask", *few[1:]), act("buy", *rng.choices(few[:2], k=rng.choice((0, 5))))] * case[
-                "busy"
-            ] + [event]
+            buyers = rng.choices(few[:2], k=rng.choice((0, 5)))
+            if case["busy"]:
+                steps += [act("ask", *few[1:]), act("buy", *buyers)]
+            steps.append(event)
         yield *steps, act("buy", *rng.choices(new[:3], k=4))
 
 
@@ -565,13 +592,11 @@ def shorter_scenario(steps):
     if len(starts) > 1:
         yield from (steps[: starts[-1]], steps[starts[-1] :])
         return
-    upgrade = (
-        next((place for place, step in enumerate(steps) if step.verb == "reload"), 0)
-        if steps[0].verb == "start old"
-        else 0
-    )
+    first_reload = None  # the upgrade from version 1, which must stay
+    if steps[0].verb == "start old":
+        first_reload = next((place for place, step in enumerate(steps) if step.verb == "reload"), None)
     for place in reversed(range(1, len(steps))):
-        if place != upgrade:
+        if place != first_reload:
             yield *steps[:place], *steps[place + 1 :]
     for place, step in enumerate(steps):
         for names in dict.fromkeys((step.names[: len(step.names) // 2], step.names[1:])):
@@ -586,31 +611,32 @@ def measure_state(trial):
     for customers in (range(2), range(2, 10)):
         sales.buy(*(f"customer {number}" for number in [*customers, *customers]))
         sizes.append(len(cloudpickle.dumps(sales.box.get_state("Hall"))))
-    trial.answers["bytes"] = (sizes[1] - sizes[0]) / 16
+    added_seats = 16  # two for each of the eight later customers
+    trial.answers["bytes"] = (sizes[1] - sizes[0]) / added_seats
 
 
 def upgrade(trial, steps):
     """Run an upgrade scenario. A problem is named after the hall's most recent start, reload or crash."""
     trial.answers["converts"] = getattr(trial.given, "code_change", None) is not GenServer.code_change
-    sales = phase = None
+    sales = None
+    phase = None
     try:
         for step in steps:
             if step.verb.startswith("start"):
                 if sales is not None:
                     sales.ask(*dict.fromkeys(sales.owners))
-                phase = "old" if step.verb == "start old" else "fresh"
-                name = "" if phase == "old" else "fresh"
-                sales = Sales(
-                    trial,
-                    trial.start(
-                        application() if phase == "old" else application(trial.given), name, **OPTIONS
-                    ),
-                )
+                if step.verb == "start old":
+                    phase = "old"
+                    sales = Sales(trial, trial.start(application(), "", **OPTIONS))
+                else:
+                    phase = "fresh"
+                    sales = Sales(trial, trial.start(application(trial.given), "fresh", **OPTIONS))
+            elif step.verb == "reload" and phase == "old":
+                phase = "converted" if sales.owners else "empty"
+                sales.reload(trial.given, step.names)
             elif step.verb == "reload":
-                phase = "again" if phase != "old" else "converted" if sales.owners else "empty"
-                sales.reload(
-                    type("FixedHall", (trial.given,), {}) if phase == "again" else trial.given, step.names
-                )
+                phase = "again"
+                sales.reload(type("FixedHall", (trial.given,), {}), step.names)
             elif step.verb == "crash":
                 phase = "restored"
                 sales.crash()
@@ -829,29 +855,25 @@ def try_requests(trial, api):
         nodes = {box.id: box.node for box in trial.cluster.sandboxes()}
         return sorted(box.id for name, box in boxes.items() if nodes.get(box.id) != placed[name])
 
+    def of_last_request(rule, expected, observed):
+        return Mismatch(rule, expected, observed, requests.calls[-1:])
+
     def status(name, rule, right, node, access="operate", **body):
         """Yield a problem unless the response has one of the `right` statuses."""
-        if (got := post(node, access, **body)[0]) not in right:
+        got, _ = post(node, access, **body)
+        if got not in right:
             expected = f"status {right[0]}" if len(right) == 1 else "a 4xx status"
-            yield (
-                name,
-                Mismatch(rule, f"{expected} for the last request", f"status {got}", requests.calls[-1:]),
-            )
+            yield name, of_last_request(rule, f"{expected} for the last request", f"status {got}")
 
     def outcome(name, rule, listing, migrated, **body):
         """Yield a problem unless the response lists these ids, and those sandboxes have left their nodes by now."""
         got, ids = post("beta", **body)
         if "beta" not in [node.name for node in trial.cluster.nodes() if node.status == "up"]:
-            yield (
-                "stopped",
-                Mismatch("The node stays up.", "beta is up", "beta is out of service", requests.calls[-1:]),
-            )
+            yield "stopped", of_last_request("The node stays up.", "beta is up", "beta is out of service")
         if (got, ids, moved()) != (200, listing, migrated):
             expected = f"moved={listing}; migrated so far: {listed(migrated)}"
-            observed = (
-                f"{f'moved={ids}' if got == 200 else f'status {got}'}; migrated so far: {listed(moved())}"
-            )
-            yield name, Mismatch(rule, expected, observed, requests.calls[-1:])
+            response = f"moved={ids}" if got == 200 else f"status {got}"
+            yield name, of_last_request(rule, expected, f"{response}; migrated so far: {listed(moved())}")
 
     # A prefix that matches nothing keeps these requests harmless, whatever the operation allows.
     nothing = f"{halls}-none"
@@ -862,15 +884,9 @@ def try_requests(trial, api):
     yield from status("access", access, [200], "beta", prefix=nothing, dry_run=True)
     yield from status("interface", valid, [200], "beta", prefix=nothing)
     yield from status("interface", valid, [200], "beta", prefix="z", dry_run=True)
+    unknown = "A request for a node that does not exist gets a 404."
     for dry in (False, True):
-        yield from status(
-            "unknown",
-            "A request for a node that does not exist gets a 404.",
-            [404],
-            "nowhere",
-            prefix=nothing,
-            dry_run=dry,
-        )
+        yield from status("unknown", unknown, [404], "nowhere", prefix=nothing, dry_run=dry)
     for node in NODES:
         yield from status("idle node", "Any node that exists can be evacuated.", [200], node, prefix=nothing)
     for body in ({}, {"prefix": ""}):
@@ -882,31 +898,18 @@ def try_requests(trial, api):
     )
     for prefix in ("all-", ".", halls.upper()):  # would match as a substring, as a pattern, or in any case
         yield from outcome("selection", chosen, [], [], prefix=prefix, dry_run=True)
-    planned = list(
-        outcome(
-            "dry run",
-            "A dry run gives the same response, but nothing migrates.",
-            wanted,
-            [],
-            prefix=halls,
-            dry_run=True,
-        )
-    )
-    yield from planned if moved() else ()
+    dry_run = "A dry run gives the same response, but nothing migrates."
+    planned = list(outcome("dry run", dry_run, wanted, [], prefix=halls, dry_run=True))
+    if moved():
+        yield from planned
     yield from outcome("selection", chosen, wanted, wanted, prefix=halls)
     yield from outcome("selection", chosen, [], wanted, prefix=halls)
     yield from planned  # the real run was right, so only the dry one is at fault
     for name, box in boxes.items():
-        if (seats := box.call("Hall", ("seats", "Ann"), timeout=PATIENCE)) != [1]:
-            yield (
-                "state",
-                Mismatch(
-                    "A sandbox migrates with its state.",
-                    f"{name} still has seat [1]",
-                    f"it has {seats}",
-                    requests.calls[-1:],
-                ),
-            )
+        seats = box.call("Hall", ("seats", "Ann"), timeout=PATIENCE)
+        if seats != [1]:
+            rule = "A sandbox migrates with its state."
+            yield "state", of_last_request(rule, f"{name} still has seat [1]", f"it has {seats}")
 
 
 MIGRATE = "            await cluster.migrate_sandbox(id)"

@@ -24,6 +24,8 @@ FIRST = (1, "A1", "V1")
 MEMBERS = ("shop", *SERVICES)
 #: The most old messages that arrive again at the end of a directed run.
 ECHOES = 12
+#: Seconds between two looks at the messages in flight; less than a message takes.
+TICK = 0.025
 #: The options of a run in which messages and timers are on time, even after it has been shrunk.
 PUNCTUAL = {"faults": ("partition", "restart")}
 
@@ -41,9 +43,9 @@ def calm(run):
     run.request("ann", "buy", *FIRST)
     sent = 0
     writes = run.writes
-    for _ in range(round(DEADLINE / 0.025)):
+    for _ in range(round(DEADLINE / TICK)):
         before = run.in_flight
-        run.sleep(0.025)
+        run.sleep(TICK)
         sent += sum("ann" not in (one.source, one.target) and one not in before for one in run.in_flight)
     costs = {"Messages between members, for one sale": sent}
     if run.network.disk:
@@ -65,10 +67,11 @@ def interrupted(run, after, faults):
     run.request("ann", "buy_and_leave", *FIRST)
     for _ in range(after):
         for _ in range(10):  # a design may send only when a timer fires
-            if waiting := [message for message in run.in_flight if message.target != "ann"]:
+            waiting = [message for message in run.in_flight if message.target != "ann"]
+            if waiting:
                 run.deliver(waiting[0])
                 break
-            run.sleep(0.025)
+            run.sleep(TICK)
     old = min(len(run.memo["record"].messages), ECHOES)
     for fault in faults:
         fault(run)
@@ -100,7 +103,8 @@ def power_failure(run, unreachable):
     """Repeat the last step with a power failure during its first write."""
     *earlier, last = run.script
     run.restore(NetworkRun(run.network, run.seed, [*earlier, last._replace(failing_write=1)]))
-    if down := [name for name in MEMBERS if name not in run.states]:
+    down = [name for name in MEMBERS if name not in run.states]
+    if down:
         run.partition([unreachable])
         restart(run, down)
         run.sleep(OUTAGE)
@@ -117,7 +121,8 @@ def rival(run):
     late = run.in_flight
     run.request("bob", "buy_and_leave", 2, *FIRST[1:])
     for _ in range(ECHOES):
-        if early := [message for message in run.in_flight if message not in late]:
+        early = [message for message in run.in_flight if message not in late]
+        if early:
             run.deliver(early[0])
     run.sleep(0.6)
 
@@ -200,11 +205,10 @@ def features(run):
             found.add(f"{role} restarts")
         if power_failed and frame.sent:
             found.add(f"{role} sends first")
-    if any(
-        order in record.committed and order not in record.holds.get(name, [order])
-        for name, order in record.held
-    ):
-        found.add("released")
+    for name, order in record.held:
+        running = name in record.holds
+        if order in record.committed and running and order not in record.holds[name]:
+            found.add("released")
     return found
 
 

@@ -81,7 +81,9 @@ def holdings(service, reply):
 
 def valid_status(run):
     """Require that a participant's status is a dict from orders to their states."""
-    record = run.memo.get("record") or run.memo.setdefault("record", Record())
+    if "record" not in run.memo:
+        run.memo["record"] = Record()
+    record = run.memo["record"]
     stepped = run.steps[-1].member if run.steps else ""
     for service in SERVICES:
         if stepped in ("", service):
@@ -101,7 +103,7 @@ def valid_outcome(run):
         if message.source not in CUSTOMERS and message.target not in CUSTOMERS:
             record.messages.setdefault((message.source, message.target, message.payload.data), message)
         elif message.kind == "reply" and message.target in CUSTOMERS:
-            (_, order) = message.related.value
+            _, order = message.related.value
             outcome = message.value
             assert outcome in ("pending", "committed", "aborted"), (
                 f'The shop replied {text_of(outcome)} to order {order}, and not "pending", "committed" or "aborted".'
@@ -119,7 +121,8 @@ def one_order_per_item(run):
     for service, holds in run.memo["record"].holds.items():
         holders = {}
         for order in holds:
-            first = holders.setdefault(item := order[ITEM[service]], order)
+            item = order[ITEM[service]]
+            first = holders.setdefault(item, order)
             assert first == order, (
                 f"Only one order may hold {item}, but {service} reports {first} as {holds[first]} and {order} as "
                 f"{holds[order]}."
@@ -130,9 +133,8 @@ def one_decision(run):
     """Require that no order is both committed and aborted."""
     record = run.memo["record"]
     for order in sorted(record.committed.keys() & record.aborted.keys()):
-        (first, step), (second, _) = sorted(
-            (record.committed[order], record.aborted[order]), key=lambda fact: fact[1]
-        )
+        facts = [record.committed[order], record.aborted[order]]
+        (first, step), (second, _) = sorted(facts, key=lambda fact: fact[1])
         raise Contradiction(f"Order {order} has opposite decisions: {first}, and later {second}.", step)
 
 
@@ -230,7 +232,8 @@ def _due(run, operation):
     order = operation.argument
     if operation.kind != "buy" or len(run.states) < len(run.network.classes):
         return None
-    if cut := [service for service in SERVICES if not run.connected("shop", service)]:
+    cut = [service for service in SERVICES if not run.connected("shop", service)]
+    if cut:
         rule = f"While {cut[0]} is unreachable, order {order} must finish within {OUTAGE:g} s"
         return Due(order, run.time + OUTAGE, rule, must_commit=False)
     if run.groups or run.time < run.memo.get("disturbed", -inf) + DEADLINE:
@@ -315,9 +318,12 @@ def saga_network(shop):
 def on_sale(build, shop):
     """Return a network in which new items keep going on sale, and some orders compete for them."""
 
+    def item(chance, number):
+        """Return an order's own item or, now and then, that of the next order."""
+        return number + 1 if chance.random() < 0.2 else number
+
     def order(chance, number):
-        seat, voucher = (number + (chance.random() < 0.2) for _ in SERVICES)
-        return "buy", number, f"A{seat}", f"V{voucher}"
+        return "buy", number, f"A{item(chance, number)}", f"V{item(chance, number)}"
 
     return replace(build(shop), workload=order)
 
@@ -344,8 +350,9 @@ def serve(orders, verb, order, item=1):
     if verb == "undo":
         return "undone", orders | {order: "aborted"}
     taken = any(other[item] == order[item] and state == "committed" for other, state in orders.items())
-    orders = {order: "aborted" if taken else "committed"} | orders
-    return "done" if orders[order] == "committed" else "refused", orders
+    orders = {order: "aborted" if taken else "committed"} | orders  # a known order keeps its state
+    reply = "done" if orders[order] == "committed" else "refused"
+    return reply, orders
 
 
 class Service(GenServer):
@@ -383,14 +390,17 @@ def _do_or_undo(chance, number):
 
 def _reason(orders, verb, order):
     """Return the kind of situation that decides a reply, and that situation in words."""
-    holder = next((one for one, state in orders.items() if one[1] == order[1] and state == "committed"), None)
+    seat = order[ITEM["hall"]]
+    holder = next((one for one, state in orders.items() if one[1] == seat and state == "committed"), None)
     if verb == "undo":
         return "undo", "an undo always succeeds"
     if orders.get(order) == "aborted":
         return "closed", "this order was undone or refused before"
     if holder == order:
-        return "repeated", f"this order already has {order[1]}"
-    return ("taken", f"order {holder} has {order[1]}") if holder else ("free", f"{order[1]} is free")
+        return "repeated", f"this order already has {seat}"
+    if holder:
+        return "taken", f"order {holder} has {seat}"
+    return "free", f"{seat} is free"
 
 
 def replies_as_specified(run):
