@@ -1,0 +1,249 @@
+"""Directed runs of lesson 24, which check deadlines, measure costs or reach what the search finds too seldom."""
+
+from functools import partial
+
+from commit_rules import (
+    DEADLINE,
+    OUTAGE,
+    PROMPT,
+    SERVICES,
+    commit_network,
+    recovery_network,
+    saga_network,
+    service_network,
+)
+
+from superlearner.teaching.protocols.runner import DirectedRun, Suite
+from superlearner.testing.network.run import NetworkRun
+
+FIRST = (1, "A1", "V1")
+MEMBERS = ("shop", *SERVICES)
+#: The most old messages that arrive again at the end of a directed run.
+ECHOES = 12
+#: Seconds between two looks at the messages in flight; less than a message takes.
+TICK = 0.025
+#: The options of a run in which messages and timers are on time, even after it has been shrunk.
+PUNCTUAL = {"faults": ("partition", "restart")}
+
+
+def buy(run, *orders, seconds=PROMPT):
+    for order in orders:
+        run.request("ann", "buy", *order)
+        run.sleep(seconds + 0.01)
+
+
+def calm(run):
+    """Sell a seat, and then offer again what two refused orders have held for a moment."""
+    run.request("ann", "buy", *FIRST)
+    sent = 0
+    writes = run.writes
+    for _ in range(round(DEADLINE / TICK)):
+        before = run.in_flight
+        run.sleep(TICK)
+        sent += sum("ann" not in (one.source, one.target) and one not in before for one in run.in_flight)
+    costs = {"Messages between members, for one sale": sent}
+    if run.network.disk:
+        costs["Disk writes for one sale"] = run.writes - writes
+    buy(run, FIRST, (2, "A2", "V1"), (3, "A1", "V2"), (4, "A2", "V2"), (2, "A2", "V1"))
+    return costs
+
+
+def outage(run, service):
+    run.partition([[service]])
+    buy(run, FIRST, seconds=OUTAGE)
+    run.heal()
+    run.sleep(DEADLINE + 0.01)
+    buy(run, (2, "A1", "V1"))
+
+
+def interrupted(run, after, faults):
+    """Let faults strike after so many messages of an order whose customer has left; then repeat old messages."""
+    run.request("ann", "buy_and_leave", *FIRST)
+    for _ in range(after):
+        for _ in range(10):  # a design may send only when a timer fires
+            waiting = [message for message in run.in_flight if message.target != "ann"]
+            if waiting:
+                run.deliver(waiting[0])
+                break
+            run.sleep(TICK)
+    old = min(len(run.memo["record"].messages), ECHOES)
+    for fault in faults:
+        fault(run)
+    run.stabilize()
+    ask(run)
+    for message in reversed([*run.memo["record"].messages.values()][:old]):
+        run.duplicate(message)
+    run.sleep(0.1)
+    run.stabilize()
+
+
+def ask(run):
+    run.request("bob", "buy_and_leave", *FIRST)
+    run.sleep(0.1)
+
+
+def restart(run, members):
+    for name in members:
+        run.restart(name)
+
+
+def cut(run, services, seconds):
+    run.partition([[name] for name in services])
+    run.sleep(seconds)
+    ask(run)
+
+
+def power_failure(run, unreachable):
+    """Repeat the last step with a power failure during its first write."""
+    *earlier, last = run.script
+    run.restore(NetworkRun(run.network, run.seed, [*earlier, last._replace(failing_write=1)]))
+    down = [name for name in MEMBERS if name not in run.states]
+    if down:
+        run.partition([unreachable])
+        restart(run, down)
+        run.sleep(OUTAGE)
+
+
+def repeat(run):
+    for message in [*run.memo["record"].messages.values()][:ECHOES]:
+        run.duplicate(message)
+        run.deliver(run.in_flight[-1])
+
+
+def rival(run):
+    """Let another order for the same items overtake the messages in flight."""
+    late = run.in_flight
+    run.request("bob", "buy_and_leave", 2, *FIRST[1:])
+    for _ in range(ECHOES):
+        early = [message for message in run.in_flight if message not in late]
+        if early:
+            run.deliver(early[0])
+    run.sleep(0.6)
+
+
+def settle(run):
+    run.stabilize()
+    run.sleep(PROMPT)
+    ask(run)
+
+
+def resale(run):
+    """Offer again, after a restart, what refused orders have held."""
+    buy(run, FIRST, (2, "A2", "V1"), (3, "A1", "V2"))
+    restart(run, MEMBERS)
+    run.sleep(DEADLINE + 0.01)
+    buy(run, (4, "A2", "V2"), (2, "A2", "V1"), FIRST)
+
+
+def refused_again(run, first, second):
+    """The second order is refused an item that the first holds only for a moment. Their messages arrive again."""
+    buy(run, FIRST)
+    messages = run.memo["record"].messages
+    earlier = len(messages)
+    run.request("ann", "buy", *first)
+    run.request("bob", "buy", *second)
+    settle(run)
+    for message in reversed([*messages.values()][earlier : earlier + 2 * ECHOES]):
+        run.duplicate(message)
+    run.sleep(0.1)
+    run.stabilize()
+
+
+def at_each_message(title, *faults, moments=range(1, 10)):
+    """Return a run with these faults for each moment. The search needs dozens of long runs to find the same."""
+    return [DirectedRun(title, partial(interrupted, after=after, faults=faults)) for after in moments]
+
+
+def links(services, seconds=OUTAGE):
+    return partial(cut, services=services, seconds=seconds)
+
+
+def restarts(*members):
+    return partial(restart, members=members)
+
+
+LINK_FAULTS = (
+    *at_each_message("messages arrive twice", repeat),
+    *at_each_message("the hall is cut off", links(["hall"])),
+    *at_each_message("the bank is cut off", links(["bank"])),
+    *at_each_message("links fail", links(SERVICES), settle, moments=(1, 3, 5, 7)),
+    *at_each_message("links fail for a minute", links(SERVICES, 60), moments=(3, 5)),
+    *(
+        DirectedRun("a refused request arrives again", partial(refused_again, first=first, second=second))
+        for first, second in (((2, "A2", "V1"), (3, "A2", "V2")), ((2, "A1", "V2"), (3, "A2", "V2")))
+    ),
+)
+CRASHES = (
+    DirectedRun("all members restart between orders", resale, PUNCTUAL),
+    *at_each_message("the shop restarts", restarts("shop")),
+    *at_each_message("the shop restarts", restarts("shop"), links(["bank"]), moments=(3, 5, 6, 7)),
+    *at_each_message("the shop restarts", settle, restarts("shop"), links(["bank"]), moments=(1,)),
+    *at_each_message("the hall and the bank restart", restarts(*SERVICES)),
+    *at_each_message("the hall and the bank restart", restarts(*SERVICES), rival, moments=(3, 5, 7)),
+    *at_each_message("members restart", links(SERVICES), settle, restarts(*SERVICES), moments=(1, 3)),
+    *at_each_message("members restart", restarts(*MEMBERS), settle, restarts(*MEMBERS), moments=(1, 3, 5, 9)),
+    *at_each_message("members restart", links(SERVICES), restarts(*MEMBERS)),
+    *at_each_message("the power fails", partial(power_failure, unreachable=["hall"])),
+    *at_each_message("the power fails", partial(power_failure, unreachable=["bank"])),
+)
+
+
+def features(run):
+    """Tell the causes of one violation apart."""
+    record = run.memo["record"]
+    found = set()
+    for frame in run.trace.frames:
+        role = "shop" if frame.member == "shop" else "participant"
+        power_failed = any(effect.kind == "power_failure" for effect in frame.effects)
+        if power_failed or frame.kind in ("kill", "restart"):
+            found.add(f"{role} restarts")
+        if power_failed and frame.sent:
+            found.add(f"{role} sends first")
+    for name, order in record.held:
+        running = name in record.holds
+        if order in record.committed and running and order not in record.holds[name]:
+            found.add("released")
+    return found
+
+
+def suite(network, *scenarios, runs):
+    common = (
+        DirectedRun("nothing fails", calm, PUNCTUAL, measures=True),
+        *(
+            DirectedRun(f"the {name} is unreachable", partial(outage, service=name), PUNCTUAL)
+            for name in SERVICES
+        ),
+    )
+    return Suite(network, (*common, *scenarios), runs, features)
+
+
+COMMIT_SUITE = suite(commit_network, *LINK_FAULTS, runs=30)
+RECOVERY_SUITE = suite(recovery_network, *LINK_FAULTS, *CRASHES, runs=20)
+SAGA_SUITE = suite(saga_network, *LINK_FAULTS, *CRASHES, runs=20)
+
+
+def writes(run):
+    for verb in ("do", "do", "undo", "undo"):
+        run.request("shop", verb, *FIRST)
+        run.sleep(0.1)
+    return {"Disk writes for a do and an undo, each sent twice": run.writes}
+
+
+def one_by_one(run, *, restarting):
+    for _ in range(90):
+        run.request("shop")
+        run.sleep(0.1)
+        if restarting:
+            run.restart("hall")
+
+
+UNDO_SUITE = Suite(
+    service_network,
+    (
+        DirectedRun("each request is repeated", writes, measures=True),
+        DirectedRun("nothing fails", partial(one_by_one, restarting=False)),
+        *[DirectedRun("the hall restarts", partial(one_by_one, restarting=True))] * 3,
+    ),
+    runs=15,
+    features=lambda run: {run.memo.get("situation")},
+)
