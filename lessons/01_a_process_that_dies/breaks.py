@@ -27,22 +27,29 @@ def came_back(what, meaning):
     def happened(seen):
         events = [event for event in seen.events if seen.sandbox in (None, event.sandbox)]
         calls = [call for call in seen.calls if call.subject.removeprefix(f"{seen.sandbox}/") == "counter"]
+
+        # The last break, and the break or the start before it.
         begin = Event("begin")
-        before, end = [begin, begin, *(e for e in events if broken(e) or e.kind == "sandbox_created")][-2:]
+        boundaries = [event for event in events if broken(event) or event.kind == "sandbox_created"]
+        before, end = [begin, begin, *boundaries][-2:]
         asked = next((call for call in calls if known_at([call]) >= end.at), None)
         if broken(end) != what or asked is None or asked.argument != "value" or failed_in_transit(asked):
             return None
         if asked.outcome != "ok":
             return "gone", [end, asked]
-        restarts = ("process_restarted",) if what == "process" else ("sandbox_restarted",)
-        back = next(event for event in events if event.kind in restarts and event.at >= end.at)
+
+        restart = "process_restarted" if what == "process" else "sandbox_restarted"
+        back = next(event for event in events if event.kind == restart and event.at >= end.at)
         counts = [call for call in calls if before.at <= call.invoked and known_at([call]) < end.at]
         stored = [e for e in events if e.kind == "checkpoint_stored" and before.at <= e.at < end.at][-1:]
         saved = [call.value for call in counts if stored and known_at([call]) < stored[0].at]
         moved = bool(stored) and back.node != stored[0].node
         if end.kind == "sandbox_lost" and not moved:
             return "Too few nodes were up to take over, so the counter had to wait. Run this step once more."
-        numbers = meaning(counts[-1].value if counts else None, saved[-1] if saved else None, moved)
+
+        last_count = counts[-1].value if counts else None
+        last_saved = saved[-1] if saved else None
+        numbers = meaning(last_count, last_saved, moved)
         choices = dict(numbers)
         clear = len(choices) == len(numbers) and None not in choices
         noticed = [e for e in events if e.kind == "restart_scheduled" and end.at <= e.at <= back.at][:1]

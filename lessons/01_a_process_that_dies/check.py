@@ -44,7 +44,10 @@ def until_wrong(seen):
     """
     count = 0
     for number, call in enumerate(seen.calls):
-        count = (0 if number == len(REQUESTS) else count) + (call.argument == "increment")
+        if number == len(REQUESTS):  # the first call after the kill
+            count = 0
+        if call.argument == "increment":
+            count += 1
         if call.outcome != "ok" or call.value != count:
             return seen.calls[: number + 1]
     return None
@@ -83,7 +86,8 @@ def counts(seen):
 
 
 def mismatches(seen):
-    if (exits := ended(seen)) and not seen.died:
+    exits = ended(seen)
+    if exits and not seen.died:
         yield Mismatch("The counter keeps running.", "no exit", f"an exit with {exits[0].reason!r}", exits)
     if hidden_state(seen):
         state = f"the state is still {seen.answers['state after counting']!r}"

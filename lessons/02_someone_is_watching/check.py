@@ -130,14 +130,14 @@ def mismatches(seen):
     name, *_, seat = wrong[0].split()
     wrong = [label for label in wrong if label.startswith(name)]
     calls = [call for call in seen.calls if call.subject == name and call.argument[1:] == (seat,)]
-    yield Mismatch(
-        "A seat is taken only if it was paid for, or if its holder is still there.",
-        *(
-            f"{name} gets " + ", ".join(f"{replies.get(label)!r} for {label.split()[-1]}" for label in wrong)
-            for replies in (EXPECTED, seen.answers)
-        ),
-        calls,
-    )
+
+    def listed(replies):
+        return f"{name} gets " + ", ".join(
+            f"{replies.get(label)!r} for {label.split()[-1]}" for label in wrong
+        )
+
+    rule = "A seat is taken only if it was paid for, or if its holder is still there."
+    yield Mismatch(rule, listed(EXPECTED), listed(seen.answers), calls)
 
 
 HALL = Exercise(

@@ -95,11 +95,9 @@ def wrongly(job, evening):
 
     def found(seen):
         wrong = (job in restarted(seen, evening)) != (job in RESTARTED[evening])
-        return (
-            on(evening, finders.exits_and_restarts(seen, job))
-            if wrong and job in exited(seen, evening)
-            else None
-        )
+        if wrong and job in exited(seen, evening):
+            return on(evening, finders.exits_and_restarts(seen, job))
+        return None
 
     return found
 
@@ -157,10 +155,11 @@ def mismatches(seen):
     for job in JOBS:
         for evening in sorted(RESTARTED, reverse=job != "receipt"):
             if lives := wrongly(job, evening)(seen):
-                fates = ("it stays down", "it is restarted")
-                wanted = job in RESTARTED[evening]
+                restarts = job in RESTARTED[evening]
+                wanted = "it is restarted" if restarts else "it stays down"
+                observed = "it stays down" if restarts else "it is restarted"
                 exit = f"after the {job} exits with {lives[0].reason!r}"
-                yield Mismatch(RULES[job], f"{exit}, {fates[wanted]}", fates[not wanted], lives)
+                yield Mismatch(RULES[job], f"{exit}, {wanted}", observed, lives)
     for job in JOBS:
         asked = [call for call in seen.calls if call.subject == f"finished/{job}"]
         if asked[0].outcome != "ok":

@@ -49,7 +49,13 @@ def knocks(seen):
         return None
     # Each restart is one attempt. The bank's own count may have been read before the storm was over.
     number = storm(seen)[-1].detail["restart"]
-    return "few" if number < 10 else "dozens" if number < 80 else "hundred", storm(seen)
+    if number < 10:
+        choice = "few"
+    elif number < 80:
+        choice = "dozens"
+    else:
+        choice = "hundred"
+    return choice, storm(seen)
 
 
 def after_the_end(seen):

@@ -279,7 +279,8 @@ def until_wrong(seen):
     orders = [step for step in seen.steps if step in ORDERS]
     served = [call for call in seen.calls if call.outcome == "ok"]
     for order, call in zip(orders, served, strict=False):
-        if call.value != f"seat {len(set(orders[: orders.index(order)])) + 1}":
+        earlier = set(orders[: orders.index(order)])
+        if call.value != f"seat {len(earlier) + 1}":
             return seen.calls[: seen.calls.index(call) + 1]
     return None if len(served) == len(orders) else seen.calls
 
@@ -289,11 +290,8 @@ def went_wrong(condition):
 
     def found(seen):
         calls = until_wrong(seen)
-        if (
-            not calls
-            or not seen.of("process_exited") + seen.of("fault_injected")
-            or not condition(seen, calls[-1])
-        ):
+        disturbed = seen.of("process_exited") or seen.of("fault_injected")
+        if not calls or not disturbed or not condition(seen, calls[-1]):
             return None
         events = [
             *finders.exits_and_restarts(seen, "Hall"),

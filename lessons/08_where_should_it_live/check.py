@@ -38,8 +38,11 @@ def moved(seen):
 def places(seen):
     """Tell whether the payments and their standby were started on one node."""
     started = [event for event in seen.of("sandbox_started") if event.sandbox in ("payments", "standby")]
-    nodes = [event.node for event in started[-2:]]
-    return None if len(nodes) < 2 else ("same" if nodes[0] == nodes[1] else "two", started[-2:])
+    if len(started) < 2:
+        return None
+    first, second = started[-2:]
+    choice = "same" if first.node == second.node else "two"
+    return choice, [first, second]
 
 
 def without_a_place(seen):
@@ -142,9 +145,10 @@ def lost(condition=lambda _rules, _standby: True):
     def found(seen):
         losses = {job: finders.lost_together(seen, job, PARTNER[job]) for job in JOBS}
         job, loss = next(((job, loss) for job, loss in losses.items() if loss), (None, None))
-        if loss is None or not condition(
-            *finders.answers(seen, *(f"the rules of {n}" for n in (job, PARTNER[job])))
-        ):
+        if loss is None:
+            return None
+        rules = finders.answers(seen, f"the rules of {job}", f"the rules of {PARTNER[job]}")
+        if not condition(*rules):
             return None
         both = [event for event in finders.placed(seen, job, PARTNER[job]) if event.at < loss.at]
         return [*both, *(event for event in seen.of("fault_injected") if event.at < loss.at), loss]

@@ -42,14 +42,23 @@ def sales(seen):
 def by_hand(seen):
     failed, twice = sales(seen)
     sold_on = failed and any(call.outcome == "ok" and call.invoked > failed[0].invoked for call in seen.calls)
-    return ("again" if twice else "errors", [*twice[:1], *failed[:1], *twice[1:]]) if sold_on else None
+    if not sold_on:
+        return None
+    choice = "again" if twice else "errors"
+    return choice, [*twice[:1], *failed[:1], *twice[1:]]
 
 
 def drained(seen):
     failed, twice = sales(seen)
     moved = [*seen.of("sandbox_moving"), *seen.of("sandbox_moved")]
     asked = len(moved) == 2 and seen.calls and not any(map(finders.failed_in_transit, failed))
-    return ("error" if failed else "old" if twice else "waits", moved) if asked else None
+    if not asked:
+        return None
+    if failed:
+        return "error", moved
+    if twice:
+        return "old", moved
+    return "waits", moved
 
 
 def called_off(seen):

@@ -147,7 +147,7 @@ def notes(trial, steps):
     trial.start(board, anti_affinity={"part": "hall"}, checkpoint=Checkpoint(durability="reply"))
     epochs = [hall.info().epoch]
 
-    def play(part):
+    def play(part, patience):
         for number, step in part:
             if step == FREEZE:
                 with trial.cluster.chaos.pause_node(hall.info().node, sandboxes=True):
@@ -158,11 +158,9 @@ def notes(trial, steps):
                 trial.call("Board", note, f"note {number}", timeout=patience, request_id=str(number))
 
     numbered = list(enumerate(steps))
-    patience = 5
-    play(numbered[:-2])
-    patience = 30  # for a failover
+    play(numbered[:-2], patience=5)
     with trial.explored():
-        play(numbered[-2:])
+        play(numbered[-2:], patience=30)  # for a failover
 
 
 class Slip(NamedTuple):
@@ -182,7 +180,8 @@ class Slip(NamedTuple):
 def first_slip(seen):
     """Check the invariant: the board shows the last note of the newest hall that it has heard from."""
     calls = [call for call in seen.calls if call.subject != "hall/Hall"]
-    before = previous = Note("welcome", -1, 0)
+    before = Note("welcome", -1, 0)
+    previous = before
     repeated = False
     for number, note in enumerate(step for step in seen.steps if step != FREEZE):
         right = note if note.hall >= before.hall else before
@@ -195,7 +194,9 @@ def first_slip(seen):
             told = [event for event in (*seen.of("fault_injected"), *restarts) if event.at < call.completed]
             evidence = [*told, *shown]
             return Slip(note, call.value, before, previous, repeated, evidence)
-        before, previous, repeated = right, note, note.text == before.text
+        repeated = note.text == before.text
+        before = right
+        previous = note
     return None
 
 

@@ -31,8 +31,8 @@ STORED = Recall(
 
 def paid(seen):
     """Return how often Ann has paid, by the number of the receipt that came after hers."""
-    last = seen.calls[-1] if seen.calls else None
-    choice = {"receipt 1": "never", "receipt 2": "once", "receipt 3": "twice"}.get(last and last.value)
+    last = seen.calls[-1].value if seen.calls else None
+    choice = {"receipt 1": "never", "receipt 2": "once", "receipt 3": "twice"}.get(last)
     return (choice, [*seen.of("fault_injected"), *seen.calls]) if choice else None
 
 
@@ -131,6 +131,11 @@ def replies(seen):
     ]
 
 
+def totals(seen):
+    """Return the seats sold and the payments taken, from the numbers that the check itself got afterwards."""
+    return [int(seen.answers[name].split()[-1]) - 1 for name in ("hall", "payments")]
+
+
 def promises_kept(orders, tickets, seats, payments):
     """The invariants: each order has one seat of its own, which the hall sold, and was charged once."""
     sold = [f"seat {number}" for number in range(1, seats + 1)]
@@ -153,7 +158,7 @@ def night(condition, sandbox=None, *, forgot=None):
         orders = {order for order, _ in replies(seen)}
         held = dict.fromkeys((order, str(got)) for order, got in replies(seen) if not isinstance(got, Raised))
         tickets = [ticket for _, ticket in held]
-        seats, payments = (int(seen.answers[name].split()[-1]) - 1 for name in ("hall", "payments"))
+        seats, payments = totals(seen)
         again = [event for event in seen.of("sandbox_restarted") if event.sandbox == sandbox]
         if not condition(len(orders), tickets, seats, payments) or forgot not in (None, bool(again)):
             return None
@@ -216,7 +221,7 @@ def mismatches(seen):
                 f"five errors, the last a {reply.type}",
             )
     orders = len(dict(replies(seen)))
-    seats, payments = (int(seen.answers[name].split()[-1]) - 1 for name in ("hall", "payments"))
+    seats, payments = totals(seen)
     tickets = ", ".join(
         f"{order}: {seat}" for order, seat in dict.fromkeys((order, str(got)) for order, got in replies(seen))
     )

@@ -75,9 +75,9 @@ def steady_state(run):
     writes = run.writes
     run.sleep(1)
     costs = {"Messages per second with a stable leader": run.messages_sent - sent}
-    return costs | (
-        {"Disk writes per second with a stable leader": run.writes - writes} if run.network.disk else {}
-    )
+    if run.network.disk:
+        costs["Disk writes per second with a stable leader"] = run.writes - writes
+    return costs
 
 
 def failover(run):
@@ -89,14 +89,17 @@ def failover(run):
             run.kill(election.status_of(run, next(iter(run.states))).leader)
         run.stabilize()
     costs = {"Failover time (s)": (run.time - began) / 2}
-    return costs | ({"Disk writes per failover": (run.writes - writes) / 2} if run.network.disk else {})
+    if run.network.disk:
+        costs["Disk writes per failover"] = (run.writes - writes) / 2
+    return costs
 
 
 def late_vote(run):
     """Let alpha learn of a term from a refusal, reply to an old request, and only then vote and restart."""
 
     def deliver(source, target, which=slice(None)):
-        for message in [one for one in run.in_flight if (one.source, one.target) == (source, target)][which]:
+        on_link = [one for one in run.in_flight if (one.source, one.target) == (source, target)]
+        for message in on_link[which]:
             run.deliver(message)
 
     def request_votes(candidate, *voters):
@@ -123,7 +126,7 @@ def election_features(run):
         features.add("no first leader")
     rivals = run.violation.members
     if len(rivals) == 2:
-        term = max(record.status[name].term for name in record.changed) if record.changed else 0
+        term = max((record.status[name].term for name in record.changed), default=0)
         first, second = (
             {peer for peer, latest in record.heard[name].items() if latest >= term} for name in rivals
         )

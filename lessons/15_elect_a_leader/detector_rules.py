@@ -23,6 +23,8 @@ GRACE = 0.1
 GLITCH = 0.3 - LATENCY
 #: Within this many seconds of the last full poll, only the member that took the step is polled.
 _POLL = 0.01
+#: The types that are accepted as a set.
+_COLLECTIONS = (set, frozenset, list, tuple, type({}.keys()))
 
 
 @dataclass
@@ -49,12 +51,12 @@ def valid_reply(run: World) -> None:
     everyone = not routine or run.time >= memo.get("polled", 0.0) + _POLL
     if everyone:
         memo["polled"] = run.time
-    memo["suspects"] = asked = {}
-    for name in running if everyone or step is None else running.keys() & {step.member}:
+    asked = {}
+    memo["suspects"] = asked
+    polled = running if everyone else running.keys() & {step.member}
+    for name in polled:
         reply = run.ask(name, "suspects")
-        valid = isinstance(reply, set | frozenset | list | tuple | type({}.keys())) and all(
-            map(NODES.__contains__, reply)
-        )
+        valid = isinstance(reply, _COLLECTIONS) and all(peer in NODES for peer in reply)
         assert valid, f'{name} replied {text_of(reply)} to "suspects", which is not a set of node names.'
         assert name not in reply, f"{name} suspects itself."
         asked[name] = reply
@@ -68,15 +70,16 @@ def _update_links(run: World, running: dict[str, Any]) -> None:
         if reachable != link.reachable or restarted in (name, peer):
             if link.reachable:
                 link.serious = run.time < link.excused_until
-            link.serious |= (
-                peer not in running or restarted == peer or (not link.reachable and _is_long(run, link))
-            )
+            was_long_outage = not link.reachable and _is_long(run, link)
+            if restarted == peer or was_long_outage:
+                link.serious = True
             # After a glitch the next outage may come too soon to tell the two apart.
             link.excused_until = run.time + DEADLINE + GRACE if reachable else inf
             link.reachable = reachable
             link.since = run.time
             link.step = len(run.steps)
-        link.serious |= peer not in running
+        if peer not in running:
+            link.serious = True
 
 
 def _is_long(run: World, link: _Link) -> bool:
@@ -96,7 +99,8 @@ def _links_by_suspicion(run: World, *, suspected: bool) -> list[tuple[str, str, 
 def completeness(run: World) -> None:
     """Require that an unreachable peer is suspected in time."""
     for name, peer, link in _links_by_suspicion(run, suspected=False):
-        if not link.reachable and (seconds := run.time - link.since) > DEADLINE + GRACE:
+        seconds = run.time - link.since
+        if not link.reachable and seconds > DEADLINE + GRACE:
             raise Contradiction(
                 f"{name} does not suspect {peer}, which has been unreachable for {seconds:.1f} s.", link.step
             )
@@ -115,9 +119,9 @@ def recovery(run: World) -> None:
 def accuracy(run: World) -> None:
     """Require that no peer is suspected without an outage, or after a mere glitch."""
     for name, peer, link in _links_by_suspicion(run, suspected=True):
-        if not (link.serious and run.time <= link.excused_until) and (
-            link.reachable or not _is_long(run, link)
-        ):
+        excused = link.serious and run.time <= link.excused_until
+        in_long_outage = not link.reachable and _is_long(run, link)
+        if not excused and not in_long_outage:
             glitch = ", apart from a glitch of at most 0.3 s" if run.time <= link.excused_until else ""
             raise Contradiction(f"{name} suspects {peer}, which has been reachable{glitch}.", link.step)
 

@@ -38,8 +38,9 @@ def leftovers(run):
 
 
 def outage(run, reachable, seconds):
-    for name in NODES[MAJORITY:] if reachable else ():
-        run.kill(name)
+    if reachable:
+        for name in NODES[MAJORITY:]:
+            run.kill(name)
     run.partition([["ann", *reachable]])
     run.request("ann", "ask_majority", "request 1")
     run.sleep(seconds)
@@ -86,9 +87,8 @@ def steady_state(run):
         run.sleep(0.3)
         sent = run.messages_sent
         kind = requests[0][0]
-        costs[f"Time per {kind} (s)"] = sum(perform(run, "bob", *request) for request in requests) / len(
-            requests
-        )
+        seconds = sum(perform(run, "bob", *request) for request in requests)
+        costs[f"Time per {kind} (s)"] = seconds / len(requests)
         run.sleep(0.3)
         costs[f"Messages per {kind}"] = (run.messages_sent - sent) / len(requests)
     return costs
@@ -192,7 +192,11 @@ def reads(seen):
 
 def after_both_writes(seen):
     held = {call.value for call in reads(seen)}
-    choice = "mixed" if len(held) > 1 else {40: "lost", 25: "bob"}.get(next(iter(held), None))
+    if len(held) > 1:
+        choice = "mixed"
+    else:
+        price = next(iter(held), None)
+        choice = {40: "lost", 25: "bob"}.get(price)
     return (choice, seen.calls[-4:]) if choice else None
 
 

@@ -71,7 +71,8 @@ def returns_replies(run: World) -> None:
 
 def counts_each_replica_once(run: World) -> None:
     """Require that the replies are from different replicas."""
-    if (replies := _replies(run)) is not None and None not in replies:
+    replies = _replies(run)
+    if replies is not None and None not in replies:
         assert len(set(replies)) == len(replies), f"{text_of(replies)} counts one replica more than once."
 
 
@@ -131,9 +132,8 @@ def _history(run: World) -> tuple[list[Operation], list[Operation]] | None:
         for one in run.history
         if one.kind == "read" and one.completed
     ]
-    return [one for one in run.history if one.kind == "write"], sorted(
-        reads, key=lambda one: one.completed or 0
-    )
+    writes = [one for one in run.history if one.kind == "write"]
+    return writes, sorted(reads, key=lambda one: one.completed or 0)
 
 
 def _describe_read(read: Operation) -> str:
@@ -147,7 +147,8 @@ def _overlap(one: Operation, other: Operation) -> bool:
 def reads_a_written_value(run: World) -> None:
     """Require that a read returns a written value, or None."""
     if history := _history(run):
-        writes, (*_, read) = history
+        writes, reads = history
+        read = reads[-1]
         if read.value not in (None, *(write.argument for write in writes)):
             raise Unordered(f"{_describe_read(read)}, which no client wrote.", [read])
 
@@ -155,7 +156,8 @@ def reads_a_written_value(run: World) -> None:
 def sees_finished_writes(run: World) -> None:
     """Require that each read alone is consistent with the writes."""
     if history := _history(run):
-        writes, (*_, read) = history
+        writes, reads = history
+        read = reads[-1]
         linearizable(
             [*writes, read],
             Register(),
@@ -198,10 +200,7 @@ def concurrent_writes(run: World) -> bool:
 
 def register_network(client: Any, *, atomic: bool) -> Network:
     """Return the register, with the requirements of stage three if `atomic`, otherwise of stage two."""
-    consistency = [
-        reads_a_written_value,
-        sees_finished_writes,
-        writes_have_one_order,
-        *[never_goes_back] * atomic,
-    ]
+    consistency = [reads_a_written_value, sees_finished_writes, writes_have_one_order]
+    if atomic:
+        consistency.append(never_goes_back)
     return network(client, *consistency, workload=_operation, sometimes=[concurrent_writes])

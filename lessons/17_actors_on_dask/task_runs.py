@@ -161,7 +161,8 @@ class Job:
                 "prepare must create the actor with cluster.actor, under the name that it is given."
             )
         self.actor, self.task = prepared
-        self.rows = trial.answers["rows"] = []
+        self.rows = []
+        trial.answers["rows"] = self.rows
         self.begun = set()
         self.runs = 0
         self.calls = 0

@@ -42,7 +42,8 @@ class Requests:
         self.trial = trial
         self.caller = caller
         self.calls = []
-        self.rows = trial.answers["rows"] = []
+        self.rows = []
+        trial.answers["rows"] = self.rows
 
     def note(self, text, at=None, mark="·"):
         self.rows.append((at or self.trial.now(), mark, local_names(text, self.trial.sandbox().id)))

@@ -37,11 +37,13 @@ class Kiosk(GenServer):
     def handle_cast(self, message, board):
         if isinstance(message, tuple):
             self.shown += _ready(board, message[1])
-        elif (text := f"{self.me}: {message}") not in self.shown:
-            message = board.post(text)
+            return board
+        text = f"{self.me}: {message}"
+        if text not in self.shown:
+            post = board.post(text)
             self.shown.append(text)
             for peer in self.peers:
-                cast(peer, ("post", message))
+                cast(peer, ("post", post))
         return board
 
     def handle_call(self, request, sender, board):
@@ -69,7 +71,9 @@ def shows_only_posts(run):
 
     It also records the last step.
     """
-    record = run.memo.get("record") or run.memo.setdefault("record", Record())
+    if "record" not in run.memo:
+        run.memo["record"] = Record()
+    record = run.memo["record"]
     record.new = []
     if not (run.steps and (run.received or run.sent)):
         return
@@ -101,7 +105,8 @@ def causal_order(run):
     """Require that a kiosk shows a post only after all posts that it depends on."""
     record = run.memo["record"]
     for text in record.new:
-        shown = record.shown[name := run.steps[-1].member]
+        name = run.steps[-1].member
+        shown = record.shown[name]
         for cause in record.causes[text]:
             if cause not in shown:
                 run.memo["same author"] = cause.partition(":")[0] == text.partition(":")[0]
@@ -171,7 +176,9 @@ class DurableKiosk(GenServer):
     design: type
 
     def init(self, me, peers, disk):
-        self.me, self.disk, self.acknowledged = me, disk, dict.fromkeys(peers, 0)
+        self.me = me
+        self.disk = disk
+        self.acknowledged = dict.fromkeys(peers, 0)
         board, self.shown, self.outbox = disk.load() or (self.design(me, list(peers)), [], [])
         send_after(self_(), "send", 0)
         return board
@@ -179,7 +186,8 @@ class DurableKiosk(GenServer):
     def handle_call(self, request, sender, board):
         if request == "shown":
             return Reply(list(self.shown), board)
-        if (text := f"{self.me}: {request}") not in self.shown:  # or else it is a retry
+        text = f"{self.me}: {request}"
+        if text not in self.shown:  # or else it is a retry
             self.outbox.append(deepcopy(board.post(text)))
             self.shown.append(text)
             self.disk.save((board, self.shown, self.outbox))

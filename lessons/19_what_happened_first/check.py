@@ -27,7 +27,7 @@ def taking_turns(request):
 def features(run):
     """Tell the causes of one violation apart."""
     event = run.memo.get("event")
-    stamp = event and event.stamp
+    stamp = event.stamp if event else None
     found = {
         "wall clock": isinstance(stamp, float) or (isinstance(stamp, int) and stamp > 10**9),
         "receive": event and event.send,

@@ -25,8 +25,9 @@ class Kiosk(GenServer):
 
     def handle_cast(self, message, clock):
         stamp = clock.receive(message[1]) if isinstance(message, tuple) else clock.tick()
-        for peer in self.peers if message == "report" else ():
-            cast(peer, ("report", stamp))
+        if message == "report":
+            for peer in self.peers:
+                cast(peer, ("report", stamp))
         self.stamps.append(stamp)
         return clock
 
@@ -58,8 +59,10 @@ class Event(NamedTuple):
 
 def no_restarts(run):
     """Explain a restart in the debugger; the check makes none."""
-    if run.steps and (step := run.steps[-1]).kind == "restart":
-        raise AssertionError(f"{step.member} has forgotten everything. This stage assumes no restarts.")
+    if run.steps and run.steps[-1].kind == "restart":
+        raise AssertionError(
+            f"{run.steps[-1].member} has forgotten everything. This stage assumes no restarts."
+        )
 
 
 def timestamps_are_returned(run):
@@ -75,11 +78,12 @@ def timestamps_are_returned(run):
         stamp = run.ask(name, "stamps")[-1]
         assert stamp is not None, f"{name}'s {'receive' if run.received else 'tick'} returned None."
         previous = events[-1] if events else None
-        send = run.received and memo[run.received.payload]
+        send = memo[run.received.payload] if run.received else None
         causes = [cause for cause in (previous, send) if cause]
         past = {kiosk: max((cause.past[kiosk] for cause in causes), default=0) for kiosk in KIOSKS}
         past[name] += 1
-        events.append(event := Event(name, len(run.steps), stamp, text_of(stamp), past, previous, send))
+        event = Event(name, len(run.steps), stamp, text_of(stamp), past, previous, send)
+        events.append(event)
         for message in run.sent:  # a duplicate has the same payload
             memo[message.payload] = event
     memo["event"] = event
@@ -87,7 +91,9 @@ def timestamps_are_returned(run):
 
 def timestamps_never_change(run):
     """Require that a timestamp does not change after it has been returned."""
-    if (event := run.memo["event"]) and (old := event.previous) and text_of(old.stamp) != old.text:
+    event = run.memo["event"]
+    old = event.previous if event else None
+    if old and text_of(old.stamp) != old.text:
         raise Contradiction(
             f"{old} was stamped {old.text}, and that timestamp has changed to {text_of(old.stamp)}.", old.step
         )
@@ -133,7 +139,8 @@ def finds_every_cause(run):
 
     It compares the new event with its rivals, in both directions, also for the next two properties.
     """
-    run.memo["invented"] = invented = []
+    invented = []
+    run.memo["invented"] = invented
     if event := run.memo["event"]:
         rivals = {rival.step: rival for rival in _rivals(run, event)}.values()
         pairs = [pair for rival in rivals for pair in ((rival, event), (event, rival))]

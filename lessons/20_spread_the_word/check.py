@@ -108,6 +108,10 @@ def gap(run):
     run.stabilize()
 
 
+def gossip_features(run):
+    return ["dead gate"] if len(run.states) < len(run.network.classes) else []
+
+
 GOSSIP_SUITE = Suite(
     gossip_network,
     (
@@ -129,7 +133,7 @@ GOSSIP_SUITE = Suite(
         DirectedRun("a ticket is refunded at two gates", refunded_twice),
     ),
     runs=30,
-    features=lambda run: ["dead gate"] * (len(run.states) < len(run.network.classes)),
+    features=gossip_features,
 )
 
 
@@ -140,7 +144,7 @@ def size_after(requests):
         for number, request in enumerate(requests):
             run.request(GATES[number % 3], request)
             size = len(run.in_flight[-1].payload.data)
-            run.sleep(0.1 * (number % 4 == 3))
+            run.sleep(0.1 if number % 4 == 3 else 0.0)  # four updates are concurrent
         return {f"Bytes per message after {len(requests)} updates": size}
 
     return DirectedRun("the gates take turns", script, measures=True)
@@ -169,10 +173,10 @@ def counter_features(run):
         for number, step in enumerate(run.steps, start=1)
     ]
     other = NetworkRun(run.network, run.seed, [step._replace(automatic=False) for step in entering])
-    return {
-        *merge_features(run),
-        *["leaving"] * (min(amounts.values(), default=0) < 0 and not other.violation),
-    }
+    features = set(merge_features(run))
+    if any(amount < 0 for amount in amounts.values()) and not other.violation:
+        features.add("leaving")
+    return features
 
 
 VISITORS = [("add", amount) for amount in (3, 2, 4, -1)] * 15
@@ -215,7 +219,13 @@ MERGE = Recall(
 
 def messages_sent(seen):
     sent = seen.runs[-1].messages_sent
-    return ("each" if sent < 60 else "some" if sent < 300 else "square", ()) if sent else None
+    if not sent:
+        return None
+    if sent < 60:
+        return "each", ()
+    if sent < 300:
+        return "some", ()
+    return "square", ()
 
 
 FORWARD = Prediction(
@@ -401,7 +411,8 @@ COUNTER = exercise(
 LAST_WRITE_WINS = """
 class GuestList:
     def __init__(self, me, peers):
-        self.me, self.last = me, {}
+        self.me = me
+        self.last = {}
 
     def write(self, guest, listed):
         self.last[guest] = self.last.get(guest, (0,))[0] + 1, self.me, listed

@@ -29,14 +29,16 @@ class Gate(GenServer):
     def init(self, me, peers, disk):
         self.peers = peers
         self.disk = disk
-        return self.design(me, list(peers)) if (saved := disk.load()) is None else saved
+        saved = disk.load()
+        return self.design(me, list(peers)) if saved is None else saved
 
     def handle_cast(self, message, replica):
         method, argument = message
         getattr(replica, method)(argument)
         self.disk.save(replica)
-        for peer in self.peers if method != "merge" else ():
-            cast(peer, ("merge", replica))
+        if method != "merge":
+            for peer in self.peers:
+                cast(peer, ("merge", replica))
         return replica
 
     def handle_call(self, request, sender, replica):
@@ -79,10 +81,15 @@ def has_a_value(run):
 
     It also records the last step.
     """
-    record = run.memo.get("record") or run.memo.setdefault("record", Record())
+    if "record" not in run.memo:
+        run.memo["record"] = Record()
+    record = run.memo["record"]
     record.gate = None
     record.features = set()
-    if not run.steps or run.instance_of(name := run.steps[-1].member) is None:  # also after a power failure
+    if not run.steps:
+        return
+    name = run.steps[-1].member
+    if run.instance_of(name) is None:  # also after a power failure
         return
     seen = record.seen[name]
     if request := request_of(run):
@@ -99,7 +106,9 @@ def has_a_value(run):
         }
         record.features = {feature for feature, present in found.items() if present}
         seen = {gate: max(seen[gate], theirs[gate]) for gate in GATES}
-    record.gate, record.seen[name], record.value = name, seen, run.ask(name, "value")
+    record.value = run.ask(name, "value")
+    record.gate = name
+    record.seen[name] = seen
     record.known = [update for update in record.updates if update.is_in(seen)]
     assert record.value is not None, f"{name}'s value() returned None."
 
@@ -109,7 +118,8 @@ def has_a_value(run):
 
 def counts_each_update_once(run):
     """Require that a gate's value is the sum of the amounts that have reached it."""
-    if (record := run.memo["record"]).gate:
+    record = run.memo["record"]
+    if record.gate:
         amounts = [update.argument for update in record.known]
         assert record.value == sum(amounts), (
             f"{record.gate} counts {text_of(record.value)}, but the updates that have reached it, "
@@ -139,7 +149,8 @@ def _removes(record, guest):
 
 def lists_guests(run):
     """Require that value() returns a set of guests who have been added."""
-    if (record := run.memo["record"]).gate:
+    record = run.memo["record"]
+    if record.gate:
         valid = isinstance(record.value, set | frozenset | list | tuple | type({}.keys()))
         assert valid, f"{record.gate}'s value() returned {text_of(record.value)}, which is not a set."
         added = [one.argument for one in record.known if one.method == "add"]
@@ -150,7 +161,8 @@ def lists_guests(run):
 
 def an_unseen_add_stands(run):
     """Require that a gate lists a guest if it has an add that none of its removes had seen."""
-    if (record := run.memo["record"]).gate:
+    record = run.memo["record"]
+    if record.gate:
         for guest, add in run.memo["standing"].items():
             if guest not in record.value:
                 for remove in _removes(record, guest):
@@ -163,7 +175,8 @@ def an_unseen_add_stands(run):
 
 def removed_stays_removed(run):
     """Require that a gate does not list a guest whose adds have all been cancelled."""
-    if (record := run.memo["record"]).gate:
+    record = run.memo["record"]
+    if record.gate:
         for guest in sorted(set(record.value) - run.memo["standing"].keys()):
             remove = _removes(record, guest)[-1]
             raise Contradiction(

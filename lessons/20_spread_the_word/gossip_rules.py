@@ -25,9 +25,11 @@ LIMIT = 2000
 
 def request_of(run):
     """Return the message of the last step, if that was a request."""
-    if run.steps and (step := run.steps[-1]).kind == "request":
-        return (run.drawn(step.detail) if isinstance(step.detail, int) else step.detail)[0]
-    return None
+    if not run.steps or run.steps[-1].kind != "request":
+        return None
+    detail = run.steps[-1].detail  # the request, or its number in the workload
+    request = run.drawn(detail) if isinstance(detail, int) else detail
+    return request[0]
 
 
 class Record:
@@ -51,14 +53,17 @@ def valid_reply(run):
 
     It asks the gates that have just run, and records their replies.
     """
-    record = run.memo.get("record") or run.memo.setdefault("record", Record())
+    if "record" not in run.memo:
+        run.memo["record"] = Record()
+    record = run.memo["record"]
     step = run.steps[-1] if run.steps else None
     request = request_of(run)
     if request:
         record.refunded.setdefault(request[1], run.time)
     record.asked = []
     record.forgotten = set()
-    for name in [step.member] if step and step.member else run.members:
+    stepped = [step.member] if step and step.member else run.members
+    for name in stepped:
         before = record.reports.pop(name, set())
         instance = run.instance_of(name)
         if instance is None or instance.server.status != "running":
@@ -70,7 +75,8 @@ def valid_reply(run):
             for ticket in reply:
                 known = isinstance(ticket, int) and ticket in record.refunded
                 assert known, f"{name} reports {text_of(ticket)}, which is not a refunded ticket."
-        record.reports[name] = tickets = set(reply)
+        tickets = set(reply)
+        record.reports[name] = tickets
         record.asked.append(name)
         record.learnt |= dict.fromkeys(tickets - before, run.time)
         if step and step.kind != "restart":
@@ -80,7 +86,8 @@ def valid_reply(run):
 def refunds_immediately(run):
     """Require that a gate reports a refund as soon as the cast arrives."""
     record = run.memo["record"]
-    if (request := request_of(run)) and record.asked:  # otherwise the power has failed
+    request = request_of(run)
+    if request and record.asked:  # otherwise the power has failed
         [name] = record.asked
         ticket = request[1]
         assert ticket in record.reports[name], (
@@ -108,7 +115,9 @@ def all_converge(run):
     """Require that all running gates report the same set within 10 s after the faults end."""
     reports = run.memo["record"].reports
     first, *others = reports.values() or [None]
-    if (agreed := all(other == first for other in others)) or run.steps[-1].kind != "wait":  # the deadline
+    agreed = all(other == first for other in others)
+    at_deadline = bool(run.steps) and run.steps[-1].kind == "wait"
+    if agreed or not at_deadline:
         return agreed
     ticket = min(set.union(*reports.values()) - set.intersection(*reports.values()))
     knowing = [name for name in reports if ticket in reports[name]]
@@ -126,7 +135,10 @@ def flood(run):
     """Require that all gates together send fewer than 2,000 messages in any one second."""
     times = run.memo.setdefault("sent at", deque(maxlen=LIMIT))
     times.extend([run.time] * len(run.sent))
-    if len(times) == LIMIT and (seconds := run.time - times[0]) < 1:
+    if len(times) < LIMIT:
+        return
+    seconds = run.time - times[0]
+    if seconds < 1:
         raise AssertionError(
             f"The gates have sent {LIMIT:,} messages in {seconds:.2f} s, and must send fewer in 1 s."
         )
@@ -183,7 +195,8 @@ class Customer:
 
     async def refund(self, ticket):
         while True:
-            cast(gate := random.choice(self.gates), ("refund", ticket))
+            gate = random.choice(self.gates)
+            cast(gate, ("refund", ticket))
             with suppress(CallTimeout):
                 if ticket in await call(gate, "refunds", timeout=0.3):
                     return gate

@@ -48,8 +48,10 @@ def features(run):
         found.add("old reply" if "old message" in found else "second reign")
     if record.committed and record.committed[-1].step == len(run.steps) and run.steps[-1].kind == "restart":
         found.add("commits in init")
-    if reigns and reigns[record.leaders[max(record.leaders)].name] > 1:
-        found.add("two reigns")
+    if record.leaders:
+        latest = record.leaders[max(record.leaders)]
+        if reigns[latest.name] > 1:
+            found.add("two reigns")
     return found
 
 
@@ -59,7 +61,8 @@ def suite(stage, runs):
     def also(*extra, **options):
         return {"always": [*rules.safety(stage), *extra], **options}
 
-    calm = also(rules.leader_stays, *[rules.few_messages] * (stage >= 4), faults=[])
+    calm_rules = [rules.leader_stays, rules.few_messages] if stage >= 4 else [rules.leader_stays]
+    calm = also(*calm_rules, faults=[])
     repair = also(rules.quick_repair, rules.few_repeats)
     sparing = also(rules.few_copies, faults=[])
     # Each with the stage that introduces it. Those in which time passes come late, since they shrink less well.

@@ -36,7 +36,8 @@ class Customer:
                 for _ in range(_PATIENCE):
                     await asyncio.sleep(_POLL)
                     _, leader, log, commit = await call(self.node, "status", timeout=0.5)
-                    if seat in (committed := [command for _, command in log[:commit]]):
+                    committed = [command for _, command in log[:commit]]
+                    if seat in committed:
                         return committed.index(seat) + 1
                     if leader != self.node:
                         break
@@ -53,7 +54,8 @@ def _network(server: type) -> Network:
 def _leader(live: Deployment) -> str:
     """Return the leader of the latest term, or any node during an election."""
     statuses = [live.call(name, "status") for name in _NODES]
-    return max(statuses, key=lambda status: (status[0], bool(status[1])))[1] or "alpha"
+    _, leader, *_ = max(statuses, key=lambda status: (status[0], bool(status[1])))
+    return leader or "alpha"
 
 
 def _verdict(live: Deployment) -> str:

@@ -46,7 +46,8 @@ class Status(NamedTuple):
     @property
     def end(self) -> tuple[int, int]:
         """The term and the index of the last entry, by which voters compare logs."""
-        return self.log[-1][0] if self.log else 0, len(self.log)
+        term = self.log[-1][0] if self.log else 0
+        return term, len(self.log)
 
     def has(self, index: int, entry: Entry) -> bool:
         """Return whether the log has this entry at this index, counted from 1."""
@@ -99,7 +100,9 @@ class Record:
 
 def record_of(run: World | NetworkRun) -> Record:
     """Return what has been observed of a run."""
-    return run.memo.get("record") or run.memo.setdefault("record", Record())
+    if "record" not in run.memo:
+        run.memo["record"] = Record()
+    return run.memo["record"]
 
 
 def order(number: int) -> tuple[str, str]:
@@ -139,9 +142,11 @@ def valid_reply(run: World) -> None:
     step = run.steps[-1] if run.steps else None
     record.changes = []
     record.asked = None
-    if step and step.kind == "request" and (before := record.status[step.member]).leader == step.member:
-        match run.drawn(step.detail) if isinstance(step.detail, int) else step.detail:
-            case [("command", command)]:
+    if step and step.kind == "request":
+        before = record.status[step.member]
+        request = run.drawn(step.detail) if isinstance(step.detail, int) else step.detail
+        match request:
+            case [("command", command)] if before.leader == step.member:
                 record.asked = before.term, command
                 record.unseen.append(record.asked)
     if step and step.member:
@@ -165,7 +170,8 @@ def _observe(run: World, record: Record, name: str) -> None:
             record.power_has_failed = True
         return
     assert member.instance.server.status == "running", f"{name} is still waiting in init."
-    record.status[name] = now = _status_of(run, name)
+    now = _status_of(run, name)
+    record.status[name] = now
     if record.starts.get(name) != member.starts:
         record.starts[name] = member.starts
         before = None
@@ -201,7 +207,9 @@ def leader_appends(run: World) -> None:
             assert kept == len(before.log), (
                 f"{name} leads term {now.term}, and has removed its own entry {kept + 1}, {before.log[kept]}."
             )
-    if record.asked and (status := record.status.get(name := run.steps[-1].member)):
+    if record.asked and run.steps[-1].member in record.status:
+        name = run.steps[-1].member
+        status = record.status[name]
         added = status.log[record.changes[0].kept :] if record.changes else []
         assert record.asked in added, (
             f"{name} leads term {record.asked[0]} and has received a command, so its log must end with "
@@ -216,20 +224,19 @@ def logs_match(run: World) -> None:
         for index in range(kept + 1, len(now.log) + 1):
             entry = now.log[index - 1]
             previous = now.log[index - 2] if index > 1 else None
-            if (first := record.entries.get((index, entry[0]))) is None:
+            first = record.entries.get((index, entry[0]))
+            if first is None:
                 _require_submitted(record, name, index, entry)
                 record.entries[index, entry[0]] = Fact((previous, entry), name, now.term, len(run.steps))
             elif first.value != (previous, entry):
-                at = index
-                own = entry
-                other = first.value[1]
-                if own == other:
-                    at = index - 1
-                    own = previous
-                    other = first.value[0]
+                first_previous, first_entry = first.value
+                if entry != first_entry:
+                    difference = f"Entry {index} is now {entry} on {name}, but it was {first_entry}"
+                else:
+                    difference = f"Entry {index - 1} is now {previous} on {name}, but it was {first_previous}"
                 raise Contradiction(
-                    f"Logs whose entry {index} has term {entry[0]} must be identical up to there. Entry {at} is now "
-                    f"{own} on {name}, but it was {other} on {first.name}.",
+                    f"Logs whose entry {index} has term {entry[0]} must be identical up to there. "
+                    f"{difference} on {first.name}.",
                     first.step,
                 )
 
@@ -315,7 +322,9 @@ def commits_agree(run: World) -> None:
             entry = now.log[index - 1]
             if index > len(record.committed):
                 record.committed.append(Fact(entry, name, now.term, len(run.steps)))
-            elif (first := record.committed[index - 1]).value != entry:
+                continue
+            first = record.committed[index - 1]
+            if first.value != entry:
                 raise Contradiction(
                     f"{name} has committed {entry} as entry {index}, but {first.name} committed {first.value}.",
                     first.step,
@@ -350,7 +359,10 @@ def committed_for_good(run: World) -> None:
     if not record.committed or record.committed[-1].step != len(run.steps):
         return
     index, last, lacking = _last_committed(run)
-    for name in lacking if last.value[0] < last.term else ():
+    entry_term, _ = last.value
+    if entry_term >= last.term:
+        return
+    for name in lacking:
         end = record.status[name].end
         voters = {voter for voter, status in record.status.items() if status.end <= end}
         assert len(voters) <= len(run.network.classes) / 2, (
@@ -400,7 +412,8 @@ def term_is_kept(run: World) -> None:
     """Require that a node never returns to a term below one in which it has sent a message."""
     record = record_of(run)
     for name, _, now, _ in record.changes:
-        if (spoke := record.spoke.get(name)) and now.term < spoke.term:
+        spoke = record.spoke.get(name)
+        if spoke and now.term < spoke.term:
             raise Contradiction(
                 f"{name} is back in term {now.term}, but it sent a message in term {spoke.term}.", spoke.step
             )
@@ -422,7 +435,10 @@ def _seats_in(message: Message) -> list[str]:
 
 def few_messages(run: World) -> None:
     """Require that at most 60 messages per second, plus 6 per command, are sent for each follower."""
-    run.memo["commands"] = commands = run.memo.get("commands", 0) + bool(record_of(run).asked)
+    commands = run.memo.get("commands", 0)
+    if record_of(run).asked:
+        commands += 1
+    run.memo["commands"] = commands
     followers = len(run.network.classes) - 1
     seconds = max(1.0, run.time)
     limit = round(followers * (IDLE_MESSAGES * seconds + COMMAND_MESSAGES * commands))
@@ -441,8 +457,12 @@ def few_copies(run: World) -> None:
         status.commit < len(record.changes[0].now.log) - 1 for status in record.status.values()
     ):
         run.memo["burst"] = True
-    for message in () if "burst" in run.memo else run.sent:
-        for seat in _seats_in(message) if record.status[message.source].leader == message.source else ():
+    if "burst" in run.memo:
+        return
+    for message in run.sent:
+        if record.status[message.source].leader != message.source:
+            continue
+        for seat in _seats_in(message):
             copies[seat, message.target] += 1
             assert copies[seat, message.target] <= COPIES, (
                 f"{message.source} has sent the command {seat!r} to {message.target} {COPIES + 1} times, although no "
@@ -467,10 +487,11 @@ def quick_repair(run: World) -> None:
     """Require that a leader repairs a follower's log with at most 20 messages."""
     record = record_of(run)
     message = run.received
-    leader = message and record.leaders.get(record.terms[message.id])
+    leader = record.leaders.get(record.terms[message.id]) if message else None
     if not leader or leader.name != message.source:
         return
-    log = (record.changes[0].before if record.changes else record.status[message.target]).log
+    follower = record.changes[0].before if record.changes else record.status[message.target]
+    log = follower.log
     repairs = run.memo.setdefault("repairs", {})
     shared = _shared(leader.value, log)
     repair = repairs.setdefault(

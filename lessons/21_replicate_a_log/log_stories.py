@@ -47,21 +47,21 @@ class Director:
     def wake(self, name: str, *peers: str) -> None:
         """Fire a node's timers until it has sent something, and has a message in flight to each of these peers."""
         run = self.run
-        sent = self.run.messages_sent
+        sent = run.messages_sent
         with suppress(InvalidSpec):  # it has no timer, or the run has failed
             for _ in range(_TIMERS):
-                if run.messages_sent > sent and {message.target for message in run.in_flight}.issuperset(
-                    peers
-                ):
+                targets = {message.target for message in run.in_flight}
+                if run.messages_sent > sent and targets.issuperset(peers):
                     return
                 run.timeout(name)
 
-    def deliver(self, until: Callable[[], bool] = bool) -> list[Message]:
+    def deliver(self, until: Callable[[], bool] = lambda: False) -> list[Message]:
         """Deliver messages in order, until none is left or a condition holds; return them."""
         delivered: list[Message] = []
-        while len(delivered) < _DELIVERIES and not until() and (flying := self.run.in_flight):
-            self.run.deliver(flying[0])
-            delivered.append(flying[0])
+        while len(delivered) < _DELIVERIES and not until() and self.run.in_flight:
+            message = self.run.in_flight[0]
+            self.run.deliver(message)
+            delivered.append(message)
         return delivered
 
     def campaign(self, name: str, *voters: str) -> None:
@@ -191,7 +191,8 @@ def crashes(play: Director) -> dict[str, float]:
     run = play.run
     leader = play.agree()
     run.kill(next(name for name in run.states if name != leader))
-    play.submit(leader := play.agree())
+    leader = play.agree()
+    play.submit(leader)
     run.kill(leader)
     began = run.time
     play.agree()
@@ -202,7 +203,8 @@ def partition(play: Director, *, followers: int) -> None:
     """A leader is cut off with a minority, while commands arrive on both sides."""
     run = play.run
     leader = play.agree()
-    run.partition([[leader, *[name for name in run.states if name != leader][:followers]]])
+    others = [name for name in run.states if name != leader]
+    run.partition([[leader, *others[:followers]]])
     for _ in range(2):
         run.sleep(0.6)
         for name in run.states:
@@ -318,10 +320,12 @@ def stale_tail(play: Director, *, shared: int, leaders: int) -> None:
     play.submit(A, shared)
     play.replicate(A, B)
     play.submit(A, 2)
-    play.lead(leader := B, C, D, commands=3)
+    play.lead(B, C, D, commands=3)
     if leaders > 1:
-        play.elect(leader := C, D, E)
-    play.replicate(leader, A)
+        play.elect(C, D, E)
+        play.replicate(C, A)
+    else:
+        play.replicate(B, A)
 
 
 def idle_successor(play: Director) -> None:

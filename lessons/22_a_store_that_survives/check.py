@@ -27,10 +27,10 @@ SAFE = [rules.valid_reply, rules.like_a_single_copy]
 
 
 def suite(stage):
-    calm = {
-        "faults": (),
-        "always": [*SAFE, rules.answered_in_time, *[rules.reads_write_nothing] * (stage >= 3)],
-    }
+    calm_rules = [*SAFE, rules.answered_in_time]
+    if stage >= 3:
+        calm_rules.append(rules.reads_write_nothing)
+    calm = {"faults": (), "always": calm_rules}
     scenarios = [
         DirectedRun(CALM, play.calm, calm, measures=True),
         DirectedRun(TOGETHER, play.together, calm),
@@ -83,6 +83,12 @@ def inconsistent(during=""):
     return broke("like_a_single_copy", during=during)
 
 
+def inconsistent_without_faults(seen):
+    if inconsistent(TOGETHER)(seen) is not None:
+        return ()
+    return inconsistent(CALM)(seen)
+
+
 # -- The questions
 
 COMMITTED = Recall(
@@ -111,7 +117,9 @@ STALE = Recall(
 
 def retried(seen):
     result = seen.runs[-1].history[0]
-    return ({True: "bought", False: "taken"}[result.value] if result.outcome == "ok" else "silence"), ()
+    if result.outcome != "ok":
+        return "silence", ()
+    return {True: "bought", False: "taken"}[result.value], ()
 
 
 RETRY = Prediction(
@@ -152,7 +160,7 @@ STORE = exercise(
         ),
         Mistake(
             "wrong-result",
-            lambda seen: inconsistent(CALM)(seen) if inconsistent(TOGETHER)(seen) is None else (),
+            inconsistent_without_faults,
             "A result was wrong, although nothing had failed.",
             "Compare `execute` with the table of operations. Does each request run once, in `apply`, and does its "
             "result go to its own sender?",
@@ -257,7 +265,7 @@ RETRIES = exercise(
         ),
         Mistake(
             "mixed-up",
-            lambda seen: inconsistent(CALM)(seen) if inconsistent(TOGETHER)(seen) is None else (),
+            inconsistent_without_faults,
             "A new request was taken for a retry.",
             "Each kiosk counts for itself, and may ask for the same operation twice. What identifies a request?",
             {"kiosk, number, _ = request": "kiosk, number = None, request[1]"},

@@ -109,10 +109,16 @@ class Keys:
         key = key_of(operation)
         result = data.get(key)
         if operation.kind == "add":
-            result = data[key] = (result or 0) + operation.argument[1]
-        elif operation.kind == "cas" and (result := result == operation.argument[1]):
-            data[key] = operation.argument[2]
-        return operation.outcome != "ok" or operation.value == result, frozenset(data.items())
+            _, amount = operation.argument
+            result = (result or 0) + amount
+            data[key] = result
+        elif operation.kind == "cas":
+            _, expected, new = operation.argument
+            result = data.get(key) == expected
+            if result:
+                data[key] = new
+        fits = operation.outcome != "ok" or operation.value == result
+        return fits, frozenset(data.items())
 
 
 def valid_reply(run: World) -> None:
@@ -130,7 +136,8 @@ def valid_reply(run: World) -> None:
 
 def like_a_single_copy(run: World) -> None:
     """Require that the store behaves like a single copy, on which each request takes effect once."""
-    if (last := run.returned) is None or last.outcome != "ok":
+    last = run.returned
+    if last is None or last.outcome != "ok":
         return
     others = [one for one in run.history if key_of(one) == key_of(last) and one is not last]
 
@@ -171,7 +178,8 @@ def answered_in_time(run: World) -> None:
 
 def reads_write_nothing(run: World) -> None:
     """Require that a read adds no entry to the log while nothing fails."""
-    if (operation := run.returned) is not None and operation.kind == "read":
+    operation = run.returned
+    if operation is not None and operation.kind == "read":
         term, _, _, commit = max((status_of(run, name) for name in MEMBERS), key=lambda one: one.commit)
         writes = sum(one.kind != "read" for one in run.history)
         assert commit <= term + writes, (
@@ -205,7 +213,8 @@ def status_of(run: World | NetworkRun, name: str) -> Status:
 
 def leader_of(run: World | NetworkRun) -> str | None:
     """Return the running member that leads the highest term."""
-    leading = {status.term: name for name in run.states if (status := status_of(run, name)).leader == name}
+    statuses = {name: status_of(run, name) for name in run.states}
+    leading = {status.term: name for name, status in statuses.items() if status.leader == name}
     return leading[max(leading)] if leading else None
 
 
@@ -223,7 +232,8 @@ def last_index(run: World | NetworkRun, name: str) -> int:
 
 def never_goes_back(run: World) -> None:
     """Require that a member keeps what it has committed, and while it runs, the entries of its current term."""
-    if not run.steps or (name := run.steps[-1].member) not in run.states:
+    name = run.steps[-1].member if run.steps else None
+    if name not in run.states:
         return
     now = status_of(run, name)
     last = last_index(run, name)
@@ -250,10 +260,11 @@ def never_goes_back(run: World) -> None:
 
 def still_raft(run: World) -> None:
     """Require that Raft's rules still hold: a term has one leader, and a log continues its snapshot."""
-    if not run.steps or (name := run.steps[-1].member) not in run.states:
+    name = run.steps[-1].member if run.steps else None
+    if name not in run.states:
         return
-    (term, leader, log, _) = status_of(run, name)
-    (index, covered) = run.ask(name, "snapshot")
+    term, leader, log, _ = status_of(run, name)
+    index, covered = run.ask(name, "snapshot")
     if leader == name:
         first = run.memo.setdefault(("leader", term), name)
         assert first == name, f"Term {term} has two leaders: {first} and {name}."
@@ -289,15 +300,25 @@ def stored_bytes(run: World, name: str) -> int:
 
 def network(store: type, *, stage: int = 4, interval: int = INTERVAL) -> Network:
     """Return three members and three kiosks, with the requirements of a stage."""
+    member = store
+    always = [valid_reply, like_a_single_copy]
+    eventually = [operations_return, has_a_leader]
+    faults = set(FAULTS) - {"kill"}
+    if stage == 1:
+        faults.remove("duplicate_message")
+    if stage == 4:
+        member = type(store.__name__, (store,), {"INTERVAL": interval})
+        always += [never_goes_back, still_raft]
+        eventually.append(catches_up)
     return LessonNetwork(
-        type(store.__name__, (store,), {"INTERVAL": interval}) if stage == 4 else store,
+        member,
         MEMBERS,
         disk=True,
         clients=dict.fromkeys(KIOSKS, OneShotKiosk if stage == 1 else Kiosk),
         workload=request,
-        always=[valid_reply, like_a_single_copy, *[never_goes_back, still_raft] * (stage == 4)],
-        eventually=[operations_return, has_a_leader, *[catches_up] * (stage == 4)],
-        faults=set(FAULTS) - {"kill", "duplicate_message" if stage == 1 else ""},
+        always=always,
+        eventually=eventually,
+        faults=faults,
         deadline=DEADLINE,
         latency=LATENCY,
         max_rate=2 * MAX_RATE,

@@ -19,7 +19,8 @@ def flow(run, group, held=()):
     """Deliver the messages within a group, except those that are held, until there are none."""
     for _ in range(200):
         ready = (one for one in run.in_flight if one.source in group and one.target in group)
-        if (message := next((one for one in ready if one not in held), None)) is None:
+        message = next((one for one in ready if one not in held), None)
+        if message is None:
             return
         run.deliver(message)
 
@@ -45,7 +46,8 @@ def finish(run, kiosk, group=MEMBERS, held=()):
         flow(run, [kiosk, *group], held)
         if not waits(run, kiosk):
             return
-        run.timeout(leader if attempt % 2 == 0 and (leader := leader_of(run)) in group else kiosk)
+        leader = leader_of(run) if attempt % 2 == 0 else None
+        run.timeout(leader if leader in group else kiosk)
 
 
 def perform(run, kiosk, operation, group=MEMBERS, held=()):
@@ -154,7 +156,8 @@ def inherited(run, old, new, other):
 def lose_reply(run, operation, group=MEMBERS):
     """Let Ann's request take effect without her knowing."""
     run.request("ann", *operation)
-    deliver(run, "ann", leader := leader_of(run))
+    leader = leader_of(run)
+    deliver(run, "ann", leader)
     for _ in range(2):
         run.timeout(leader)
         flow(run, group)
@@ -168,8 +171,9 @@ def lost_reply(run, _old, new, other, *, operation=ADD, restarts=False):
     lose_reply(run, operation)
     for _ in range(3):
         perform(run, "bob", ADD)
-    for name in MEMBERS if restarts else ():
-        run.restart(name)
+    if restarts:
+        for name in MEMBERS:
+            run.restart(name)
     elect(run, new, other)
     finish(run, "ann")
 
@@ -321,8 +325,8 @@ def lost_acknowledgement(run, leader, slow, other, *, shift):
     for _ in range(3 + shift):
         perform(run, "bob", ADD, [leader, other])
     run.timeout(leader)
-    *earlier, _ = [one for one in run.in_flight if one.target == slow] or [None]
-    for message in earlier:
+    sent = [one for one in run.in_flight if one.target == slow]
+    for message in sent[:-1]:
         run.drop(message)
     deliver(run, leader, slow)
     for message in run.in_flight:

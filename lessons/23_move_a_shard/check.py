@@ -45,14 +45,17 @@ def calm(run):
     for _ in range(100):
         before = run.in_flight
         run.sleep(0.01)
-        closed += not servers_of(run.memo["record"], "jazz")
+        if not servers_of(run.memo["record"], "jazz"):
+            closed += 1
         sent += sum(one not in before and {one.source, one.target} <= {*SERVERS} for one in run.in_flight)
     run.stabilize()
     costs = {
         "Seconds for which a moving show is closed": closed / 100,
         "Messages between servers, per move": sent,
     }
-    return costs | ({"Disk writes per move": run.writes - written} if run.network.disk else {})
+    if run.network.disk:
+        costs["Disk writes per move"] = run.writes - written
+    return costs
 
 
 def deliver(run, count):
@@ -255,7 +258,8 @@ EPOCH = Recall(
 
 
 def second_ticket(seen):
-    choice = {(1, 1): "one", (1, 2): "two", (1,): "none"}.get(tuple(seen.runs[-1].states["beta"]["printed"]))
+    printed = tuple(seen.runs[-1].states["beta"]["printed"])
+    choice = {(1, 1): "one", (1, 2): "two", (1,): "none"}.get(printed)
     return (choice, ()) if choice else None
 
 

@@ -113,9 +113,8 @@ def check_ring(place, namespace):
     for count, owners in enumerate(placements, start=1):
         require_balance(owners, joining[:count])
     moved = sum(placements[3][key] != placements[4][key] for key in KEYS)
+    busiest = max(Counter(placements[-1].values()).values())
     return {
         "Keys moved when a fifth server joins (%)": 100 * moved / len(KEYS),
-        "Keys on the busiest of six servers (%)": 100
-        * max(Counter(placements[-1].values()).values())
-        / len(KEYS),
+        "Keys on the busiest of six servers (%)": 100 * busiest / len(KEYS),
     }

@@ -100,20 +100,25 @@ def valid_status(run):
 
     It also notes the messages of this step.
     """
-    record = run.memo.get("record") or run.memo.setdefault("record", Record())
+    if "record" not in run.memo:
+        run.memo["record"] = Record()
+    record = run.memo["record"]
     stepped = run.steps[-1].member if run.steps else ""
     for server in SERVERS:
         if stepped in ("", server):
             record.serving.pop(server, None)
             if server in run.states:
                 record.serving[server] = shows_in(server, run.ask(server, "status"))
-                record.moved |= server != "alpha" and bool(record.serving[server])
+                if server != "alpha" and record.serving[server]:
+                    record.moved = True
     for message in run.sent:
         if message.target in SERVERS:
             record.messages.setdefault(_content(message), message)
-    if (message := run.received) is not None and {message.source, message.target} <= {*SERVERS}:
-        record.repeated |= _content(message) in record.arrived
-        record.arrived.add(_content(message))
+    received = run.received
+    if received is not None and {received.source, received.target} <= {*SERVERS}:
+        if _content(received) in record.arrived:
+            record.repeated = True
+        record.arrived.add(_content(received))
 
 
 def _content(message):
@@ -129,7 +134,8 @@ def servers_of(record, show):
 
 def acknowledges(run):
     """Require that a server replies "ok" to every configuration."""
-    if (request := run.returned) is not None and request.kind == "configure":
+    request = run.returned
+    if request is not None and request.kind == "configure":
         assert request.value == "ok", (
             f'A server replied {text_of(request.value)} to configuration {request.argument[0]}, instead of "ok".'
         )
@@ -146,9 +152,10 @@ def others_stay(run):
     """Require that a show that no configuration has moved is always served."""
     serving = run.memo["record"].serving.get("alpha", SHOWS)
     for show in SHOWS:
-        assert show in serving or any(
-            owners[show] != "alpha" for owners in configurations(run.history).values()
-        ), (
+        if show in serving:
+            continue
+        given_away = any(owners[show] != "alpha" for owners in configurations(run.history).values())
+        assert given_away, (
             f"alpha must serve {show}, since no configuration has given it to another server. But its status is "
             f"{serving}."
         )
@@ -156,7 +163,8 @@ def others_stay(run):
 
 def tickets_in_order(run):
     """Require that each ticket is new, and higher than all that were handed out before it was requested."""
-    if (sale := run.returned) is None or sale.kind != "buy":
+    sale = run.returned
+    if sale is None or sale.kind != "buy":
         return
     show = sale.argument[0]
     got = f"{sale.client} got ticket {text_of(sale.value)}"
@@ -204,7 +212,8 @@ def misplaced(serving, history):
     """Say which show is not where the newest configuration puts it; None if all are."""
     number, owners = configurations(history).popitem()
     for show, owner in owners.items():
-        if (servers := [server for server, shows in serving.items() if show in shows]) != [owner]:
+        servers = [server for server, shows in serving.items() if show in shows]
+        if servers != [owner]:
             return f"configuration {number} gives {show} to {owner}, and it is served by {names(servers)}"
     return None
 
@@ -248,7 +257,7 @@ def _network(server, build, *, disk):
         ],
         eventually=[shards_arrive, clients_are_answered],
         sometimes=[a_show_moves],
-        faults=(*NETWORK_FAULTS, *["restart"] * disk),
+        faults=(*NETWORK_FAULTS, "restart") if disk else NETWORK_FAULTS,
         deadline=DEADLINE,
         latency=LATENCY,
         made=(build, server),
@@ -292,7 +301,8 @@ def sale_network(server):
 
 
 def owner_of_jazz(live):
-    return configurations(live.history).popitem()[1]["jazz"]
+    _, owners = configurations(live.history).popitem()
+    return owners["jazz"]
 
 
 def audit(live):

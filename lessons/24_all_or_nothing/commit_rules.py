@@ -249,7 +249,8 @@ def _due(run, operation):
 
 def sells_what_is_free(run):
     """Require that an order commits if nothing fails and both its items are free."""
-    if (due := run.memo.get("due")) and due.must_commit:
+    due = run.memo.get("due")
+    if due and due.must_commit:
         assert due.order not in run.memo["record"].aborted, (
             f"Order {due.order} must commit, since nothing failed and no other order holds {due.order[1]} or "
             f"{due.order[2]}. But it was aborted."
@@ -408,7 +409,8 @@ def replies_as_specified(run):
 
     A request during which the power failed may or may not have taken effect.
     """
-    if (request := run.received) is None or request.target != "hall":
+    request = run.received
+    if request is None or request.target != "hall":
         return
     verb, order = request.value
     possible = run.memo.get("possible", [{}])

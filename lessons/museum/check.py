@@ -17,7 +17,10 @@ def answers_to(seen, request):
 def served(seen, request, kind):
     """Tell whether the last caller with this request got the page; the events of this kind are part of the evidence."""
     asked = asked_for(seen, request)
-    return ("page" if asked[-1].outcome == "ok" else "none", [*seen.of(kind), asked[-1]]) if asked else None
+    if not asked:
+        return None
+    choice = "page" if asked[-1].outcome == "ok" else "none"
+    return choice, [*seen.of(kind), asked[-1]]
 
 
 MESSAGE = Prediction(
@@ -251,7 +254,12 @@ def databases_left(seen):
     if not counted or not lost:
         return None
     whole = [call.value for call in counted].count(1)
-    choice = "all" if whole == 6 else "empty" if len(counted) == 6 else "four"
+    if whole == 6:
+        choice = "all"
+    elif len(counted) == 6:
+        choice = "empty"
+    else:
+        choice = "four"
     return choice, [*lost, *seen.of("sandbox_restarted"), *counted[-1:]]
 
 
