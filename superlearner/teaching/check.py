@@ -329,8 +329,9 @@ class Puzzle:
     def source(self, *, fixed: bool = False) -> str:
         """Return the protocol's code, with or without the fix."""
         source = self.protocol.read_text("utf-8")
-        for wrong, right in self.fix.items() if fixed else ():
-            source = source.replace(wrong, right)
+        if fixed:
+            for wrong, right in self.fix.items():
+                source = source.replace(wrong, right)
         return source
 
 

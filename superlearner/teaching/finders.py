@@ -20,16 +20,10 @@ _DECIDED = ("restart_scheduled", "supervisor_gave_up")
 
 def died(seen: Observation, *names: str, reason: str | None = None) -> list[Event]:
     """Return the unplanned exits of processes, optionally only those with one of `names` or with `reason`."""
-    return [
-        event
-        for event in seen.of("process_exited")
-        if (not names or event.name in names)
-        and (
-            event.reason not in ("normal", "shutdown", "destroyed")
-            if reason is None
-            else event.reason == reason
-        )
-    ]
+    exits = [event for event in seen.of("process_exited") if not names or event.name in names]
+    if reason is None:
+        return [event for event in exits if event.reason not in ("normal", "shutdown", "destroyed")]
+    return [event for event in exits if event.reason == reason]
 
 
 def who_died(seen: Observation, choices: Mapping[str, str]) -> tuple[str, Evidence] | None:
@@ -86,14 +80,11 @@ def wrong_reply(requirement: str, call: Operation, expected: str) -> Mismatch:
 
 def request_ids(seen: Observation, address: str, until: float = inf) -> str:
     """Return a sentence with the request ids of the calls to a process such as ``hall/Hall``, if there were any."""
-    sent = (
-        one
-        for one in (seen.run.recording.messages if seen.run else ())
-        if one.phase == "sent" and one.at < until
-    )
+    messages = seen.run.recording.messages if seen.run else ()
+    sent = [one for one in messages if one.phase == "sent" and one.at < until]
     ids = [one.request_id for one in sent if one.verb == "call" and one.target.endswith(address)]
     listed = ", ".join("none" if id is None else repr(id) for id in ids)
-    return listed and f"Request ids sent to {address.lstrip('/')}: {listed}."
+    return f"Request ids sent to {address.lstrip('/')}: {listed}." if listed else ""
 
 
 def failed_in_transit(call: Operation) -> bool:
@@ -109,20 +100,21 @@ def answer_after(
     `choices` has the choice for each reply, and `silent` is the one for a call without a reply.
     """
     events = seen.of(kind)
-    # A process replies before its exit is recorded, so the next call may be sent before the event and handled after it.
-    calls = [
-        call
-        for call in seen.calls
-        if events and ((call.outcome == "ok" and call.completed) or call.invoked) >= events[0].at
-    ]
+    if not events:
+        return None
+
+    def latest(call: Operation) -> float:
+        # A process replies before its exit is recorded, so a call may be sent before the event and handled after it.
+        return call.completed if call.outcome == "ok" and call.completed else call.invoked
+
+    calls = [call for call in seen.calls if latest(call) >= events[0].at]
     if not calls or failed_in_transit(calls[-1]):
         return None
     choice = choices.get(calls[-1].value) if calls[-1].outcome == "ok" else silent
-    return (
-        None
-        if choice is None
-        else (choice, [*(e for e in seen.events if e.kind in {kind, *_DECIDED}), calls[-1]])
-    )
+    if choice is None:
+        return None
+    causes = [event for event in seen.events if event.kind in {kind, *_DECIDED}]
+    return choice, [*causes, calls[-1]]
 
 
 def last_answer(seen: Observation, choices: Mapping[Hashable, str]) -> tuple[str, Evidence] | None:

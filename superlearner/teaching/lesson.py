@@ -371,7 +371,8 @@ def _is_ours(lesson: Lesson) -> bool:
 def describe(lesson: Lesson) -> dict[str, Any]:
     """Return a lesson's row for ``superlearner lessons list``; a broken lesson's title is its error."""
     try:
-        title, questions = lesson.title, lesson.questions().values()
+        title = lesson.title
+        questions = lesson.questions().values()
     except InvalidLesson as error:
         return {"name": lesson.name, "title": f"cannot be read: {error}", "exercises": 0, "predictions": 0}
     return {

@@ -91,7 +91,10 @@ def _blocks(lines: list[str]) -> Iterator[tuple[int, int, str]]:
             ends = next(
                 (n + 1 for n in range(ends, len(lines)) if closing.fullmatch(lines[n])), len(lines) + 1
             )
-        yield number, ends, (fence[2] or "code") if fence else "+++" * lines[number].startswith("+++")
+            kind = fence[2] or "code"
+        else:
+            kind = "+++" if lines[number].startswith("+++") else ""
+        yield number, ends, kind
         number = ends
 
 

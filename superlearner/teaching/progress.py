@@ -94,7 +94,8 @@ class Progress:
 
     def learner_id(self) -> str:
         """Return the random id by which a teacher can merge this learner's exports. It reveals nothing else."""
-        if "learner" not in (known := self._read()):
+        known = self._read()
+        if "learner" not in known:
             with self._editing() as known:
                 pass  # every write adds an id
         return str(known["learner"])
@@ -197,7 +198,8 @@ class Progress:
         descriptor = os.open(self.path.with_name(f".{self.path.name}.lock"), os.O_CREAT | os.O_RDWR, 0o600)
         try:
             _lock(descriptor)
-            yield (known := self._read())
+            known = self._read()
+            yield known
             known.setdefault("learner", f"id-{secrets.token_hex(6)}")
             known["saved"] = timestamp()
             write_private(self.path, json.dumps(known, indent=1, sort_keys=True) + "\n", sync=True)

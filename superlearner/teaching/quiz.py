@@ -50,7 +50,8 @@ class Quiz:
         question = self._questions.get(about)
         if question is None:
             return _not_one_of(about, self._questions)
-        if choice not in (known := [*question.choices, *UNKNOWN]):
+        known = [*question.choices, *UNKNOWN]
+        if choice not in known:
             return _not_one_of(choice, known)
         if sure is not None and sure not in SURE:
             return _not_one_of(sure, SURE)

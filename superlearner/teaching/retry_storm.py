@@ -172,9 +172,8 @@ class _Ledger:
         scenario = self._report.scenario
         self._seen[order] += 1
         luck = _draw(scenario.seed, order, self._seen[order])
-        stubborn, hopeless = (
-            every and int(order.split()[1]) % every == 0 for every in (scenario.stubborn, scenario.hopeless)
-        )
+        stubborn = scenario.stubborn and _number_of(order) % scenario.stubborn == 0
+        hopeless = scenario.hopeless and _number_of(order) % scenario.hopeless == 0
         if luck < scenario.errors / 2 or hopeless or (stubborn and self._seen[order] <= 2):
             raise Unavailable("internal error")
         if _draw(scenario.seed, order) < scenario.declines:
@@ -186,6 +185,11 @@ class _Ledger:
         if luck < scenario.errors:
             raise Unavailable("internal error")
         return "paid"
+
+
+def _number_of(order: str) -> int:
+    """Return the number in a name such as ``"order 7"``."""
+    return int(order.split()[1])
 
 
 def _draw(*seed: object) -> float:
@@ -221,10 +225,11 @@ class _Storm:
         due = 0.0
         customers = []
         try:
-            while (
-                self._bug is None
-                and (due := due + (gap := rng.expovariate(scenario.rate))) < scenario.seconds
-            ):
+            while self._bug is None:
+                gap = rng.expovariate(scenario.rate)
+                due += gap
+                if due >= scenario.seconds:
+                    break
                 await asyncio.sleep(due - self._now())
                 payments.append(Span(f"order {len(payments) + 1}", self._now()))
                 customers.append(self._start(self._customer(payments[-1])))
@@ -270,7 +275,8 @@ class _Storm:
         payment.ended = self._now()
 
     async def _pay_immediately(self, order: str) -> Any:
-        key = self.report.payments[int(order.split()[1]) - 1].key = f"{_draw(order):.8f}"[2:]
+        key = f"{_draw(order):.8f}"[2:]  # eight digits
+        self.report.payments[_number_of(order) - 1].key = key
         for _ in range(self.report.scenario.tries - 1):
             with suppress(Unavailable):
                 return await self._bank.charge(order, key=key)

@@ -172,16 +172,17 @@ def _shrunk(exercise: Exercise, given: Any, seen: Observation, id: str) -> Obser
         return seen
     tried: list[tuple[Any, ...]] = []
     untried = iter(exercise.simpler(seen.steps))
-    while len(tried) < _SHRINK_RUNS and (steps := next((one for one in untried if one not in tried), None)):
+    while len(tried) < _SHRINK_RUNS:
+        steps = next((one for one in untried if one not in tried), None)
+        if not steps:
+            break
         tried.append(steps)
         other = play(exercise, steps, given, None, id)
         if other.aborted:  # each further run could take as long
             break
         found = judge(exercise, other)
-        if found.mismatch and (found.outcome, found.mismatch.requirement) == (
-            first.outcome,
-            first.mismatch.requirement,
-        ):
+        same_requirement = found.mismatch and found.mismatch.requirement == first.mismatch.requirement
+        if same_requirement and found.outcome == first.outcome:
             seen = replace(other, seed=seen.seed, shrunk=True)
             untried = iter(exercise.simpler(steps))
     return seen

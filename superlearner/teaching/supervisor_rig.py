@@ -183,7 +183,10 @@ class _Test:
         lines = []
         for _ in range(round(seconds / _SLICE)):
             until = time.monotonic() + _SLICE
-            while not isinstance(message := await receive(timeout=max(0, until - time.monotonic())), Timeout):
+            while True:
+                message = await receive(timeout=max(0, until - time.monotonic()))
+                if isinstance(message, Timeout):
+                    break
                 at = time.monotonic() - self._began
                 match message:
                     case ("started", name, pid, registered):

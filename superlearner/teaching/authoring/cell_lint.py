@@ -37,7 +37,8 @@ def cell_problems(lesson: Lesson, cells: list[Cell], questions: Mapping[str, Que
                     ast.PyCF_ONLY_AST | ast.PyCF_ALLOW_TOP_LEVEL_AWAIT,
                 )  # fmt: skip
             except SyntaxError as error:
-                which, line = "" if solution else ", as the learner gets it,", (error.text or "").strip()
+                which = "" if solution else ", as the learner gets it,"
+                line = (error.text or "").strip()
                 offset = next((n for n, text in enumerate(cell.source.splitlines()) if line in text), 0)
                 yield f"{_place(lesson, cell, offset)}: this cell{which} is not valid Python: {error.msg} in {line!r}."
                 break

@@ -55,7 +55,8 @@ class DryRun:
 
     async def _run_cells(self) -> str | None:
         """Run the cells as a kernel does, in ``__main__`` and with a running event loop; return the first error."""
-        main = sys.modules["__main__"] = ModuleType("__main__")
+        main = ModuleType("__main__")
+        sys.modules["__main__"] = main
         vars(main)["display"] = print
         for cell in self._cells:
             if "needs-real" in cell.tags:
@@ -67,7 +68,8 @@ class DryRun:
             try:
                 path = self._lesson.folder / "lesson.md"
                 code = compile(source, path, "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT, dont_inherit=True)
-                if inspect.iscoroutine(result := eval(code, vars(main))):  # noqa: S307 - a lesson's own source
+                result = eval(code, vars(main))  # noqa: S307 - a lesson's own source
+                if inspect.iscoroutine(result):
                     await result
             except Exception as error:
                 if "raises-exception" not in cell.tags:

@@ -108,4 +108,5 @@ def place_in_checks(lesson: Lesson, text: str) -> str:
     quoted = (f'"{text}"', f"'{text}'")
     definitions = [f"id={one}" for one in quoted]
     source = (lesson.folder / "check.py").read_text(encoding="utf-8")
-    return lesson.place("check.py", *(definitions if any(one in source for one in definitions) else quoted))
+    wanted = definitions if any(one in source for one in definitions) else quoted
+    return lesson.place("check.py", *wanted)

@@ -169,8 +169,9 @@ class Incident:
         await self._buy(hall, regular)
         if await self._attempt(hall, "Printer", ("print", self.broken_node)) is not None:
             await self._buy(hall, next(self._names))
-        for _ in range(2 * returning):
-            await self._buy(hall, regular)
+        if returning:
+            for _ in range(2):
+                await self._buy(hall, regular)
 
     async def _buy(self, hall: str, customer: str) -> None:
         seat = await self._attempt(hall, "Hall", ("buy", customer))

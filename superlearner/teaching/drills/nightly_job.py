@@ -92,9 +92,15 @@ def audit(q: Any, takings: Any, batches: Iterable[Batch]) -> str:
     try:
         excess = sum(takings.totals().result(PATIENCE).values()) - sum(true_totals(batches).values())
     except (RuntimeError, OSError) as error:  # how Dask reports a lost actor
-        result, text = "lost", f"The audit failed: {str(error).partition('.')[0]}."
+        result = "lost"
+        text = f"The audit failed: {str(error).partition('.')[0]}."
     else:
-        result = "too high" if excess > 0 else "too low" if excess < 0 else "exact"
+        if excess > 0:
+            result = "too high"
+        elif excess < 0:
+            result = "too low"
+        else:
+            result = "exact"
         text = f"The total is {result}."
     call = Operation(
         "notebook", "call", "audit", began, time.time(), value=result, subject=f"{q.sandbox}/takings"

@@ -105,10 +105,9 @@ def _send_over_http(
     secret = next(token.secret for token in read(tokens) if token.access == access)
     headers = {"Authorization": f"Bearer {secret}", "Content-Type": JSON}
     request = urllib.request.Request(url + path, body, headers, method=method)  # noqa: S310 - our own server
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     try:
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(
-            request, timeout=_TIMEOUT
-        ) as response:
+        with opener.open(request, timeout=_TIMEOUT) as response:
             return bytes(response.read())
     except urllib.error.HTTPError as error:
         with error:

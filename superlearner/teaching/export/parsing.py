@@ -148,7 +148,8 @@ def _records(text: str) -> Iterator[tuple[int, dict[str, str]]]:
     reader = csv.reader(lines, delimiter=delimiter, skipinitialspace=True)
     for values in reader:
         line = start + reader.line_num
-        if set(_REQUIRED) <= set(names := _column_names(values)):
+        names = _column_names(values)
+        if set(_REQUIRED) <= set(names):
             header = names
             continue
         cells = dict(zip(header, (value.strip() for value in values), strict=False))

@@ -60,12 +60,19 @@ def to_rows(course: Course, recorded: Mapping[str, Mapping[str, Entry]]) -> Iter
     for lesson in sorted({*course, *recorded}, key=course_order):
         questions = course.get(lesson, {})
         entries = recorded.get(lesson, {})
-        for id in entries if lesson in ROUNDS else {**questions, **entries}:
+        is_quiz = lesson in ROUNDS
+        ids = entries if is_quiz else {**questions, **entries}
+        for id in ids:
             question = questions.get(id)
             entry = entries.get(id, Entry())
-            kind = "quiz" if lesson in ROUNDS else type(question).__name__.lower() if question else ""
-            done = kind == "quiz" or (is_done(question, entry) if question else entry.outcome == "passed")
-            first = entry.outcome if kind == "quiz" else entry.first or ""
+            if is_quiz:
+                kind = "quiz"
+                done = True
+                first = entry.outcome
+            else:
+                kind = type(question).__name__.lower() if question else ""
+                done = is_done(question, entry) if question else entry.outcome == "passed"
+                first = entry.first or ""
             yield Row(
                 lesson, id, kind, done, entry.outcome, first, entry.sure or "", entry.tries, entry.hints,
                 entry.revealed, entry.mistake or "", best_steps=entry.best_steps,

@@ -9,7 +9,8 @@ from superlearner._util.immutable import immutable
 from superlearner.core.checking.operations import Operation
 
 _SHORT = reprlib.Repr()
-_SHORT.maxstring = _SHORT.maxother = 80
+_SHORT.maxstring = 80
+_SHORT.maxother = 80
 
 
 @immutable

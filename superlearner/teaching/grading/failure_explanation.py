@@ -48,7 +48,8 @@ def story(seen: Observation, evidence: Evidence) -> tuple[Event | Operation, ...
     [2.5, 4.1, 5.1, 6.1, 7.1, 8.1]
     """
     found = list(evidence) or [*(event for event in seen.events if event.kind in _FAILURE_KINDS), *seen.calls]
-    found += [restart for step in found if (restart := _restart_after(seen, step)) and restart not in found]
+    restarts = [_restart_after(seen, step) for step in found]
+    found += [restart for restart in restarts if restart and restart not in found]
     steps = sorted(found, key=lambda step: known_at([step]))
     while _lines(steps) > STEPS:
         steps.remove(next((step for step in steps[:-1] if _succeeded(step)), steps[0]))
@@ -86,7 +87,8 @@ def _placed(seen: Observation, step: Event | Operation, homes: dict[str, Any]) -
     carries: dict[str, list[str]] = {}
     for node in dict.fromkeys([step.node, detail.get("a"), detail.get("b"), *grouped]):
         for name in sandboxes:
-            if (owner_at(seen, name, step.at) or ("",))[0] == node:
+            owner = owner_at(seen, name, step.at)
+            if owner is not None and owner[0] == node:
                 before = homes.get(name, node)
                 homes[name] = node
                 carries.setdefault(node, []).append(

@@ -59,7 +59,8 @@ def search(
             partial(scenario, quick=False), nodes=plan.nodes, replay=found.token, timeout=_TIMEOUT
         )
         found = again.counterexample or found
-    return None if found is None else _observed(found, plan), report.coverage.tried + report.coverage.pairs
+    failure = None if found is None else _observed(found, plan)
+    return failure, report.coverage.tried + report.coverage.pairs
 
 
 def repeat(
@@ -67,7 +68,7 @@ def repeat(
 ) -> Observation:
     """Return the record of the run that a search has found, with other code."""
     assert failed.found_by is not None
-    (plan, token) = failed.found_by
+    plan, token = failed.found_by
     records = list[Observation]()
     scenario = partial(_scenario, exercise, plan, script, given, records, quick=False)
     report = explore(scenario, nodes=plan.nodes, replay=token, timeout=_TIMEOUT)

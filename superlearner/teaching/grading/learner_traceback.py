@@ -24,7 +24,9 @@ def line_of_error(error: BaseException, given: Any) -> str:
     """Return the learner's line that raised `error` in this process; empty if there is none."""
     files = {code.co_filename for code in _codes(given)}
     frames = [frame for frame in traceback.extract_tb(error.__traceback__) if frame.filename in files]
-    return frames[-1].line or "" if frames else ""
+    if not frames:
+        return ""
+    return frames[-1].line or ""
 
 
 def line_of_event(event: Event, given: Any) -> str:

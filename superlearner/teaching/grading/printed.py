@@ -25,7 +25,8 @@ def in_order(pieces: Iterable[tuple[float, str, str]], began: float) -> str:
         for part in text.splitlines(keepends=True):
             place = unfinished.pop(source, len(lines))
             if place == len(lines):
-                lines.append(f"{after(began, at)}  {source and f'{source}: '}")
+                label = f"{source}: " if source else ""
+                lines.append(f"{after(began, at)}  {label}")
             lines[place] += part.rstrip("\r\n")
             if not part.endswith("\n"):
                 unfinished[source] = place

@@ -136,7 +136,8 @@ class ClusterRecorder:
         return in_order(pieces, self.began) + cut
 
     def _print(self, text: str) -> None:
-        if len(printed := self.run.recording.printed) < LIMIT:
+        printed = self.run.recording.printed
+        if len(printed) < LIMIT:
             printed.append(MessageReport("printed", self.now(), "", text, target=self._id))
 
     def add_call(self, call: Operation) -> None:
@@ -261,5 +262,6 @@ def wait_for(
     deadline = cluster.clock() + timeout
     while True:
         changed.clear()
-        if enough(seen := read()) or not cluster.wait(changed, max(0.0, deadline - cluster.clock())):
+        seen = read()
+        if enough(seen) or not cluster.wait(changed, max(0.0, deadline - cluster.clock())):
             return seen

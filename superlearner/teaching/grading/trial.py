@@ -89,9 +89,9 @@ class Trial:
         self._own = own_processes(app, self.given)
         self._before = len(self._record.events)
         options = {"start_timeout": STEP_TIMEOUT, "shutdown": SHUTDOWN} | own_labels(options, self._id)
-        return self.cluster.create_sandbox(
-            id, app, **(traced(options) if self._record.replayable else options)
-        )
+        if self._record.replayable:
+            options = traced(options)
+        return self.cluster.create_sandbox(id, app, **options)
 
     def sandbox(self, name: str = "") -> Any:
         """Return the handle of a started sandbox."""
@@ -433,7 +433,8 @@ def observe(
             else:
                 crash = Raised.of(error)
         except Exception as error:
-            crash, line = Raised.of(error), line_of_error(error, given)
+            crash = Raised.of(error)
+            line = line_of_error(error, given)
         finally:
             tried = len(record.events)
             record.end_replay()

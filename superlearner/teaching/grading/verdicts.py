@@ -199,7 +199,12 @@ def compare(
         return Verdict(prediction.id, "not tried", text)
     choice, evidence = happened
     changed = usual not in (None, choice)
-    why = prediction.why if not changed else _REPAIRED if choice in prediction.repaired else _CHANGED
+    if not changed:
+        why = prediction.why
+    elif choice in prediction.repaired:
+        why = _REPAIRED
+    else:
+        why = _CHANGED
     result = f"{as_sentence(prediction.choices[choice])} {why}"
     if predicted is None or predicted is ...:
         text = (

@@ -60,9 +60,12 @@ def status_of(run: World | NetworkRun, name: str) -> Status:
 
 def valid_reply(run: World) -> None:
     """Ask the members that have just run for their status."""
-    record: _Observed = run.memo.get("record") or run.memo.setdefault("record", _Observed())
+    if "record" not in run.memo:
+        run.memo["record"] = _Observed()
+    record: _Observed = run.memo["record"]
     record.changed.clear()
-    for name in [run.steps[-1].member] if run.steps and run.steps[-1].member else NODES:
+    stepped = [run.steps[-1].member] if run.steps and run.steps[-1].member else NODES
+    for name in stepped:
         member = run.members[name]
         before = record.status.pop(name, None)
         if member.instance is not None and member.instance.server.status == "running":
@@ -82,7 +85,8 @@ def valid_reply(run: World) -> None:
             record.terms[message.id] = status.term
             # Rejecting an outdated message promises nothing.
             outdated = run.received is not None and record.terms.get(run.received.id, inf) < status.term
-            if not outdated and status.term > record.sent_in.get(message.source, (-inf,))[0]:
+            highest, _ = record.sent_in.get(message.source, (-inf, 0))
+            if not outdated and status.term > highest:
                 record.sent_in[message.source] = status.term, len(run.steps)
 
 
@@ -125,10 +129,9 @@ def term_never_decreases(run: World) -> None:
     record: _Observed = run.memo["record"]
     for name, before in record.changed.items():
         term = record.status[name].term
-        (sent_in, step) = record.sent_in.get(name, (-inf, 0))
-        assert before is None or term >= before.term, (
-            f"{name} went back from term {before and before.term} to {term}."
-        )
+        if before is not None:
+            assert term >= before.term, f"{name} went back from term {before.term} to {term}."
+        sent_in, step = record.sent_in.get(name, (-inf, 0))
         if term < sent_in:
             raise Contradiction(
                 f"{name} restarted in term {term}, but had sent a message in term {sent_in}.", step
@@ -137,7 +140,8 @@ def term_never_decreases(run: World) -> None:
 
 def two_broadcast_in_one_term(run: World) -> bool:
     """Return whether a second member has addressed a majority in some term, as two candidates do."""
-    status = run.memo["record"].status.get(name := run.steps[-1].member if run.steps else "")
+    name = run.steps[-1].member if run.steps else ""
+    status = run.memo["record"].status.get(name)
     if status is None or status.term == 0 or len(run.sent) < MAJORITY:
         return False
     return bool(run.memo.setdefault(("broadcast", status.term), name) != name)
@@ -150,7 +154,8 @@ def _agreed(run: World) -> Status | None:
 
 def agree_on_a_leader(run: World) -> bool:
     """Require that all running members report the same term and leader."""
-    if (agreed := _agreed(run) is not None) or run.steps[-1].kind != "wait":  # the deadline is a wait
+    agreed = _agreed(run) is not None
+    if agreed or run.steps[-1].kind != "wait":  # the deadline is a wait
         return agreed
     statuses = run.memo["record"].status
     leading = [name for name, status in statuses.items() if status.leader == name]
@@ -163,7 +168,8 @@ def leader_stays(run: World) -> None:
     status = _agreed(run)
     before, since = run.memo.get("agreed", (None, 0.0))
     if status != before:
-        run.memo["agreed"] = status, (since := run.time)
+        since = run.time
+        run.memo["agreed"] = status, since
     lasts = status is not None and run.time >= since + LASTING
     assert lasts, f"No leader lasted for {LASTING:g} s, although nothing failed."
 

@@ -37,7 +37,8 @@ def heard_from_a_majority(run: World) -> None:
     heard = run.memo.setdefault("heard", {})
     if step is not None and step.kind == "request":
         heard[step.member] = set()
-    if (message := run.received) is not None and message.target in heard and message.source in NODES:
+    message = run.received
+    if message is not None and message.target in heard and message.source in NODES:
         heard[message.target].add(message.source)
     if (operation := run.returned) is not None:
         replicas = heard[operation.client]
@@ -92,12 +93,16 @@ def latencies(client: type, *, slow: int, delay: float) -> dict[str, float]:
 
     Raises `AssertionError` if an operation does not return, or returns a wrong value.
     """
-    run = network(client, model=Register(), link=lambda source, *_: delay * (source in NODES[:slow])).run()
-    took = {
-        kind: perform(run, "bob", kind, *price)
-        for kind, *price in (("write", 40), ("read",))
-        if not run.violation
-    }
+
+    def link(source: str, *_: Any) -> float:
+        return delay if source in NODES[:slow] else 0.0
+
+    run = network(client, model=Register(), link=link).run()
+    took = {}
+    if run.violation is None:
+        took["write"] = perform(run, "bob", "write", 40)
+    if run.violation is None:
+        took["read"] = perform(run, "bob", "read")
     assert run.violation is None, run.violation.message
     return took
 

@@ -97,7 +97,11 @@ def names(members: Collection[str]) -> str:
     >>> names({"gamma", "alpha", "delta"}), names([])
     ('alpha, gamma and delta', 'nobody')
     """
-    *first, last = sorted(members, key=lambda name: ((*NODES, name).index(name), name)) or ["nobody"]
+    if not members:
+        return "nobody"
+    nodes = [name for name in NODES if name in members]
+    others = sorted(name for name in members if name not in NODES)
+    *first, last = nodes + others
     return f"{', '.join(first)} and {last}" if first else last
 
 
@@ -193,16 +197,21 @@ def _keep(suite: Suite, trial: Trial, title: str, run: NetworkRun) -> None:
         answers["failed"] = violation.property, {title, *_faults_in(run.trace), *suite.features(run)}
 
 
+def _requirement(network: Network, name: str) -> str:
+    """Return what a property requires: the words after "Require that" in its docstring, or else its name."""
+    properties = (one for one in (*network.always, *network.eventually) if name_of(one) == name)
+    docstring = next((inspect.getdoc(getattr(one, "func", one)) for one in properties), None) or ""
+    summary = " ".join(docstring.partition("\n\n")[0].split())
+    _, stated, rule = summary.partition("Require that ")
+    return rule if stated else _BUILT_IN.get(name, f"{name.replace('_', ' ')}.")
+
+
 def _mismatches(mistakes: tuple[Mistake, ...], seen: Observation) -> Iterator[Mismatch]:
-    """Yield the violation. The requirement is the docstring of its property, if that begins with "Require that"."""
+    """Yield the violation, with the requirement that it breaks."""
     if "failed" in seen.answers:
         run = seen.answers["traces"][0].run
-        name = seen.answers["failed"][0]
-        rules = (one for one in (*run.network.always, *run.network.eventually) if name_of(one) == name)
-        text = next((inspect.getdoc(getattr(one, "func", one)) for one in rules), None) or ""
-        _, stated, rule = " ".join(text.partition("\n\n")[0].split()).partition("Require that ")
-        if not stated:
-            rule = _BUILT_IN.get(name, f"{name.replace('_', ' ')}.")
+        name, _ = seen.answers["failed"]
+        rule = _requirement(run.network, name)
         yield Mismatch(rule[0].upper() + rule[1:], "", run.violation.message)
     elif any(mistake.found(seen) is not None for mistake in mistakes):  # a crash that the lesson explains
         yield Mismatch("No handler raises an exception.", "", seen.answers["traces"][0].run.violation.message)
@@ -220,7 +229,8 @@ def _faults_in(trace: ProtocolTrace) -> Iterator[str]:
         if frame.kind == "restart" and frame.member in restarted:
             yield "second restart"
         delivered.add(frame.message)
-        restarted.add(frame.member if frame.kind == "restart" else "")
+        if frame.kind == "restart":
+            restarted.add(frame.member)
 
 
 def _benchmark(suite: Suite, trial: Trial) -> None:
@@ -243,7 +253,9 @@ def broke(*properties: str, during: str = "") -> Finder:
         if "failed" not in seen.answers:
             return None
         broken, features = seen.answers["failed"]
-        return () if (broken in properties or not properties) and (not during or during in features) else None
+        right_property = not properties or broken in properties
+        right_run = not during or during in features
+        return () if right_property and right_run else None
 
     return found
 

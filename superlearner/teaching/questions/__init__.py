@@ -131,10 +131,12 @@ class Questions:
         exercise = self._context.question(about)
         if not isinstance(exercise, Exercise) or exercise.finale is None:
             raise NoQuestion(f"The question {about!r} has no finale.")
-        if not (cluster := self._context.connect()).real:
+        cluster = self._context.connect()
+        if not cluster.real:
             return show_note("Finale", FINALE_NEEDS_REAL)
         restore_nodes(cluster)
-        with self.deploy(network := exercise.finale.network(self.use(about, given))) as live:
+        network = exercise.finale.network(self.use(about, given))
+        with self.deploy(network) as live:
             return exercise.finale.play(exercise, network, live, cluster)
 
     def clean_up(self, cluster: Any = None) -> None:
@@ -165,7 +167,8 @@ class Questions:
         """Open a puzzle in the debugger. Solving it records the number of steps, and shows the fix."""
         from superlearner.teaching.ui.puzzle import show_puzzle  # needs the widgets
 
-        if not isinstance(question := self._context.question(about), Puzzle):
+        question = self._context.question(about)
+        if not isinstance(question, Puzzle):
             raise NoQuestion(f"{about!r} is not a puzzle: use q.check({about!r}, ...).")
         return show_puzzle(question, self._context)
 

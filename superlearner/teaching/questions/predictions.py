@@ -143,9 +143,11 @@ def _compare(
     """Return and remember the verdict on the learner's choice; if `timed`, one made after the result does not count."""
     chosen = context.memory.predicted.get(prediction.id)
     usual = context.lesson.usual_choice(prediction.id)
-    choice, at = (chosen.key, chosen.at if timed else None) if chosen else (None, None)
+    choice = chosen.key if chosen else None
+    at = chosen.at if chosen and timed else None
     verdict = compare(prediction, choice, seen, at, usual=usual, real=context.real)
-    context.memory.verdicts[prediction.id] = verdict = replace(verdict, output=seen.output, began=seen.began)
+    verdict = replace(verdict, output=seen.output, began=seen.began)
+    context.memory.verdicts[prediction.id] = verdict
     return verdict
 
 

@@ -41,11 +41,12 @@ def welcome_page(lessons: list[Lesson], *, manual: bool = False) -> str:
 
 def _item(lesson: Lesson) -> str:
     number = lesson.name.partition("_")[0]
+    note = " (needs a real cluster)" if lesson.name in REAL_ONLY else ""
     return _ITEM.format(
         name=escape(lesson.name),
         path=quote(lesson.name),
         number=int(number) if number.isdecimal() else "",
-        title=escape(lesson.title) + " (needs a real cluster)" * (lesson.name in REAL_ONLY),
+        title=escape(lesson.title) + note,
         steps=escape(json.dumps({} if lesson.name in REAL_ONLY else _steps(lesson))),
     )
 

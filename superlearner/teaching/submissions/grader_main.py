@@ -90,7 +90,8 @@ def load(program: list[Statement], namespace: dict[str, Any], seconds: float) ->
             if isinstance(one.code, SyntaxError):
                 raise one.code  # noqa: TRY301 - reported like any other error
             with time_limit(seconds, timed_out("Your code did not return", seconds)):
-                if inspect.iscoroutine(result := eval(one.code, namespace)):  # noqa: S307 - the submission
+                result = eval(one.code, namespace)  # noqa: S307 - the submission
+                if inspect.iscoroutine(result):
                     asyncio.run(result)
         except BaseException as error:
             what = (
@@ -112,7 +113,8 @@ def check(lesson: Lesson, exercise: Exercise, file: Path, timeout: float, failed
     except Unreadable as error:
         return unchecked("not tried", str(error))
     context = LessonContext(lesson, Progress(), None)
-    main = sys.modules["__main__"] = ModuleType("__main__")
+    main = ModuleType("__main__")
+    sys.modules["__main__"] = main
     namespace = vars(main)
     needed = needed_by([exercise.defines], program)
     namespace.update(__file__=str(file), display=print)

@@ -115,7 +115,8 @@ def paged(questions: list[Any | None]) -> Any | None:
 
     def turn(by: int) -> None:
         # A second click may arrive before the button is disabled.
-        index = stack.selected_index = max(0, min(stack.selected_index + by, len(pages) - 1))
+        index = max(0, min(stack.selected_index + by, len(pages) - 1))
+        stack.selected_index = index
         back.disabled = index == 0
         forward.disabled = index == len(pages) - 1
         position.value = status_html(f"Question {index + 1} of {len(pages)}")

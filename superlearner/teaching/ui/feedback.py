@@ -121,6 +121,8 @@ def show_verdict(
     heading = f"What was recorded ({origin(real)}):"
     remarks = list(notes)
     outcome = verdict.label or outcome_word(question, verdict.outcome)
+
+    # The plain text.
     lines = [f"[{outcome}] {title}", f"  {verdict.message}"]
     mismatch = _mismatch_rows(verdict)
     lines += [f"  {name}: {said}".replace("\n", "\n    ") for name, said in mismatch]
@@ -134,7 +136,8 @@ def show_verdict(
         lines += [f"    {label}: yours {yours}, worked solution {worked}" for label, yours, worked in costs]
     printed = shortened(verdict.output, on_cut)
     several = verdict.outcome == "passed" and isinstance(question, Exercise)
-    in_run = f"Printed in {'the last' if several else 'this'} run ({count(len(verdict.output.splitlines()), 'line')}):"
+    length = count(len(verdict.output.splitlines()), "line")
+    in_run = f"Printed in {'the last' if several else 'this'} run ({length}):"
     if recorded:
         lines += [f"  {heading}", *(f"    {'  '.join(line)}" for line in recorded)]
     traces = {f"{one.heading}:": _trace_lines(one.steps) for one in verdict.traces if one.run is None}
@@ -146,6 +149,8 @@ def show_verdict(
     if printed:
         lines += [f"  {in_run}", indent(printed, "    ")]
     lines += [f"  {remark}" for remark in remarks]
+
+    # The same as HTML.
     colour = _PLAIN if outcome == _PREDICTED["wrong"] else _COLOURS[verdict.outcome]
     badge = f'<span style="background:{colour};color:#fff;border-radius:3px;padding:1px 7px">{outcome}</span>'
     body = f"<p style='margin:.5em 0'>{escape(verdict.message)}</p>"
@@ -225,11 +230,10 @@ def evidence_lines(
         for item in evidence
         if isinstance(item, Event)
     ]
-    lines = [
-        (event.at, said.symbol, said.text + _carried(event))
-        for event, c in joined(events)
-        for said in [describe(event, c)]
-    ]
+    lines = []
+    for event, restart in joined(events):
+        said = describe(event, restart)
+        lines.append((event.at, said.symbol, said.text + _carried(event)))
     lines += [
         (known_at([item]), "?", _asked(item, caller)) for item in evidence if isinstance(item, Operation)
     ]

@@ -25,7 +25,8 @@ _BUTTONS = {"lose_message": "drop", "duplicate_message": "duplicate", "clock_jum
 
 def network_of(puzzle: Puzzle, *, fixed: bool = False) -> Network:
     """Run a puzzle's source, so that what is played is exactly what is shown."""
-    network: Network = run_source(puzzle.source(fixed=fixed), f"<{'fixed ' * fixed}{puzzle.id}>")["network"]
+    filename = f"<fixed {puzzle.id}>" if fixed else f"<{puzzle.id}>"
+    network: Network = run_source(puzzle.source(fixed=fixed), filename)["network"]
     return network
 
 
@@ -46,16 +47,17 @@ class PuzzleControls(RunControls):
     def offers(self) -> dict[str, Any]:
         """Return the puzzle's buttons and the lines above them."""
         broken = self.run.network is self._network
-        left = len(self._puzzle.hints) - self._hints if broken and not self.run.violation else -1
-        tools = {
-            "hint": "Hint" if left > 0 else "Show a solution" if left == 0 else "",
-            "reset": "Start again",
-            "fix": "Try the fix" if self._best and broken else "",
-        }
+        hints_left = len(self._puzzle.hints) - self._hints
+        tools = {}
+        if broken and not self.run.violation and hints_left >= 0:
+            tools["hint"] = "Hint" if hints_left else "Show a solution"
+        tools["reset"] = "Start again"
+        if broken and self._best:
+            tools["fix"] = "Try the fix"
         return super().offers() | {
             "steps": ["deliver", "request", *(_BUTTONS.get(one, one) for one in self._network.allowed)],
             "requests": self._puzzle.requests,
-            "tools": {action: label for action, label in tools.items() if label},
+            "tools": tools,
             "banner": self._banner(),
         }
 

@@ -98,7 +98,8 @@ def replay_of(
             with suppress(ImportError):  # charts are optional
                 return ChartReplay(trace.visual())
             return None
-    if (run := seen.run) is None or not verdict.evidence:
+    run = seen.run
+    if run is None or not verdict.evidence:
         return None
     failed = checked and verdict.outcome in ("wrong", "crashed")
     headline = (verdict.message.removeprefix(CRASHED) or CRASHED).partition(". ")[0].strip() if failed else ""
