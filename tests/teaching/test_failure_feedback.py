@@ -193,7 +193,7 @@ def test_a_retry_storm_is_shown_with_its_numbers_its_chart_and_all_its_output(no
     cell = notebook("14", "budget")
     shown = cell.check(
         {
-            "min(self.tokens + 0.1, 10)": "self.tokens + 0.1",
+            "min(self.tokens + self.TOKENS_PER_PAYMENT, self.MAX_TOKENS)": "self.tokens + 0.1",
             "self.tokens -= 1": "self.tokens -= 1; print('retry')",
         }
     )
