@@ -56,8 +56,8 @@ class Counter:
         await asyncio.sleep(0.1)
         return self.n
 
-    @logged
     @sl.read_only
+    @logged
     def get_wrapped(self):
         return self.n
 

@@ -20,7 +20,7 @@ import cloudpickle
 
 from superlearner._util.code_parts import closure_cells
 from superlearner._util.user_code import is_user_file
-from superlearner.otp._classes.read_only import is_read_only
+from superlearner.otp._classes.read_only import has_read_only_mark
 
 #: Class attributes that Python maintains, or that `definition` covers in another way.
 _MAINTAINED = frozenset({
@@ -154,7 +154,7 @@ def definition(cls: type, bases: list[str], *, with_data: bool) -> str:
             obj.__defaults__,
             obj.__kwdefaults__,
             constant,
-            *["read_only"] * is_read_only(obj),
+            *["read_only"] * has_read_only_mark(obj),
         )
 
     def body(cls: type) -> Any:
