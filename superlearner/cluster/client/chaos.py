@@ -8,6 +8,7 @@ from contextlib import nullcontext, suppress
 from typing import Any, Concatenate, Self, cast
 
 from superlearner._util.call_mode import Async, HasMode, ModalMethod, Mode, P, awaitable_if_async
+from superlearner._util.durations import in_seconds
 from superlearner._util.signal_numbers import SIGKILL
 from superlearner.cluster.client.chaos_schedule import ScheduleRunner
 from superlearner.cluster.client.sandbox_handle import SandboxHandle
@@ -244,8 +245,8 @@ class Chaos(HasMode[Mode]):
     def _checked(self, step: Any) -> Step:
         try:
             seconds, fault, arguments = step
-            seconds = float(seconds)
-        except (TypeError, ValueError):
+            seconds = in_seconds(seconds, "seconds", "no fault was injected")
+        except (TypeError, ValueError, InvalidSpec):
             raise InvalidSpec(
                 f"{step!r} is not a valid step; no fault was injected. Use (seconds, fault, arguments), such as "
                 '(2.0, "cut", ["alpha", "beta"]).'

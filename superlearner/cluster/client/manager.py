@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, NoReturn, Self, TypeVar, cast, get_args, 
 
 from superlearner import setting
 from superlearner._util.call_mode import Async, Blocking, HasMode, Mode, awaitable_if_async
+from superlearner._util.durations import in_seconds
 from superlearner._util.signatures import options_of, shows
 from superlearner.cluster.client import new_actor, validation
 from superlearner.cluster.client.actor import Actor
@@ -307,6 +308,8 @@ class Manager(HasMode[Mode]):
 
         Unlike ``happened.wait(timeout)`` this also advances the virtual time of a simulated cluster.
         """
+        if timeout is not None:
+            timeout = in_seconds(timeout, "timeout", "no time has passed")
         return self._session.runner.wait(happened, timeout)
 
     def time(self) -> float:
