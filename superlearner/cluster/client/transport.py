@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 from collections.abc import Callable
 from contextlib import nullcontext
 from typing import Any, NamedTuple, Protocol
@@ -121,7 +122,11 @@ class NodeChannels(Protocol):
 
 
 class ClusterTransport:
-    """The transport of `superlearner.Cluster`; it receives these `kinds` of events, by default all."""
+    """The transport of `superlearner.Cluster`; it receives these `kinds` of events, by default all.
+
+    A `persistent` transport waits for a busy or restarting control plane for as long as it takes. Any other gives up
+    according to the setting ``connect-timeout``.
+    """
 
     def __init__(
         self,
@@ -130,8 +135,10 @@ class ClusterTransport:
         nodes: NodeChannels | None = None,
         *,
         kinds: tuple[str, ...] | None = None,
+        persistent: bool = False,
     ) -> None:
         self.address = self._exempt_address = address
+        self._persistent = persistent
         self._args = connection_args
         self._control: Channel | None = None
         #: The id of the cluster, once connected; None for local managers and simulations.
@@ -163,13 +170,17 @@ class ClusterTransport:
 
     async def open(self) -> None:
         """Connect to the control plane; raise `ClusterNotFound` if it does not respond."""
-        try:
-            await self._connect(setting.get("connect-timeout"))
-        except (OSError, TimeoutError) as error:
-            raise ClusterNotFound(
-                f"No superlearner cluster responds at {self.address} ({error}). "
-                "Check the address, and that the cluster is running."
-            ) from error
+        while True:
+            try:
+                await self._connect(setting.get("connect-timeout"))
+                break
+            except (OSError, TimeoutError) as error:
+                if self._ended or not self._persistent:
+                    raise ClusterNotFound(
+                        f"No superlearner cluster responds at {self.address} ({error}). "
+                        "Check the address, and that the cluster is running."
+                    ) from error
+            await asyncio.sleep(_RETRY)
         self._reconnecting = asyncio.create_task(self._keep_connected(), name="superlearner-link")
 
     async def _connect(self, timeout: float) -> None:
@@ -247,7 +258,7 @@ class ClusterTransport:
         """Retry for as long as a restart of the control plane may take; return whether it succeeded."""
         timeout = setting.get("connect-timeout")
         loop = asyncio.get_running_loop()
-        deadline = loop.time() + 2 * timeout
+        deadline = math.inf if self._persistent else loop.time() + 2 * timeout
         pause = _RETRY
         while not self._ended and loop.time() < deadline:
             try:

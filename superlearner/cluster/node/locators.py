@@ -23,7 +23,9 @@ Lookup = Callable[[str, InstanceAddress | None, float | None], Awaitable[tuple[A
 
 
 class ClusterLocator:
-    """Locates sandboxes in a cluster. Its transport opens with the first message, and again after it has closed.
+    """Locates sandboxes in a cluster. Its transport opens with the first message.
+
+    While the scheduler is busy or restarting, messages wait; only a call's own timeout fails it.
 
     `own` and `control` are the addresses of this node and of the scheduler. `on_push` receives other nodes' responses.
     """
@@ -33,16 +35,18 @@ class ClusterLocator:
     ) -> None:
         self._own = own
         pool = _PeerPool(own, connection_args, on_push)
-        self._transport = ClusterTransport(control, connection_args, pool, kinds=KINDS)
+        self._transport = ClusterTransport(control, connection_args, pool, kinds=KINDS, persistent=True)
         self._opening = asyncio.Lock()
+        self._opened = False
 
     async def locate(
         self, sandbox: str, stale: InstanceAddress | None, patience: float | None
     ) -> tuple[InstanceAddress, Channel | None]:
         """Return the address of a sandbox and the channel to its node; no channel if that is this node."""
         async with self._opening:
-            if not self._transport.connected:
+            if not self._opened:
                 await self._transport.open()
+                self._opened = True
         place, channel = await self._transport.connect_to_sandbox(sandbox, stale, patience)
         return place, cast("Channel | None", channel)
 
