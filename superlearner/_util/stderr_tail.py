@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 #: Precedes Python's thread dump after a fatal signal such as SIGSEGV.
-_FATAL = "Fatal Python error: "
+FATAL_ERROR = "Fatal Python error: "
 
 
 def last_words(output: str) -> str:
@@ -15,5 +15,5 @@ def last_words(output: str) -> str:
     'Fatal Python error: Aborted'
     """
     output = output.rstrip()
-    fatal = output.rfind(_FATAL)
+    fatal = output.rfind(FATAL_ERROR)
     return output[output.rfind("\n") + 1 if fatal < 0 else fatal :].partition("\n")[0].strip()

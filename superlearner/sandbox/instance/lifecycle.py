@@ -29,7 +29,7 @@ from superlearner.core.supervision.restart import RESTART
 from superlearner.errors import CheckpointFailed, StartFailed, in_words
 from superlearner.sandbox.instance.durable_replies import DurableRequestQueue
 from superlearner.sandbox.instance.host_connection import HostConnection
-from superlearner.sandbox.instance.output import OutputReporter, join_output, with_exit_line
+from superlearner.sandbox.instance.output import OutputReporter, exit_output, join_output, with_exit_line
 from superlearner.sandbox.instance.request_queue import RequestQueue
 from superlearner.sandbox.instance.services import NodeServices, OutgoingMessages, Peer, ResponseCallback
 from superlearner.sandbox.pickling.payload import cut
@@ -42,8 +42,6 @@ SAVE_TIMEOUT = 10.0
 SAVED_IN_A_SECOND = 10 * 2**20
 #: Maximum length of an exit reason in the message that a supervisor gave up.
 MAX_REASON = 200
-#: Maximum bytes of a dead host's output in the event of its exit.
-MAX_LAST_OUTPUT = 2048
 
 
 class Instance:
@@ -313,7 +311,7 @@ class Instance:
 
     def _on_ended(self, host: HostConnection, ended: asyncio.Task[Any]) -> None:
         if host is self._host and not ended.cancelled():
-            detail = {"os_pid": host.pid, "output": host.output[-MAX_LAST_OUTPUT:].decode(errors="replace")}
+            detail = {"os_pid": host.pid, "output": exit_output(host.output)}
             decisions.run_now(self._state.host_exited(ended.result(), detail), self._execute_now)
 
     # -- Checkpoints from the host

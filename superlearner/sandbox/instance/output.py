@@ -11,12 +11,15 @@ from collections.abc import Callable
 from typing import cast
 
 from superlearner._util.clocks import unix_time
-from superlearner._util.stderr_tail import last_words
+from superlearner._util.stderr_tail import FATAL_ERROR, last_words
 
 #: Maximum bytes of output kept.
 OUTPUT_KEPT = 64 * 1024
 #: Maximum bytes of that from earlier hosts.
 PAST_KEPT = 16 * 1024
+#: Maximum bytes of a process's last output in its exit event, and of the stack dump that may follow it.
+MAX_LAST_OUTPUT = 2048
+MAX_STACK_DUMP = 2048
 #: Bytes after which reading pauses, and the pause in seconds. This throttles a host to 20 MiB/s, so that it cannot
 #: monopolise its node.
 BURST = 2**20
@@ -144,6 +147,32 @@ class OutputReporter:
         text = "".join(self._pieces)
         self._pieces = []
         self._report(at, text)
+
+
+def exit_output(output: bytes) -> str:
+    r"""Return the output for an exit event: the process's last lines, and the start of Python's stack dump, if any.
+
+    Each has its own limit, so that a deep stack or long paths displace neither the last lines nor the fatal error.
+
+    >>> exit_output(b"bye\nFatal Python error: Aborted\n" + b"a frame\n" * 1000)[:40]
+    'bye\nFatal Python error: Aborted\na frame\n'
+    """
+    dump_at = output.rfind(FATAL_ERROR.encode())
+    if dump_at < 0:
+        return output[-MAX_LAST_OUTPUT:].decode(errors="replace")
+    last_lines = output[:dump_at][-MAX_LAST_OUTPUT:]
+    return (last_lines + _shortened_dump(output[dump_at:])).decode(errors="replace")
+
+
+def _shortened_dump(dump: bytes) -> bytes:
+    """Shorten a stack dump to the fatal error and the innermost frames of the thread that has crashed."""
+    if len(dump) <= MAX_STACK_DUMP:
+        return dump
+    crashed_at = dump.find(b"\nCurrent thread ")
+    if crashed_at >= 0:  # other threads may be listed first
+        fatal_error, _, _ = dump.partition(b"\n")
+        dump = fatal_error + b"\n" + dump[crashed_at:]
+    return dump[:MAX_STACK_DUMP] + b"\n[see the sandbox's log for the whole stack dump]\n"
 
 
 def join_output(past: bytes, present: bytes) -> str:

@@ -1,0 +1,49 @@
+"""The exit event of a sandbox's process has its last output, and the stack of a fatal error."""
+
+from __future__ import annotations
+
+import ctypes
+import os
+
+import pytest
+from sandbox_kit import Refused, on_a_node
+
+from superlearner._util.stderr_tail import last_words
+from superlearner.sandbox.instance.output import MAX_LAST_OUTPUT, MAX_STACK_DUMP, exit_output
+
+FATAL = b"Fatal Python error: Segmentation fault\n\n"
+
+
+@on_a_node
+async def test_long_paths_in_the_stack_dump_do_not_displace_the_last_output(node):
+    def crash():
+        os.write(1, b"last words\n")
+        source = "def descend(depth): descend(depth - 1) if depth else ctypes.string_at(0)\ndescend(200)"
+        exec(compile(source, "/folder" * 100 + "/app.py", "exec"), {"ctypes": ctypes})
+
+    box = await node.start()
+    with pytest.raises(Refused):
+        await box.do(crash)
+
+    output = (await node.heard("host_exited"))["detail"]["output"]
+    assert output.startswith("last words\nFatal Python error: Segmentation fault\n")
+    assert "in descend" in output
+
+
+def test_the_crashed_thread_is_kept_among_many():
+    idle = b'Thread 0x01 (most recent call first):\n  File "pool.py", line 1 in wait\n\n'
+    crashed = b'Current thread 0x02 (most recent call first):\n  File "app.py", line 7 in crash\n\n'
+
+    output = exit_output(b"noise\n" * 1000 + b"last words\n" + FATAL + idle * 100 + crashed + idle * 100)
+
+    assert (b"last words\n" + FATAL + crashed).decode() in output
+    assert last_words(output) == "Fatal Python error: Segmentation fault"
+    assert len(output) < MAX_LAST_OUTPUT + MAX_STACK_DUMP + 100
+
+
+def test_a_short_dump_is_kept_whole():
+    assert exit_output(b"last words\n" + FATAL) == (b"last words\n" + FATAL).decode()
+
+
+def test_output_without_a_dump_keeps_its_tail():
+    assert exit_output(b"a" * 5000 + b"b" * MAX_LAST_OUTPUT) == "b" * MAX_LAST_OUTPUT
