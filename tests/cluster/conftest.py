@@ -34,6 +34,7 @@ SHARING = {
     "test_prometheus.py",
     "test_sandboxes.py",
     "test_shared_contract.py",
+    "test_timer_checkpoints.py",
     "test_two_programs.py",
 }
 _ids = itertools.count(1)

@@ -289,7 +289,7 @@ def test_the_nemesis_counts_the_effects_of_timers(monkeypatch, bug):
     if bug == "forgets":
         monkeypatch.setattr(Timers, "saved", lambda _, state: state)
     elif bug == "repeats":
-        monkeypatch.setattr(Timers, "remove", lambda timers, key: timers.table.get(key))
+        monkeypatch.setattr(Timers, "remove", lambda timers, key: key in timers.table)
     monkeypatch.setattr(runner, "WORKLOADS", (reminders.RemindersClient,))
     steps = tuple(Step(at, "kill_sandbox", ("actor",)) for at in (1.0, 2.0, 3.0))
     report = runner.simulate_nemesis(FaultSchedule(0, steps=steps, seconds=4.0, simulated=True))

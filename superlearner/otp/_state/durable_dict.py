@@ -400,6 +400,15 @@ class Saving:
         self._path: Any = None
         #: By id: a state may be pickled several times, and several states may hold one dictionary.
         self._saved: dict[int, tuple[DurableDict[Any, Any], Any]] = {}
+        self._complete = False
+
+    def save_only(self, path: Any, mapping: DurableDict[Any, Any]) -> None:
+        """Save one dictionary of the state at `path` now, before a forked child pickles the state.
+
+        The child then pickles any other dictionary whole, so it creates no segment that its parent does not know.
+        """
+        self.dump(path, lambda: self.reduce(mapping))
+        self._complete = True
 
     def dump(self, path: Any, dump: Callable[[], T]) -> T:
         """Call `dump`, which pickles the state at `path`."""
@@ -410,6 +419,8 @@ class Saving:
     def reduce(self, mapping: DurableDict[Any, Any]) -> tuple[Any, ...]:
         """Reduce a dictionary to its latest changes and the ids of its segments."""
         if id(mapping) not in self._saved:
+            if self._complete:
+                return mapping.__reduce__()
             self._saved[id(mapping)] = mapping, mapping._save(self._store)  # noqa: SLF001
         if segments := mapping._log.segments:  # noqa: SLF001
             self.needed.setdefault(self._path, []).extend(segments)
@@ -420,12 +431,14 @@ def any_exist() -> bool:
     return bool(DurableDict._instances)  # noqa: SLF001
 
 
-def all_small() -> bool:
-    """Return whether no `DurableDict` of this OS process needs a segment."""
+def all_small(besides: object = None) -> bool:
+    """Return whether no `DurableDict` of this OS process, other than `besides`, needs a segment."""
     # Weak references, because a list of the dictionaries would make each nested one look shared.
     for reference in DurableDict._instances.valuerefs():  # noqa: SLF001
         mapping = reference()
-        if mapping is not None and not mapping._updated_log().is_small:  # noqa: SLF001
+        if mapping is None or mapping is besides:
+            continue
+        if not mapping._updated_log().is_small:  # noqa: SLF001
             return False
     return True
 

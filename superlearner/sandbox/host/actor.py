@@ -30,7 +30,6 @@ from superlearner.otp.lowlevel import (
     Sender,
     ServerProcess,
     check_hooks,
-    converted,
     converted_object,
     current,
     is_read_only,
@@ -253,7 +252,7 @@ class ActorServer(ClassHost):
         self._adopt(cls)
         self._quick.forget()
         new = await self._rebuild(converted_object, state, cls)
-        self.timers.table = converted(self.timers.table)
+        self.timers.convert()
         self._hooks.schedule(new)  # the process is suspended until the reload has succeeded or failed
         return new
 

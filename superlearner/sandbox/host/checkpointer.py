@@ -10,13 +10,14 @@ from typing import Any
 
 from superlearner.core.durability.checkpoint_pace import CheckpointPace
 from superlearner.core.durability.checkpoints import LARGE
-from superlearner.otp.lowlevel import Kernel, Saving, ServerProcess, snapshots
+from superlearner.otp.lowlevel import Kernel, Saving, ServerProcess, all_small, snapshots
 from superlearner.sandbox.host.background_work import passive
 from superlearner.sandbox.host.deduplication import OnceCalls
 from superlearner.sandbox.host.forked_task import ForkedTask
 from superlearner.sandbox.host.held_actors import held_actors
 from superlearner.sandbox.host.segment_sender import SegmentSender
 from superlearner.sandbox.host.state_losses import background_work
+from superlearner.sandbox.host.timers import Timers
 from superlearner.sandbox.host.unsaved_states import UnsavedStates, path_name
 from superlearner.sandbox.pickling.payload import cut, dumps_snapshot
 from superlearner.sandbox.protocol.frames import FrameError, FrameStream
@@ -80,6 +81,17 @@ class Checkpointer:
         self._has_running_work = False
         #: `_changes` at the last checkpoint.
         self._saved_changes = 0
+        #: The actor's timers, and whether they have changed since the last checkpoint; any thread may change them.
+        self._timers: Timers | None = None
+        self._timers_changed = False
+
+    def watch_timers(self, timers: Timers) -> None:
+        """Save the changes to an actor's timers, even those that no message has caused."""
+        self._timers = timers
+        timers.on_change = self._on_timers_changed
+
+    def _on_timers_changed(self) -> None:
+        self._timers_changed = True
 
     def start(self, restored: Mapping[str, Any] | None, data_before: int) -> None:
         """Start following the policy; `data_before` is the private memory in bytes before the application started."""
@@ -147,7 +159,7 @@ class Checkpointer:
 
     @property
     def _dirty(self) -> bool:
-        return self._kernel.handled != self._saved_at or self._has_running_work
+        return self._kernel.handled != self._saved_at or self._has_running_work or self._timers_changed
 
     def _skip_message(self) -> None:
         self._saved_at += self._saved_at >= 0
@@ -231,7 +243,9 @@ class Checkpointer:
             return
         if self._falling or not self._pace.allows(self._loop.time()):
             return  # until the next check
-        if not self._save_forked():
+        if self._forks and self._kernel.in_place:
+            self._kernel.in_place.postpone("fork", self._save_if_dirty)  # `_save` would not fork afterwards
+        elif not self._save_forked():
             self._save(0)
 
     def _save(self, number: int) -> None:
@@ -260,6 +274,7 @@ class Checkpointer:
         """Mark the current state as saved; return the time, and the file path for a large state."""
         # If the state could not be saved, do not retry before it has changed.
         self._saved_at = self._kernel.handled
+        self._timers_changed = False
         self._watch_methods()
         if self._config["messages"] is not None:
             self._save_due = self._saved_at + self._config["messages"]
@@ -282,8 +297,7 @@ class Checkpointer:
         """Take the checkpoint in a forked child if that is worthwhile; return whether it was forked."""
         if self._forks is None:
             self._forks = self._may_fork and data_size() - self._data_before >= _FORK_FROM_MEMORY
-        # This process would not know which changes of a `DurableDict` the child has saved.
-        if not self._forks or self._kernel.in_place or self._segments.in_use():
+        if not self._forks or self._kernel.in_place or self._state_needs_segments():
             return False
         snapshots.check_attributes(self._kernel)
         began, path = self._begin_save(0)
@@ -313,8 +327,8 @@ class Checkpointer:
                 self._write(["not_saved", 0, reason])
                 self.save_soon()
 
-        work = functools.partial(self._take_checkpoint, 0, path, None)
         try:
+            work = functools.partial(self._take_checkpoint, 0, path, self._save_timers(), forked=True)
             self._forked = forked = ForkedTask(self._loop, work, finish, _FORK_TIMEOUT)
         except OSError:
             self._forks = False
@@ -322,7 +336,26 @@ class Checkpointer:
         self._pace.begin(began)
         return True
 
-    def _take_checkpoint(self, number: int, path: str | None, saving: Saving | None) -> list[Any]:
+    def _state_needs_segments(self) -> bool:
+        """Return whether the application has a large `DurableDict`, whose changes only this process can track."""
+        timers = None if self._timers is None else self._timers.updated_table()
+        return self._segments.in_use() if timers is None else not all_small(besides=timers)
+
+    def _save_timers(self) -> Saving | None:
+        """Send the segments of the actor's timers, so that a forked child can take the rest of the checkpoint."""
+        if self._timers is None or (table := self._timers.updated_table()) is None:
+            return None
+        saving = self._segments.begin()
+        assert saving is not None
+        saving.save_only(self._timers.path, table)
+        self._segments.send(saving)
+        # The node now drops the segments that earlier pickles need, so those cannot be carried forward.
+        self._unsaved.saved_by_child({})
+        return saving
+
+    def _take_checkpoint(
+        self, number: int, path: str | None, saving: Saving | None, *, forked: bool = False
+    ) -> list[Any]:
         """Return a ``saved`` or ``not_saved`` frame."""
         try:
             snapshot = snapshots.take(self._kernel, in_place=True, saving=saving)
@@ -335,7 +368,7 @@ class Checkpointer:
             snapshot["skipped"] = self._unsaved.explain(snapshot["skipped"])
             if not self._config["durable"]:  # a durable instance rejects incomplete checkpoints
                 self._unsaved.carry_forward(snapshot)
-            if saving is not None:
+            if saving is not None and not forked:
                 self._segments.send(saving)
             skipped = [[path_name(path), why] for path, why in snapshot["skipped"].items()]
             payload = _large_state(path, snapshot, self._once_calls.memory.size) or dumps_snapshot(snapshot)

@@ -436,6 +436,7 @@ class Host:
         if isinstance(actor := actor_of(kernel), ActorServer):
             actor.timers.report = self._report_timer
             actor.timers.deaths = config["timer_deaths"]
+            self._checkpointer.watch_timers(actor.timers)
         write_durable = self.write
         if config["durable"]:
             self._checkpointed = CheckpointedResponses(self._loop, self.write, self._checkpointer.save_soon)

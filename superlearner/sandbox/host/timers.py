@@ -1,6 +1,8 @@
 """`call_later`: timers that are saved with an actor's object.
 
-A timer leaves the table within the call that runs it, so a checkpoint has either the timer or its effect.
+A timer leaves the table within the call that runs it, so a checkpoint has either the timer or its effect. Any
+thread may set or cancel a timer, even while a checkpoint is being taken. So it only queues an edit, and the event loop
+applies the edits to the table.
 """
 
 from __future__ import annotations
@@ -12,6 +14,7 @@ import math
 import threading
 import time
 import traceback
+from collections import deque
 from collections.abc import Awaitable, Callable, Mapping, MutableMapping
 from functools import partial
 from typing import Any, NamedTuple
@@ -20,7 +23,7 @@ from superlearner._util.durations import in_seconds
 from superlearner._util.immutable import immutable
 from superlearner.core.retry import MAX_DEATHS
 from superlearner.errors import InvalidSpec, NotInProcess
-from superlearner.otp.lowlevel import INFO, DurableDict, Process, Sender, ServerProcess, current
+from superlearner.otp.lowlevel import INFO, DurableDict, Process, Sender, ServerProcess, converted, current
 from superlearner.otp.messages import one_line
 from superlearner.sandbox.pickling.payload import dumps, loads
 
@@ -31,8 +34,11 @@ _MIN_SLEEP = 0.001
 _MAX_SLEEP = 5.0
 #: A timer's deadline in Unix time, and its number.
 Key = tuple[float, int]
-#: By key: the name of the method, and its positional and keyword arguments.
-Table = MutableMapping[Key, tuple[str, Any, Any]]
+#: The name of a timer's method, and its positional and keyword arguments.
+Entry = tuple[str, Any, Any]
+Table = MutableMapping[Key, Entry]
+#: How many removed keys the heap may hold, beyond as many as there are timers.
+_HEAP_SLACK = 100
 
 
 def call_later(delay: Any, callback: Callable[..., Any], /, *args: Any, **kwargs: Any) -> TimerHandle:
@@ -41,13 +47,35 @@ def call_later(delay: Any, callback: Callable[..., Any], /, *args: Any, **kwargs
     Parameters
     ----------
     delay
-        Seconds, a ``timedelta``, or a string such as ``"15 minutes"``.
+        Seconds, a ``timedelta`` of Python, pandas or NumPy, or a string such as ``"15 minutes"``.
     callback
         A method of the actor, such as ``self.expire``. It is stored by name, and runs as a queued call.
     *args, **kwargs
         Its arguments, which are copied now.
+
+    Returns
+    -------
+    TimerHandle
+        Has ``when()`` and ``cancel()``. The timer also runs if the handle is dropped.
+
+    Raises
+    ------
+    InvalidSpec
+        The delay is not a valid duration, or the callback is not a method of this actor; no timer was set.
+    NotInProcess
+        The calling code does not run in an actor.
+
+    Examples
+    --------
+    >>> class Cart:
+    ...     def add(self, article):
+    ...         self.article = article
+    ...         call_later("15 minutes", self.expire)
+    ...     def expire(self):
+    ...         self.article = None
     """
-    if (timers := _timers_here()) is None:
+    timers = _timers_here()
+    if timers is None:
         error = NotInProcess("call_later() works only inside an actor; no timer was set.")
         error.advice = "Create the object with cluster.actor(); in a GenServer, use send_after()."
         raise error
@@ -70,13 +98,14 @@ class TimerHandle:
 
     def cancel(self) -> bool:
         """Cancel the timer; return False if it has already started or was cancelled."""
-        if (timers := _timers_here()) is None or timers.actor != self.actor:
+        timers = _timers_here()
+        if timers is None or timers.actor != self.actor:
             error = NotInProcess(
                 f"Only the actor {self.actor!r} can cancel its timer; the timer is unchanged."
             )
             error.advice = "Call cancel() in one of its methods."
             raise error
-        return timers.remove(self.key) is not None
+        return timers.remove(self.key)
 
 
 class WithTimers(NamedTuple):
@@ -96,10 +125,16 @@ class Timers:
     def __init__(self, process: ServerProcess) -> None:
         self._process = process
         self.actor = process.kernel.sandbox
+        #: The actor's path in the supervision tree.
+        self.path = process.path
         self._now: Callable[[], float] = getattr(process.loop, "unix_time", time.time)
         #: Becomes a `DurableDict` with the first timer, so that other actors do not pay for one.
         self.table: Table = {}
         self._created = 0
+        #: The keys of the timers that are set, and the changes that `table` still lacks; None removes a timer.
+        self._keys: set[Key] = set()
+        self._edits: deque[tuple[Key, Entry | None]] = deque()
+        #: Guards `_created` and `_keys`. A checkpoint never takes it: in a forked child, it may stay locked forever.
         self._lock = threading.Lock()
         #: The objects whose methods ``__init__`` has set timers for.
         self._owners: list[Any] = []
@@ -112,6 +147,8 @@ class Timers:
         #: Reports the start and end of a timer to the node; and how often each timer has killed an earlier host.
         self.report: Callable[[str, bool], None]
         self.deaths: Mapping[str, int] = {}
+        #: Called, in any thread, when a timer was set or removed.
+        self.on_change: Callable[[], None] = lambda: None
 
     def add(self, seconds: float, callback: Any, arguments: tuple[Any, Any]) -> TimerHandle:
         """Set a timer."""
@@ -124,18 +161,20 @@ class Timers:
                 f"{callback!r} is not a method of this actor; no timer was set. Timers are stored by the name of "
                 "their method: use call_later(delay, self.method, *args)."
             )
+        args, kwargs = arguments
         try:
-            inspect.signature(callback, follow_wrapped=False).bind(*arguments[0], **arguments[1])
+            inspect.signature(callback, follow_wrapped=False).bind(*args, **kwargs)
         except TypeError as error:
             raise InvalidSpec(f"The arguments do not fit {name}(): {error}; no timer was set.") from None
         if running == "__init__":
             self._owners.append(owner)
+
         with self._lock:
-            if not self._created:
-                self.table = DurableDict()
             self._created += 1
             key = self._now() + seconds, self._created
-            self.table[key] = name, *arguments
+            self._edits.append((key, (name, args, kwargs)))
+            self._keys.add(key)
+        self.on_change()
         self._process.loop.call_soon_threadsafe(self._push, key)
         return TimerHandle(self.actor, key)
 
@@ -147,23 +186,51 @@ class Timers:
                     "call_later() was given another object's method; pass a method of the actor."
                 )
 
-    def remove(self, key: Key) -> tuple[str, Any, Any] | None:
-        """Remove a timer; return its call, or None if it is not set."""
+    def remove(self, key: Key) -> bool:
+        """Remove a timer; return False if it is not set."""
         with self._lock:
-            return self.table.pop(key, None)
+            if key not in self._keys:
+                return False
+            self._keys.remove(key)
+            self._edits.append((key, None))
+        self.on_change()
+        return True
+
+    def updated_table(self) -> DurableDict[Key, Entry] | None:
+        """Apply the queued edits, and return the table; None if the actor has never set a timer."""
+        if not isinstance(self.table, DurableDict):
+            if not self._edits:
+                return None
+            self.table = DurableDict()
+        for _ in range(len(self._edits)):  # a thread may keep adding more
+            key, entry = self._edits.popleft()
+            if entry is None:
+                self.table.pop(key, None)
+            else:
+                self.table[key] = entry
+        return self.table
 
     def saved(self, state: Any) -> Any:
         """Return the checkpointed form of the actor's object."""
-        return WithTimers(state, self._created, self.table) if self._created else state
+        table = self.updated_table()
+        return state if table is None else WithTimers(state, self._created, table)
 
     def restore(self, saved: Any) -> Any:
         """Restore the timers from the result of `saved`; return the object."""
         if type(saved) is not WithTimers:
             return saved
-        saved.table.update(self.table)  # timers set by __setstate__
-        self.table, self._created = saved.table, saved.created + self._created
+        saved.table.update(self.updated_table() or {})  # timers set by __setstate__
+        self.table = saved.table
+        with self._lock:
+            self._created += saved.created
+            self._keys.update(self.table)
         self._rebuild_heap()
         return saved.object
+
+    def convert(self) -> None:
+        """Convert the timers' arguments to the classes of a reload."""
+        self.updated_table()
+        self.table = converted(self.table)
 
     def pause(self, paused: bool) -> None:
         """Start timers only while this instance owns and serves the sandbox; others would run again after a restore."""
@@ -172,13 +239,14 @@ class Timers:
 
     def take_due(self) -> TimerCall | None:
         """Handle `TIMER_DUE`: return the call to run, if there still is one."""
-        key = self._earliest()
-        entry = self.table.get(heapq.heappop(self._heap)) if key and key[0] <= self._now() else None
+        due = self._pop_due()
         self._queued = False
         self._arm()
-        if key is None or entry is None:
+        if due is None:
             return None
-        call = TimerCall(self, self._process, key, entry[0])
+
+        key, entry = due
+        call = TimerCall(self, self._process, key, entry)
         self.report(call.id, True)
         if self.deaths.get(call.id, 0) < MAX_DEATHS:
             return call
@@ -188,28 +256,40 @@ class Timers:
         self._process.kernel.save_then(partial(self.report, call.id, False))  # the node then resets its count
         return None
 
+    def _pop_due(self) -> tuple[Key, Entry] | None:
+        key = self._earliest()
+        if key is None or key[0] > self._now():
+            return None
+        heapq.heappop(self._heap)
+        self.updated_table()
+        entry = self.table.get(key)
+        return None if entry is None else (key, entry)
+
     def _push(self, key: Key) -> None:
+        self.updated_table()
         heapq.heappush(self._heap, key)
-        if len(self._heap) > 2 * len(self.table) + 100:
+        if len(self._heap) > 2 * len(self._keys) + _HEAP_SLACK:
             self._rebuild_heap()
         self._arm()
 
     def _rebuild_heap(self) -> None:
         with self._lock:
-            self._heap = sorted(self.table)
+            self._heap = sorted(self._keys)
 
     def _earliest(self) -> Key | None:
         """Return the next timer; None if there is none, or none may run."""
-        while self._heap and self._heap[0] not in self.table:
+        while self._heap and self._heap[0] not in self._keys:
             heapq.heappop(self._heap)
         return self._heap[0] if self._heap and not self._paused else None
 
     def _arm(self) -> None:
         if self._alarm is not None:
             self._alarm.cancel()
-        if self._queued or (key := self._earliest()) is None:
+        key = None if self._queued else self._earliest()
+        if key is None:
             return
-        if (wait := key[0] - self._now()) > 0:
+        wait = key[0] - self._now()
+        if wait > 0:
             self._alarm = self._process.loop.call_later(min(max(wait, _MIN_SLEEP), _MAX_SLEEP), self._arm)
         else:
             self._queued = True
@@ -219,20 +299,20 @@ class Timers:
 class TimerCall(Sender):
     """A timer that is due, as the caller of its method."""
 
-    def __init__(self, timers: Timers, process: Process, key: Key, method: str) -> None:
+    def __init__(self, timers: Timers, process: Process, key: Key, entry: Entry) -> None:
         super().__init__(process.pid)
         self._timers = timers
         self._process = process
         self.key = key
-        self.method = method
+        self.method, self._args, self._kwargs = entry
         #: Without the deadline, which differs if a restart has to set the timer again.
-        self.id = f"{key[1]} {method}"
+        self.id = f"{key[1]} {self.method}"
 
     def run(self, state: Any) -> Awaitable[None] | None:
         """Consume the timer and call its method; return what is left to await."""
-        if (entry := self._timers.remove(self.key)) is None:  # a concurrent call has cancelled it
+        if not self._timers.remove(self.key):  # a concurrent call has cancelled it
             return None
-        value = getattr(state, self.method)(*entry[1], **entry[2])
+        value = getattr(state, self.method)(*self._args, **self._kwargs)
         return _without_result(value) if inspect.iscoroutine(value) else None
 
     def answer(self, value: Any) -> None:
@@ -240,7 +320,8 @@ class TimerCall(Sender):
         if self._process.status in ("stopping", "exited"):
             return  # interrupted: the last checkpoint applies
         if value[0] == "error":
-            traceback.print_exception(error := loads(value[1], "the error"))
+            error = loads(value[1], "the error")
+            traceback.print_exception(error)
             self.alert(f"it raised {one_line(error)}")
         self._timers.report(self.id, False)
 
@@ -257,7 +338,8 @@ async def _without_result(value: Awaitable[Any]) -> None:
 
 def _timers_here() -> Timers | None:
     server = getattr(current.get(None), "server", None)
-    return timers if isinstance(timers := getattr(server, "timers", None), Timers) else Timers.hosted
+    timers = getattr(server, "timers", None)
+    return timers if isinstance(timers, Timers) else Timers.hosted
 
 
 def _name_of(method: Any) -> str | None:
