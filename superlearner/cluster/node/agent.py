@@ -55,6 +55,7 @@ RENEWER_OP = "superlearner_renewer"
 NODE_LOST_OP = "superlearner_gone"
 NODE_REJOINED_OP = "superlearner_back"
 SETTLED_OP = "superlearner_settled"
+_LONGEST_NAME = 63
 
 
 def node_name(worker_name: object) -> str:
@@ -63,7 +64,7 @@ def node_name(worker_name: object) -> str:
     >>> node_name("alpha"), node_name(0), node_name("tcp://10.0.0.7:40001")
     ('alpha', '0', 'tcp-10-0-0-7-40001')
     """
-    return re.sub(r"[^A-Za-z0-9_]+", "-", str(worker_name)).strip("-")[:63]
+    return re.sub(r"[^A-Za-z0-9_]+", "-", str(worker_name)).strip("-")[:_LONGEST_NAME]
 
 
 def spares_needed(node: Node) -> int:
@@ -124,6 +125,7 @@ class NodeAgent(Node):
         if self.fenced and self.lease_length is not None:
             self.fork_server.enforce(self.shared_lease)
         self.states = self.make_state_folder(worker.local_directory)
+
         self._peers = Peers(ChannelNodeClient(servers.connection_args(worker)), PEER_TIMEOUT, self._spawn)
         self._reports = ConfirmedReports(self.report)
         self._membership = Membership(
@@ -140,6 +142,7 @@ class NodeAgent(Node):
         self._replicator = Replicator(self, worker.address, self.lease, self._peers, self._reports)
         self._clients = ClientServer(self, self.lease)
         self._departure = Departure(self, self.lease, self._clients)
+
         try:
             await self.open_storage()
             #: Labels of this node, matched by the ``node_selector`` of sandboxes.
@@ -150,10 +153,11 @@ class NodeAgent(Node):
             self.report("node_failed", node=self.node, reason=f"{type(error).__name__}: {error}")
             self.shared_lease.close()
             raise
-        way = partial(
+
+        locator = partial(
             ClusterLocator, worker.address, worker.scheduler.address, servers.connection_args(worker)
         )
-        self.message_router = MessageRouter(self.find, lambda: self.lease.holds, way, self.lease.defer)
+        self.message_router = MessageRouter(self.find, lambda: self.lease.holds, locator, self.lease.defer)
         rpc = {
             CHANNEL_OP: self._clients.serve,
             NODE_OP: Commands(self).serve,
@@ -171,6 +175,7 @@ class NodeAgent(Node):
             SETTLED_OP: self._reports.on_confirmed,
         }
         servers.add_handlers(worker, rpc={}, stream=stream)
+
         self._membership.join()
         self._telemetry = asyncio.create_task(
             self.sample(self.own_pids, self.interval), name="superlearner-telemetry"

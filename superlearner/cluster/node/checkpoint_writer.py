@@ -105,10 +105,12 @@ class CheckpointWriter:
 
         reading = asyncio.create_task(asyncio.to_thread(self.files.others, sandbox, known, note))
         try:
-            while (await asyncio.wait((reading,), timeout=PROGRESS_INTERVAL))[1]:
+            while True:
+                done, _ = await asyncio.wait((reading,), timeout=PROGRESS_INTERVAL)
+                if done:
+                    return reading.result()
                 if progress and (newest := self.files.newest(sandbox)):
                     self._report("checkpoint_downloading", sandbox, newest, dict(progress))
-            return reading.result()
         finally:
             reading.cancel()
 
@@ -146,8 +148,8 @@ class CheckpointWriter:
 
     async def _sync(self, sandbox: str, version: Version) -> None:
         syncing = asyncio.create_task(self._in_thread(partial(self.files.sync, sandbox)))
-        _, overdue = await asyncio.wait((syncing,), timeout=SYNC_OVERDUE)
-        overdue = set() if self.files.remote else overdue  # there, a sync only deletes old objects
+        _, pending = await asyncio.wait((syncing,), timeout=SYNC_OVERDUE)
+        overdue = bool(pending) and not self.files.remote  # in a bucket, a sync only deletes old objects
         if overdue:
             why = f"its checkpoint was not synced to disk in {self.files.path} within {SYNC_OVERDUE:g} s"
             self._report("state_at_risk", sandbox, version, {"risk": "fsync", "until_restart": True}, why)
@@ -185,8 +187,8 @@ class CheckpointWriter:
 
     async def write_newest(self, sandbox: str, policy: Checkpoint) -> None:
         """Write the newest checkpoint that the node has of a sandbox, if it has any."""
-        for version in self._node.checkpoints.newest(sandbox)[:1]:
-            await self.write(version, policy)
+        if versions := self._node.checkpoints.newest(sandbox):
+            await self.write(versions[0], policy)
 
     def _report(
         self,
@@ -197,7 +199,7 @@ class CheckpointWriter:
         reason: str | None = None,
     ) -> None:
         node = self._node.node
-        (epoch, _) = version
+        epoch, _ = version
         event = Event(
             kind, at=unix_time(), node=node, sandbox=sandbox, epoch=epoch, reason=reason, detail=detail
         )

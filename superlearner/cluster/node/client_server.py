@@ -54,7 +54,10 @@ class ClientServer:
             elif len(lease.deferred) >= MAX_DEFERRED:
                 for id, _, _ in refusals(message):
                     channel.answer(id, REFUSED, _OVERLOADED)
-            elif tuple(message[2:4]) not in node.instances or not lease.defer(partial(handle, message)):
+            else:
+                _, _, sandbox, epoch, *_ = message
+                if (sandbox, epoch) in node.instances and lease.defer(partial(handle, message)):
+                    return
                 for refused in refusals(message):
                     channel.answer(*refused)
 

@@ -72,7 +72,8 @@ class Lease:
         self._loop: Timers = asyncio.get_running_loop() if loop is None else loop
         self._shared = shared or SharedLease()
         self._grace = grace
-        self._timers: list[Timer] = []
+        self._request_timer: Timer | None = None
+        self._expiry_timer: Timer | None = None
         self._ended = True
         #: Actions waiting for the suspension to end, in order.
         self.deferred: list[Callable[[], object]] = []
@@ -100,10 +101,8 @@ class Lease:
         self._held.begin(self._loop.time())
         if self.length is not None:
             self._shared.grant(self._held.until)
-            self._timers = [
-                self._loop.call_later(self.length / REQUESTS_PER_LEASE, self._ask_again),
-                self._loop.call_at(self.until + self._grace, self._check),
-            ]
+            self._request_timer = self._loop.call_later(self.length / REQUESTS_PER_LEASE, self._ask_again)
+            self._watch_expiry()
         self._run_deferred()
 
     def end(self, *, now: bool = False) -> None:
@@ -133,14 +132,19 @@ class Lease:
         """Extend the lease by the response to request `number`."""
         if self._held.granted(number, self._loop.time()):
             self._shared.grant(self._held.until)
-            self._timers[1].cancel()
-            self._timers[1] = self._loop.call_at(self.until + self._grace, self._check)
+            assert self._expiry_timer is not None
+            self._expiry_timer.cancel()
+            self._watch_expiry()
             self._extended()
             self._run_deferred()
 
     def _cancel_timers(self) -> None:
-        for timer in self._timers:
-            timer.cancel()
+        for timer in (self._request_timer, self._expiry_timer):
+            if timer is not None:
+                timer.cancel()
+
+    def _watch_expiry(self) -> None:
+        self._expiry_timer = self._loop.call_at(self.until + self._grace, self._check)
 
     def _run_deferred(self) -> None:
         deferred = self.deferred
@@ -151,15 +155,15 @@ class Lease:
     def _ask_again(self) -> None:
         assert self.length is not None
         number = self._held.ask(self._loop.time())
-        self._timers[0] = self._loop.call_later(self.length / REQUESTS_PER_LEASE, self._ask_again)
+        self._request_timer = self._loop.call_later(self.length / REQUESTS_PER_LEASE, self._ask_again)
         self._ask(number)
         if self.holds:  # the renewer may have ended a suspension
             self._run_deferred()
 
     def _check(self, responses_read: bool = False) -> None:
         if self._loop.time() < self.until + self._grace:
-            self._timers[1] = self._loop.call_at(self.until + self._grace, self._check)
+            self._watch_expiry()
         elif responses_read:
             self._ran_out()
         else:
-            self._timers[1] = self._loop.call_later(READ_TIME, self._check, True)
+            self._expiry_timer = self._loop.call_later(READ_TIME, self._check, True)

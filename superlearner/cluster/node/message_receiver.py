@@ -106,7 +106,8 @@ class MessageReceiver:
 
     def _refuse(self, stream: int, generation: int, seq: int) -> None:
         # A request of an earlier generation may be refused late, after it has waited for the host.
-        if generation != (latest := self._refused.get(stream, 0)):
+        latest = self._refused.get(stream, 0)
+        if generation != latest:
             self._refused[stream] = max(generation, latest)
             self._push(("refused", stream, generation, seq))
 

@@ -152,8 +152,9 @@ class Node(NodeServices):
         That happens if this node was partitioned from the sandbox's node before that node was lost.
         """
         held = self.checkpoints.newest(sandbox)
-        kept = None if self.writer is None else self.writer.files.newest(sandbox)
-        return held if kept is None or (held and held[0].version >= kept) else []
+        stored = None if self.writer is None else self.writer.files.newest(sandbox)
+        outdated = stored is not None and held and held[0].version < stored
+        return [] if outdated else held
 
     async def _with_stored(
         self, sandbox: str, versions: Iterable[CheckpointVersion]
@@ -283,13 +284,17 @@ class Node(NodeServices):
     async def _measure(self, measure: Measure, own: Iterable[int]) -> dict[str, Any]:
         hosts = {id: instance for (id, _), instance in self.instances.items() if instance.pid}
         server = self.fork_server
-        of_node = (*own, *([server.pid] if server.pid else []), *server.spares)
+        of_node = list(own)
+        if server.pid:
+            of_node.append(server.pid)
+        of_node += server.spares
         pids = {id: instance.pid or 0 for id, instance in hosts.items()}
         sample = await measure(of_node, pids)
-        for id, figures in sample["sandboxes"].items():
+
+        for id, metrics in sample["sandboxes"].items():
             host = hosts[id]
-            figures |= {"responsive": host.responsive, **host.counts(), **host.traffic()}
-        counts = [figures["processes"] for figures in sample["sandboxes"].values()]
+            metrics |= {"responsive": host.responsive, **host.counts(), **host.traffic()}
+        counts = [metrics["processes"] for metrics in sample["sandboxes"].values()]
         sample["processes"] = sum(count for count in counts if count is not None)
         return sample
 
@@ -303,4 +308,5 @@ def refusals(message: tuple[Any, ...]) -> list[list[Any]]:
     """Return the refusals of a message for an instance that is not on this node; it was not handled."""
     verb, id, sandbox, epoch, *_ = message
     why = stale_epoch(str(StaleEpoch(sandbox, epoch)))
-    return [[one, REFUSED, why] for one in (id if verb == "calls" else (id,))]
+    ids = id if verb == "calls" else (id,)  # a batch has several
+    return [[one, REFUSED, why] for one in ids]

@@ -42,8 +42,14 @@ class Renewer:
 
     def ensure_running(self) -> None:
         """Start it, or restart it if it was killed."""
-        if self._settings is None or (self._process is not None and (self._process.poll() or 0) >= 0):
+        if self._settings is None:
             return
+        if self._process is not None:
+            status = self._process.poll()
+            killed = status is not None and status < 0
+            if not killed:
+                return
+
         self._stop()
         try:
             self._process = subprocess.Popen(

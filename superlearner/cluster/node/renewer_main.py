@@ -22,6 +22,8 @@ from superlearner.sandbox.spawn.shared_lease import SharedLease
 
 #: Timeout in seconds for connecting and sending; the scheduler may be blocked too.
 _TIMEOUT = 60.0
+#: The fraction of a lease for which it leaves the CPU to its node, which is starting.
+_START_DELAY = 1 / 8
 
 
 class _Renewer:
@@ -33,7 +35,7 @@ class _Renewer:
         self._asked = -math.inf
 
     def run(self) -> None:
-        time.sleep(self._length / 8)  # the node is starting
+        time.sleep(self._length * _START_DELAY)
         try:
             self._connect()
         except OSError as error:

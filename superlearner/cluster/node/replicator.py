@@ -58,14 +58,15 @@ class Replicator:
         # A peer reads a large state, and the segments that it lacks, from here.
         pulled = version.large or bool(version.manifest)
         size = version.total_size
-        command, body = (
-            ("copy", pickle.dumps((version.head(), keep, self._address)))
-            if pulled
-            else ("store", pickle.dumps((version.plain(), keep), pickle.HIGHEST_PROTOCOL))
-        )
-        reachable = tuple((node, address) for node, address in peers if address not in self._peers.lost)
         if pulled:
+            command = "copy"
+            body = pickle.dumps((version.head(), keep, self._address))
             self._node.copying[version.sandbox, *version.version] = version
+        else:
+            command = "store"
+            body = pickle.dumps((version.plain(), keep), pickle.HIGHEST_PROTOCOL)
+
+        reachable = tuple((node, address) for node, address in peers if address not in self._peers.lost)
         limit = replica_timeout(size, needed=True)
         asked = [
             (node, address, client.start_request(address, command, body, limit=limit))
@@ -76,8 +77,11 @@ class Replicator:
                 await asyncio.sleep(0)
             if writer is None:
                 copies = Replication()
+            elif written:
+                copies = await writer.write(version, policy)
             else:
-                copies = await writer.write(version, policy) if written else Replication(in_directory=False)
+                copies = Replication(in_directory=False)
+
             if late := [answer for _, _, answer in asked if not answer.done()]:
                 await asyncio.wait(late, timeout=replica_timeout(size, needed=not replies_wait))
             # Those that have responded come first.
@@ -88,7 +92,8 @@ class Replicator:
                 # Do not raise its error: the traceback would keep the state file alive until garbage collection.
                 if not answer.done():
                     await asyncio.wait((answer,))
-                if isinstance(error := answer.exception(), TimeoutError):
+                error = answer.exception()
+                if isinstance(error, TimeoutError):
                     self._peers.mark_silent(address)
                 if isinstance(error, OSError):
                     continue
@@ -97,9 +102,11 @@ class Replicator:
                 except OSError:
                     continue
                 copies = copies.with_response(node, stored=not refused)
-            if copies.is_empty and not copies.stale and writer is not None and not written:
+
+            nowhere = copies.is_empty and not copies.stale
+            if nowhere and writer is not None and not written:
                 copies = await writer.write(version, policy)
-            elif copies.is_empty and not copies.stale and writer is None and size <= MAX_LEFT_SIZE:
+            elif nowhere and writer is None and size <= MAX_LEFT_SIZE:
                 left = await self._leave_copy(version, limit)
                 copies = replace(
                     copies, on_control_plane=left, trouble="" if left else "the control plane does not answer"

@@ -87,20 +87,20 @@ class NodeMeter:
         for pid in dict.fromkeys((*own, *ids)):
             try:
                 meter = meters.get(pid) or ProcessMeter(pid)
-                reading = meter.read()
+                size, share = meter.read()
             except OSError:
                 continue  # it has exited
             self._meters[pid] = meter
-            memory += reading[0]
-            shares.append(reading[1])
+            memory += size
+            shares.append(share)
             if pid in ids:
-                sandboxes[ids[pid]] = {"memory": reading[0], "cpu": reading[1]}
+                sandboxes[ids[pid]] = {"memory": size, "cpu": share}
+
         measured = [share for share in shares if share is not None]
-        used, total = machine_used, machine_total = _machine_memory()
+        machine_used, machine_total = _machine_memory()
         own_limit = self._memory_limit if self._memory_limit < machine_total else None
-        if own_limit is not None:
-            used = memory
-            total = own_limit
+        used = machine_used if own_limit is None else memory
+        total = machine_total if own_limit is None else own_limit
         return {
             "at": time.time(),
             "memory": memory,

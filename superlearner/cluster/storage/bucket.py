@@ -51,7 +51,11 @@ _PROBE_KEY = re.compile(r"probes/[0-9a-f]{32}/(access|\d+)")
 _SMALL = (3.0, 3.0)
 _LARGE = (10.0, 120.0)
 _MULTIPART = (12.0, 120.0)
+#: Bytes from which a body is large, of one part of an upload, and at least of one block of a download.
+_LARGE_SIZE = 2**20
 _PART = 8 * 2**20
+_DOWNLOAD_BLOCK = 2**16
+_CONCURRENT_PARTS = 4
 _BACKOFF = Backoff(first=0.05, longest=1.0)
 #: Retries while the store seems to be down. They take about 2 s, so that a caller gets `NotDurable`, not a timeout.
 _RETRIES = 6
@@ -105,7 +109,9 @@ class Bucket:
         name, _, prefix = self.url.removeprefix("s3://").partition("/")
         try:  # `from_url` panics on HTTP options such as allow_http, and rejects aws_endpoint_url_s3
             options = s3_options.for_obstore(self._options, name)
-            given, timeout = options["client_options"], timedelta(seconds=timeouts[timed_out])
+            given = options["client_options"]
+            first, after_timeout = timeouts
+            timeout = timedelta(seconds=after_timeout if timed_out else first)
             if "read_timeout" in options:  # a long one, as is usual with s3fs, must not use up the lease
                 chosen = timedelta(seconds=float(options.pop("read_timeout")))
                 timeout = chosen if timed_out else min(chosen, timeout)
@@ -166,10 +172,13 @@ class Bucket:
             except Unavailable as error:
                 if not retries or (attempt > 1 and monotonic() > deadline):
                     raise
-                retries -= not isinstance(error, Overloaded)
+                if not isinstance(error, Overloaded):
+                    retries -= 1
                 # obstore's own retry after a timeout may end in another error, such as NoSuchUpload.
-                timed_out |= isinstance(error, NoResponse) or monotonic() - started > timeouts[0]
-            time.sleep(_BACKOFF.wait(attempt + 1) * random.uniform(0.5, 1))
+                if isinstance(error, NoResponse) or monotonic() - started > timeouts[0]:
+                    timed_out = True
+            jitter = random.uniform(0.5, 1)
+            time.sleep(jitter * _BACKOFF.wait(attempt + 1))
         raise AssertionError
 
     def read(self, key: str, *, retries: int = _RETRIES) -> Tagged[bytes]:
@@ -232,7 +241,8 @@ class Bucket:
         """Write an object of any size, unconditionally."""
         size = len(content) if isinstance(content, bytes) else content.stat().st_size
         self._send(
-            lambda store: store.put(key, content, chunk_size=_PART, max_concurrency=4), _timeouts(size)
+            lambda store: store.put(key, content, chunk_size=_PART, max_concurrency=_CONCURRENT_PARTS),
+            _timeouts(size),
         )
 
     def download(self, key: str) -> Iterator[bytes]:
@@ -246,7 +256,7 @@ class Bucket:
         def request(store: S3Store) -> tuple[int, Iterator[Any]]:
             found = _get(store, key, received)
             total = found.meta["size"]
-            blocks = found.stream(min_chunk_size=2**16)
+            blocks = found.stream(min_chunk_size=_DOWNLOAD_BLOCK)
             first = next(blocks, b"")  # an attempt without progress has failed
             return total, itertools.chain([first], blocks)
 
@@ -300,11 +310,12 @@ class Bucket:
         """Delete the objects of this probe and of abandoned ones. Ages are by the store's clock."""
         listed = self._list("probes")
         written = {one["path"]: one["last_modified"] for one in listed if _PROBE_KEY.fullmatch(one["path"])}
-        self.delete(
-            key
-            for key, at in written.items()
-            if key.startswith(folder) or written.get(f"{folder}/access", at) - at > _ABANDONED
-        )
+        now = written.get(f"{folder}/access")
+
+        def is_abandoned(key: str) -> bool:
+            return now is not None and now - written[key] > _ABANDONED
+
+        self.delete(key for key in written if key.startswith(folder) or is_abandoned(key))
 
     def _is_atomic(self, folder: str) -> bool:
         with ThreadPoolExecutor(_RACES) as threads:
@@ -316,16 +327,21 @@ class Bucket:
         with ThreadPoolExecutor(_RACERS) as threads:
             for _ in range(2):
                 bodies = [uuid.uuid4().bytes for _ in range(_RACERS)]
-                if sum(map(bool, threads.map(partial(self.swap, key, tag=tag, patient=True), bodies))) > 1:
+                results = threads.map(partial(self.swap, key, tag=tag, patient=True), bodies)
+                winners = [new_tag for new_tag in results if new_tag]
+                if len(winners) > 1:
                     return False
-                if (found := self.read(key)).value not in bodies:
+                found = self.read(key)
+                if found.value not in bodies:
                     return False
                 tag = found.tag
         return True
 
 
 def _timeouts(size: int) -> tuple[float, float]:
-    return _SMALL if size < 2**20 else _LARGE if size <= _PART else _MULTIPART
+    if size < _LARGE_SIZE:
+        return _SMALL
+    return _LARGE if size <= _PART else _MULTIPART
 
 
 def _get(store: S3Store, key: str, offset: int = 0) -> GetResult:

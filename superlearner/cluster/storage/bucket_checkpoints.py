@@ -150,8 +150,12 @@ class BucketCheckpoints:
     def sync(self, sandbox: str) -> None:
         """Delete the objects that commits have superseded; the commits themselves are durable already."""
         known = self._known.get(sandbox)
-        if known is None or not known.garbage or known.head is None or (head := known.head.value) is None:
+        if known is None or not known.garbage:
             return
+        committed = known.head  # read once: a commit in another thread clears it
+        if committed is None or committed.value is None:
+            return
+        head = committed.value
         known.garbage = False
 
         def names() -> list[str]:

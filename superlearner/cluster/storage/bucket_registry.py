@@ -18,6 +18,7 @@ import uuid
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import suppress
+from functools import partial
 from typing import Any, NamedTuple, TypeVar
 
 import msgpack
@@ -38,6 +39,8 @@ T = TypeVar("T")
 #: Renewals per term, and seconds between attempts while the store fails.
 RENEWALS = 4
 RETRY = 0.5
+#: Concurrent requests to the store.
+_THREADS = 16
 _OWN_KEY = re.compile(r"(sandboxes/[^/]+/[0-9a-f]{32})/([^/]+)")
 _DEPOSED = (
     "another scheduler has taken over the store, or its root object was deleted. Restart this scheduler"
@@ -94,9 +97,10 @@ class BucketRegistry:
         self._garbage: list[str] = []
         #: Completed by the attempt that covers the latest change.
         self._saved: Future[None] = Future()
-        self._dirty = self._closing = False
+        self._dirty = False
+        self._closing = False
         self._changed = threading.Condition()
-        self._threads = ThreadPoolExecutor(16, "superlearner-store")
+        self._threads = ThreadPoolExecutor(_THREADS, "superlearner-store")
         self._committer = threading.Thread(
             target=self._keep_committing, name="superlearner-store", daemon=True
         )
@@ -121,7 +125,8 @@ class BucketRegistry:
             assert self._root.value is not None
             entries, self._groups, self._set_aside, self._cluster_id = self._root.value.registry
             self._entries = {id: Entry(*entry) for id, entry in entries.items()}
-            self._complete, self._garbage = self._snapshot(), self._unused(listed)
+            self._complete = self._snapshot()
+            self._garbage = self._unused(listed)
             self._change()
             self._committer.start()
             list(self._threads.map(self._load, self._entries))
@@ -137,13 +142,17 @@ class BucketRegistry:
             ) from None
 
     def _unused(self, listed: list[re.Match[str]]) -> list[str]:
+        """Return the keys of destroyed sandboxes and of replaced specs, among the `listed` ones."""
         specs = {entry.folder: entry.spec for entry in self._entries.values()}
-        return [
-            key[0]
-            for key in listed
-            if key[1] not in self._set_aside
-            and (key[1] not in specs or (key[2].startswith("spec-") and key[0] != specs[key[1]]))
-        ]
+        unused = []
+        for match in listed:
+            key = match.group()
+            folder, name = match.groups()
+            if folder in self._set_aside:
+                continue
+            if folder not in specs or (name.startswith("spec-") and key != specs[folder]):
+                unused.append(key)
+        return unused
 
     def _load(self, sandbox: str) -> None:
         entry = self._entries[sandbox]
@@ -222,10 +231,7 @@ class BucketRegistry:
                 folder = f"sandboxes/{id}/{uuid.uuid4().hex}"
                 key = ""
                 epoch = kept.epoch
-                create = lambda head: head or Head(kept.epoch)  # noqa: E731
-                self._uploads[f"{folder}/head"] = lambda: on_head(
-                    self._bucket, folder, rules.update(Tagged(None, None), create)
-                )
+                self._uploads[f"{folder}/head"] = partial(self._create_head, folder, epoch)
             else:
                 folder, key, epoch, _ = old
             if self._specs.get(id) != kept.spec:
@@ -238,12 +244,18 @@ class BucketRegistry:
             self._entries[id] = Entry(folder, key, max(epoch, kept.epoch), status)
             self._change()
 
+    def _create_head(self, folder: str, epoch: int) -> None:
+        """Create a new sandbox's head object, unless an earlier attempt has."""
+        missing: Tagged[Head] = Tagged(None, None)
+        on_head(self._bucket, folder, rules.update(missing, lambda head: head or Head(epoch)))
+
     def forget(self, sandbox: str, epoch: int | None) -> None:
         """Delete all objects of a sandbox, unless an epoch later than `epoch` has begun."""
         with self._changed:
             entry = self._entries.get(sandbox)
             if entry is not None and (epoch is None or entry.epoch <= epoch):
-                self._discard(f"{self._entries.pop(sandbox).folder}/")
+                del self._entries[sandbox]
+                self._discard(f"{entry.folder}/")
                 self._specs.pop(sandbox, None)
                 self._change()
 
@@ -253,7 +265,8 @@ class BucketRegistry:
             return None
         self.unreadable = [one for one in self.unreadable if one[0] != sandbox]
         with self._changed:
-            self._set_aside.append(folder := self._entries.pop(sandbox).folder)
+            folder = self._entries.pop(sandbox).folder
+            self._set_aside.append(folder)
         return f"{self.path}/{folder}"
 
     def save_group(self, kept: SavedGroup) -> None:
@@ -302,7 +315,8 @@ class BucketRegistry:
     def _change(self) -> None:
         with self._changed:
             if not self._dirty:
-                self._dirty, self._saved = True, Future()
+                self._dirty = True
+                self._saved = Future()
                 self._saved.set_running_or_notify_cancel()  # a waiter that gives up must not cancel it for the others
             self._changed.notify()
 
@@ -317,20 +331,28 @@ class BucketRegistry:
                 registry = self._snapshot()
                 uploads = dict(self._uploads)
                 garbage = list(self._garbage)
+
             failure = self.failure if self.deposed else self._commit(registry, uploads, closing=closing)
             if failure is None:
                 with self._changed:
                     self._uploads = {key: one for key, one in self._uploads.items() if key not in uploads}
                     del self._garbage[: len(garbage)]
-                if garbage:
-                    self._delete(garbage) if closing else self._threads.submit(self._delete, garbage)
+                if garbage and closing:
+                    self._delete(garbage)
+                elif garbage:
+                    self._threads.submit(self._delete, garbage)
+
             expired = failure is not None and monotonic() >= self.owned_until
             if (failure, expired) != (self.failure, self.expired):
                 self.failure = failure
                 self.expired = expired
                 self.on_failure()
-            if saved is not None:
-                saved.set_result(None) if failure is None else saved.set_exception(OSError(failure))
+            if saved is None:
+                continue
+            if failure is None:
+                saved.set_result(None)
+            else:
+                saved.set_exception(OSError(failure))
 
     def _commit(
         self, registry: Any, uploads: dict[str, Callable[[], object]], *, closing: bool
@@ -358,10 +380,12 @@ class BucketRegistry:
             upload.result()
 
     def _until_renewal(self) -> float:
-        return self.owned_until - self._term + self._term / RENEWALS - monotonic()
+        last_renewal = self.owned_until - self._term
+        return last_renewal + self._term / RENEWALS - monotonic()
 
     def _renew(self, term: float) -> None:
-        known, self._root = self._root, None  # unknown if the write fails
+        known = self._root
+        self._root = None  # unknown if the write fails
         self._root, until = self._on_root(rules.renew(known, self._owner, term, self._complete))
         with self._changed:
             self.owned_until = -math.inf if self._closing else until

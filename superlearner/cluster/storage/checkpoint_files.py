@@ -62,31 +62,38 @@ class CheckpointFiles:
         sandbox = version.sandbox
         folder = f"{self._sandboxes}/{version.sandbox}"
         stored = stored_versions(folder)
-        if stored and stored[0][0] > version.epoch:
-            raise StaleEpoch(sandbox, version.epoch, stored[0][0])
+        stored_epoch = stored[0][0] if stored else version.epoch
+        if stored_epoch > version.epoch:
+            raise StaleEpoch(sandbox, version.epoch, stored_epoch)
         if not sync and version.version in stored:
             return  # its file may be the synced one
         if not stored:  # an earlier sandbox may have had this id
             with self._lock:
                 self._retention.pop(sandbox, None)
             self._segments.pop((sandbox, version.epoch), None)
+
         released = self._release(sandbox, stored, keep)
         reused = released.pop() if released else None
         _delete(released)
         try:
             if sync:
                 self._sync_spec(sandbox)
-            if version.manifest or self._segments or (stored and stored[0][0] < version.epoch):
-                self._put_segments(version, first=not stored or stored[0][0] < version.epoch, sync=sync)
+            new_epoch = stored_epoch < version.epoch
+            if version.manifest or self._segments or new_epoch:
+                self._put_segments(version, first=new_epoch or not stored, sync=sync)
             write_checkpoint(self._file(sandbox, version.version), version, reused, sync=sync)
         except FileNotFoundError:
             if not Path(self._sandboxes).is_dir():  # unmounted or deleted as a whole
                 raise
             raise StaleEpoch(sandbox, version.epoch) from None
+
         with self._lock:
             retention = self._retention[sandbox]
             first = retention.last_synced is None
-            (retention.synced if sync else retention.written)(version.version)
+            if sync:
+                retention.synced(version.version)
+            else:
+                retention.written(version.version)
         if first:  # once, not on every write
             with suppress(OSError):
                 Path(folder, STORED).touch(mode=0o600)
@@ -132,7 +139,10 @@ class CheckpointFiles:
         spec = Path(self._sandboxes, sandbox, SPEC)
         with self._lock:
             first = self._retention[sandbox].last_synced is None
-        for path in [*stages(spec), spec] if first else stages(spec):
+        paths = stages(spec)
+        if first:
+            paths.append(spec)
+        for path in paths:
             with suppress(FileNotFoundError):
                 sync_file(path)
         if first:

@@ -80,7 +80,8 @@ class ConnectionInfo:
     def forget(self) -> None:
         """Remove the files of a cluster that has exited, but never its successor's."""
         if self.path:
-            left = read_connection(path := Path(self.path))
+            path = Path(self.path)
+            left = read_connection(path)
             if left is not None and (left.pid, left.identity) == (self.pid, self.identity):
                 path.unlink(missing_ok=True)
         if self.directory and Path(self.directory).name.startswith("superlearner-"):  # a safety check

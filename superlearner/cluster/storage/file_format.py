@@ -38,6 +38,7 @@ _MAX_HEAD = 4096
 #: The header of binary data in msgpack, with four bytes for its size.
 _BINARY = struct.Struct(">BI")
 _BIN32 = 0xC6
+_MAX_BINARY = 2**32 - 1
 _VERSION = struct.Struct(">QQ")
 _SUFFIX = ".checkpoint"
 
@@ -122,7 +123,8 @@ def write_checkpoint(path: str, version: CheckpointVersion, reused: str | None, 
 def write_segment(path: str, content: Content, *, sync: bool) -> None:
     """Write a segment atomically; with `sync` its name still needs `sync_folder`."""
     with _replacing(path) as handle:
-        for block in [content] if isinstance(content, bytes) else content.blocks():
+        blocks = [content] if isinstance(content, bytes) else content.blocks()
+        for block in blocks:
             write_all(handle, block)
         if sync:
             os.fsync(handle)
@@ -209,7 +211,7 @@ def _write_large(handle: int, version: CheckpointVersion) -> None:
     os.lseek(handle, size, os.SEEK_SET)
     for piece in _packed(version):
         checksum = zlib.crc32(piece, checksum)
-        size = size + len(piece)
+        size += len(piece)
         write_all(handle, piece)
     os.ftruncate(handle, size)
     os.lseek(handle, 0, os.SEEK_SET)
@@ -225,7 +227,7 @@ def _packed(version: CheckpointVersion) -> Iterator[bytes]:
         yield pack(name)
         if name != "payload":
             yield pack(value)
-        elif isinstance(version.payload, bytes) or version.size >= 2**32:
+        elif isinstance(version.payload, bytes) or version.size > _MAX_BINARY:
             raise OSError(f"a state of {version.size:,} bytes cannot be written in this format")
         else:
             yield _BINARY.pack(_BIN32, version.size)
@@ -237,6 +239,8 @@ def _read_large(path: Path, states: StateFolder) -> CheckpointVersion:
     with path.open("rb") as file:
         seal = file.read(_SEALED)
         head = file.read(_MAX_HEAD)
+
+        # The fields before the payload
         unpacker = msgpack.Unpacker()
         unpacker.feed(head)
         fields = {}
@@ -245,16 +249,23 @@ def _read_large(path: Path, states: StateFolder) -> CheckpointVersion:
             fields[name] = unpacker.unpack()
         start = unpacker.tell() + _BINARY.size
         _, size = _BINARY.unpack_from(head, unpacker.tell())
+
+        # The payload
         file.seek(_SEALED + start)
         checksum = zlib.crc32(head[:start])
         with states.new() as writer:
             while writer.size < size and (block := file.read(min(BLOCK, size - writer.size))):
                 checksum = zlib.crc32(block, checksum)
                 writer.write(block)
+
+            # The fields after it
             unpacker = msgpack.Unpacker()
-            unpacker.feed(rest := file.read())
+            rest = file.read()
+            unpacker.feed(rest)
             _check(path, seal, zlib.crc32(rest, checksum))
-            fields |= {unpacker.unpack(): unpacker.unpack() for _ in range(count - len(fields) - 1)}
+            for _ in range(count - len(fields) - 1):
+                name = unpacker.unpack()
+                fields[name] = unpacker.unpack()
             return CheckpointVersion(payload=writer.finish(size, fields["checksum"]), **fields)
 
 

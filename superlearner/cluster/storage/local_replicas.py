@@ -64,9 +64,8 @@ class LocalReplicas(CheckpointStore):
         for sandbox in {path.name.partition(".")[0] for path in Path(folder).iterdir()}:
             try:
                 segments = SegmentReader(partial(self._segment_path, sandbox), states)
-                found = [
-                    (one, slot) for slot in (0, 1) if (one := self._read(sandbox, slot, states, segments))
-                ]
+                slots = [(self._read(sandbox, slot, states, segments), slot) for slot in (0, 1)]
+                found = [(version, slot) for version, slot in slots if version is not None]
                 for version, slot in sorted(found):
                     super().put(version)
                     self._slots[sandbox] = slot
@@ -101,8 +100,11 @@ class LocalReplicas(CheckpointStore):
         path = f"{self._folder}/{version.sandbox}.{slot}"
         body = self._pack(_VALUES(version))
         handle = self._handles.get(path) or self._open(path)
-        if new_manifest := version.manifest != self._manifests.get(path, b""):
+        new_manifest = version.manifest != self._manifests.get(path, b"")
+        if new_manifest:
             self._add_segments(version)
+
+        # The last write makes the slot valid: a small version as a whole, otherwise its header.
         commit = _HEADER.pack(len(body), zlib.crc32(body))
         if len(commit) + len(body) <= _PAGE and not version.large and path not in self._linked:
             commit += body
@@ -112,6 +114,7 @@ class LocalReplicas(CheckpointStore):
             self._link_state(path, version)
         if os.pwrite(handle, commit, 0) != len(commit):
             raise OSError(f"{path} was only partially written")
+
         self._slots[version.sandbox] = slot
         if new_manifest:
             self._manifests[path] = version.manifest

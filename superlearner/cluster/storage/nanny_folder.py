@@ -32,8 +32,10 @@ class ReplicaFolder(NannyPlugin):
     def __init__(self, path: str) -> None:
         self.path = path
         lock = Path(f"{path}.new")
-        self._locks = held(path), os.open(lock, os.O_WRONLY | os.O_CREAT, 0o600)
-        fcntl.flock(self._locks[1], fcntl.LOCK_EX)
+        folder_lock = held(path)
+        dask_lock = os.open(lock, os.O_WRONLY | os.O_CREAT, 0o600)
+        self._locks = (folder_lock, dask_lock)
+        fcntl.flock(dask_lock, fcntl.LOCK_EX)
         lock.replace(path + DIR_LOCK_EXT)  # Dask must never find it unlocked
 
     def teardown(self, nanny: Nanny) -> None:

@@ -117,7 +117,8 @@ class StagedFiles:
                 if not self._jobs:
                     self._thread = None
                     return
-                job = self._jobs.pop(path := next(iter(self._jobs)))
+                path = next(iter(self._jobs))
+                job = self._jobs.pop(path)
             try:
                 with suppress(FileNotFoundError):  # removed in the meantime
                     job()

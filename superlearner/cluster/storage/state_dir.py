@@ -155,13 +155,13 @@ class StateDirectory:
 
     def unsynced(self) -> dict[tuple[type[SavedSandbox | SavedGroup], str], OSError]:
         """Return why the last sync of a sandbox or group failed, by type and id; it has to be saved again."""
-        return {
-            (SavedGroup, path.name)
-            if path.parent == self._groups
-            else (SavedSandbox, path.parent.name): error
-            for path, error in self._files.failures.copy().items()
-            if path.parent == self._groups or path.name == SPEC
-        }
+        found: dict[tuple[type[SavedSandbox | SavedGroup], str], OSError] = {}
+        for path, error in self._files.failures.copy().items():
+            if path.parent == self._groups:
+                found[SavedGroup, path.name] = error
+            elif path.name == SPEC:
+                found[SavedSandbox, path.parent.name] = error
+        return found
 
     def load_sandboxes(self) -> list[SavedSandbox]:
         """Return the stored sandboxes, by id; list damaged ones in `unreadable`."""
@@ -206,9 +206,10 @@ class StateDirectory:
     def stored_at(self, sandbox: str) -> float | None:
         """Return when the newest checkpoint of a sandbox was written; None if there is none."""
         folder = self.folder(sandbox)
-        return next(
-            ((folder / checkpoint_name(newest)).stat().st_mtime for newest in stored_versions(folder)), None
-        )
+        versions = stored_versions(folder)
+        if not versions:
+            return None
+        return (folder / checkpoint_name(versions[0])).stat().st_mtime
 
     def checkpoints(self, sandbox: str) -> list[CheckpointInfo]:
         """List a sandbox's checkpoints, newest first, with the sizes and times of their files."""

@@ -28,6 +28,9 @@ PIECE = 2**16
 PIECES = 32
 #: How many times as large as its layers a base is when it is replaced.
 RATIO = 16
+#: Estimated bytes that a segment adds to each record, and that a scalar other than a string takes.
+_RECORD_OVERHEAD = 8
+_SCALAR_SIZE = 4
 
 
 class SavedLog(NamedTuple):
@@ -61,7 +64,10 @@ class ChangeLog:
         #: Each with the numbers of its records.
         self._layers: list[tuple[SegmentId, list[int]]] = []
         self._tail: dict[int, Record | None] = {}
-        self._size = self._peak = self._tail_size = 0
+        #: Estimated bytes: of all records, their maximum since the base was begun, and of the tail.
+        self._size = 0
+        self._peak = 0
+        self._tail_size = 0
         #: Of the next base: the pieces so far, the numbers for the others, and how many layers it replaces.
         self._written: list[SegmentId] = []
         self._unwritten: list[list[int]] = []
@@ -75,9 +81,11 @@ class ChangeLog:
         for id in saved.base:
             records.update(pickle.loads(contents[id]))
         for id in saved.layers:
-            records.update(layer := pickle.loads(contents[id]))
+            layer = pickle.loads(contents[id])
+            records.update(layer)
             log._layers.append((id, list(layer)))
         records.update(saved.tail)
+
         log.records = {number: record for number, record in records.items() if record is not None}
         log._base = saved.base
         log._size = saved.size
@@ -108,8 +116,11 @@ class ChangeLog:
     def put(self, number: int, record: Record | None) -> None:
         """Set a record, or delete an existing one."""
         size = _estimate(record)
-        self._tail_size += size - (_estimate(self._tail[number]) if number in self._tail else 0)
+        if number in self._tail:
+            self._tail_size -= _estimate(self._tail[number])
         self._tail[number] = record
+        self._tail_size += size
+
         if number in self.records:
             self._size -= _estimate(self.records[number])
         if record is None:
@@ -123,7 +134,8 @@ class ChangeLog:
         self._peak = max(self._peak, self._size)
         mostly_new = self._tail_size > max(TAIL, self._size / 2)
         mostly_deleted = self._peak > 2 * self._size + TAIL
-        if mostly_new or mostly_deleted or not all(map(store.__contains__, self.segments)):
+        has_segments = all(map(store.__contains__, self.segments))
+        if mostly_new or mostly_deleted or not has_segments:
             self._start_afresh(store)
         elif self._tail_size > TAIL:
             self._add_layer(store)
@@ -145,9 +157,11 @@ class ChangeLog:
         self._set_tail(tail)
 
     def _set_tail(self, tail: Mapping[int, Record | None]) -> None:
-        self._tail, self._tail_size = dict(tail), sum(map(_estimate, tail.values()))
+        self._tail = dict(tail)
+        self._tail_size = sum(map(_estimate, tail.values()))
 
     def _start_afresh(self, store: Store) -> None:
+        """Replace all segments at once: by a whole base, or by the tail alone."""
         if self.is_small:
             self._reset(self.records)
             return
@@ -157,14 +171,17 @@ class ChangeLog:
             self._add_piece(store)
 
     def _add_layer(self, store: Store) -> None:
+        """Turn the tail into a layer, merged with the newest ones unless they are much larger."""
         numbers = set(self._tail)
         size = self._tail_size
         while len(self._layers) > self._replaced and size_of(self._layers[-1][0]) <= 2 * size:
             id, older = self._layers.pop()
             numbers.update(older)
             size += size_of(id)
-        self._layers.append((_add(store, {n: self.records.get(n) for n in numbers}), list(numbers)))
+        layer = _add(store, {number: self.records.get(number) for number in numbers})
+        self._layers.append((layer, list(numbers)))
         self._set_tail({})
+
         changes = sum(size_of(id) for id, _ in self._layers)
         if not self._unwritten and RATIO * changes > sum(map(size_of, self._base)):
             self._begin_base()
@@ -172,30 +189,40 @@ class ChangeLog:
             self._add_piece(store)
 
     def _begin_base(self) -> None:
+        """Divide the records among the pieces of the next base."""
         numbers = list(self.records)
-        length = len(numbers) // min(max(self._size // PIECE, 1), PIECES) + 1
+        pieces = min(max(self._size // PIECE, 1), PIECES)
+        length = len(numbers) // pieces + 1
         self._unwritten = [numbers[at : at + length] for at in range(0, len(numbers), length)]
-        self._peak, self._replaced = self._size, len(self._layers)
+        self._peak = self._size
+        self._replaced = len(self._layers)
 
     def _add_piece(self, store: Store) -> None:
+        """Write a piece of the next base, from last to first; the final one puts that base in use."""
         records = self.records
-        self._written.append(_add(store, {n: records[n] for n in self._unwritten[-1] if n in records}))
+        piece = {number: records[number] for number in self._unwritten[-1] if number in records}
+        self._written.append(_add(store, piece))
         self._unwritten.pop()
+
         if not self._unwritten:
-            self._base, self._layers = self._written[::-1], self._layers[self._replaced :]
+            self._base = self._written[::-1]
+            self._layers = self._layers[self._replaced :]
             self._written = []
             self._replaced = 0
 
 
 def _add(store: Store, records: Mapping[int, Record | None]) -> SegmentId:
-    content = pickle.dumps(records, 5)
-    store.setdefault(id := identify(content), content)
+    """Add a segment with these records to `store`, and return its id."""
+    content = pickle.dumps(records, protocol=5)
+    id = identify(content)
+    store.setdefault(id, content)
     return id
 
 
 def _estimate(record: Record | None) -> int:
     """Return about how many bytes a record takes in a segment."""
-    size = 8
-    for part in record if type(record) is tuple else (record,):
-        size += len(part) if type(part) is str or type(part) is bytes else 4
+    size = _RECORD_OVERHEAD
+    parts = record if type(record) is tuple else (record,)
+    for part in parts:
+        size += len(part) if type(part) is str or type(part) is bytes else _SCALAR_SIZE
     return size

@@ -218,8 +218,9 @@ class CheckpointStore:
             raise StaleEpoch(version.sandbox, version.epoch, current)
         held = self._versions.get(version.sandbox, ())
         # Segments are checked only when they change.
-        checked = not version.manifest or (held and version.segments and held[0].segments is version.segments)
-        if not (version.payload_intact if checked else version.intact):
+        same_segments = held and version.segments and held[0].segments is version.segments
+        intact = version.payload_intact if same_segments or not version.manifest else version.intact
+        if not intact:
             why = f"version {version.version} does not match its checksum"
             raise CheckpointFailed(version.sandbox, SEGMENT_LOST if version.payload_intact else why)
         versions = [version, *held]
@@ -244,9 +245,9 @@ class CheckpointStore:
         if kept:
             self._versions[sandbox] = kept
             return len(held) - len(kept)
-        over = held[0].epoch if epoch is None and held else epoch
-        if over is not None:
-            self._fences[sandbox] = max(over + 1, self._fences.pop(sandbox, 0))
+        last_dropped = held[0].epoch if epoch is None and held else epoch
+        if last_dropped is not None:
+            self._fences[sandbox] = max(last_dropped + 1, self._fences.pop(sandbox, 0))
             while len(self._fences) > self._limit:
                 self._fences.popitem(last=False)
         return len(held)

@@ -65,7 +65,8 @@ def update(known: Tagged[T] | None, change: Callable[[T | None], T]) -> Requests
         value = change(seen.value)
         if value == seen.value:
             return seen
-        if (tag := (yield Swap(value, seen.tag))) is not None:
+        tag = yield Swap(value, seen.tag)
+        if tag is not None:
             return Tagged(value, tag)
         known = None  # another writer came first, or this write took effect and was sent again
     raise TimeoutError(f"{ATTEMPTS} conditional writes in a row were rejected")
@@ -111,25 +112,29 @@ def acquire(owner: str, term: float, empty: Any) -> Requests[tuple[Tagged[Root],
             return root
         if root != seen.value:
             raise NotOwner
-        return (
-            Root(owner, term, 1, empty) if root is None else Root(owner, term, root.serial + 1, root.registry)
-        )
+        if root is None:
+            return Root(owner, term, 1, empty)
+        return Root(owner, term, root.serial + 1, root.registry)
 
     sent: float = yield ReadClock()
-    return (yield from update(seen, take)), sent + term
+    written = yield from update(seen, take)
+    return written, sent + term
 
 
 def _watch(seen: Tagged[Root]) -> Requests[Tagged[Root]]:
     """Return the root object as soon as it changes, or once the term of its owner has surely ended."""
     if seen.value is None or not seen.value.term:
         return seen
-    over: float = (yield ReadClock()) + safe_expiry(seen.value.term)
-    while (left := over - (yield ReadClock())) > 0:
-        yield Sleep(min(left, POLL))
+    began: float = yield ReadClock()
+    expiry = began + safe_expiry(seen.value.term)
+    while True:
+        now: float = yield ReadClock()
+        if now >= expiry:
+            return seen
+        yield Sleep(min(expiry - now, POLL))
         latest: Tagged[Root] = yield Read()
         if latest != seen:
             return latest
-    return seen
 
 
 def renew(
@@ -143,7 +148,8 @@ def renew(
         return Root(owner, term, root.serial + 1, registry)
 
     sent: float = yield ReadClock()
-    return (yield from update(known, extend)), sent + term
+    written = yield from update(known, extend)
+    return written, sent + term
 
 
 # -- Fenced checkpoints

@@ -81,7 +81,9 @@ class ReplyGate(Generic[T]):
         #: By mark, in order: the replies that its checkpoint is the first to cover.
         self._covered: deque[tuple[int, list[T]]] = deque()
         #: The last mark, the last stored one, and the last one that a reply has waited for.
-        self._mark = self._stored = self._needed = 0
+        self._mark = 0
+        self._stored = 0
+        self._needed = 0
         self._frozen = False
 
     def hold(self, reply: T) -> None:
@@ -106,7 +108,8 @@ class ReplyGate(Generic[T]):
         self._mark += 1
         if self._uncovered:
             self._covered.append((self._mark, self._uncovered))
-            self._uncovered, self._needed = [], self._mark
+            self._uncovered = []
+            self._needed = self._mark
         return self._mark
 
     def stored(self, mark: int) -> None:
@@ -250,7 +253,9 @@ class SilentPeers:
     def choose(self, peers: Addresses, *, needed: bool) -> Addresses:
         """Return the peers that get a checkpoint; if all are silent and a replica is `needed`, all of them."""
         responsive = tuple(peer for peer in peers if peer[1] not in self._addresses)
-        return responsive or (peers if needed else ())
+        if needed and not responsive:
+            return peers
+        return responsive
 
 
 class Holders:

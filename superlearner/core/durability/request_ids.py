@@ -104,7 +104,8 @@ class RequestMemory:
         known = self._running.get(id) if record is None else record.digest
         if known is None:
             caller, _, number = id.rpartition(".")
-            if (watermark := self._watermark(caller)) and number.isdecimal() and int(number) < watermark:
+            watermark = self._watermark(caller)
+            if watermark and number.isdecimal() and int(number) < watermark:
                 return "evicted"
             self._running[id] = digest
             return "new"
@@ -125,11 +126,12 @@ class RequestMemory:
         """Record the reply to a request, which has now taken effect; only the first reply counts."""
         digest = self._running.pop(id, None)
         if digest is None:
-            deferred = self._records.get(id)
-            if deferred is None or deferred[2] is not None:
+            if id not in self._records:
+                return
+            digest, _, earlier_status, _ = self._records[id]
+            if earlier_status is not None:
                 return
             del self._records[id]  # entries are ordered by reply
-            digest = deferred[0]
         self._records[id] = (digest, now, status, body)
         self.size += len(body)
         self._expire(now)
@@ -137,25 +139,33 @@ class RequestMemory:
 
     def evict(self, id: str) -> None:
         """Drop the reply to a request, if there is one."""
-        record = self._records.get(id)
-        if record is not None and record[2] is not None:
-            self._records[id] = (record[0], record[1], EVICTED, b"")
-            self.size -= len(record[3])
+        if id not in self._records:
+            return
+        digest, at, status, body = self._records[id]
+        if status is not None:
+            self._records[id] = (digest, at, EVICTED, b"")
+            self.size -= len(body)
 
     def acknowledge(self, caller: str, below: int, now: float) -> None:
         """Forget the requests of a caller whose numbers are less than `below`, and refuse them from now on."""
-        if below <= (watermark := self._watermark(caller)):
+        watermark = self._watermark(caller)
+        if below <= watermark:
             return
         for number in range(max(watermark, below - self._limit), below):
-            if (record := self._records.pop(f"{caller}.{number}", None)) is not None:
-                self.size -= len(record[3])
+            record = self._records.pop(f"{caller}.{number}", None)
+            if record is not None:
+                _, _, _, body = record
+                self.size -= len(body)
         self._records.pop(f"{caller}.", None)  # entries are ordered by time
         self._records[f"{caller}."] = (b"%d" % below, now, _WATERMARK, b"")
         self._expire(now)
 
     def _watermark(self, caller: str) -> int:
         record = self._records.get(f"{caller}.")
-        return int(record[0]) if record is not None and record[2] == _WATERMARK else 0
+        if record is None:
+            return 0
+        digest, _, status, _ = record
+        return int(digest) if status == _WATERMARK else 0
 
     def _enforce_budget(self) -> None:
         while self.size > self.budget:

@@ -55,13 +55,45 @@ _CODE_TYPES = (type, FunctionType)
 class DurableDict(MutableMapping[K, V]):
     """A mapping for the state of an actor or a GenServer, of which a checkpoint stores only what has changed.
 
-    It takes the arguments of `dict` and keeps the order of insertion. Changes in place are saved too, and objects that
-    values share stay shared. Outside a sandbox, and in messages, it is an ordinary mapping.
+    A checkpoint pickles a plain `dict` whole, so a durable call gets slower as the dict grows. A write to a
+    `DurableDict` costs about the same at any size. Use one for many small entities, such as orders or sessions.
 
-    >>> orders = DurableDict(ann=["tea"])
-    >>> orders.setdefault("bob", []).append("cake")
-    >>> orders
+    It behaves like a `dict` that is saved with the state: it keeps the order of insertion, changes in place are saved,
+    and objects that are mutable or compare by identity stay shared. Outside a sandbox, and in messages, it is an
+    ordinary mapping.
+
+    Parameters
+    ----------
+    items
+        The initial items: a mapping, or an iterable of (key, value) pairs.
+    **named
+        More items, with strings as keys.
+
+    Notes
+    -----
+    Looking up a mutable value makes the next checkpoint pickle that value, so avoid looping over all values in every
+    call. While something else refers to a mutable part of a value, every checkpoint pickles it.
+
+    It is not a `dict` and cannot be subclassed: pass ``dict(d)`` to functions such as `json.dumps`.
+
+    Examples
+    --------
+    >>> import superlearner as sl
+    >>> class Shop:
+    ...     def __init__(self):
+    ...         self.carts = sl.DurableDict(ann=["tea"])
+    ...
+    ...     def add(self, customer, article):
+    ...         self.carts.setdefault(customer, []).append(article)
+    >>> shop = Shop()
+    >>> shop.add("bob", "cake")
+    >>> shop.carts
     DurableDict({'ann': ['tea'], 'bob': ['cake']})
+
+    As a durable actor, the shop stores only Bob's cart before it replies:
+
+    >>> shop = cluster.actor(Shop, name="shop", durable=True)  # doctest: +SKIP
+    >>> shop.add("bob", "cake").result()  # doctest: +SKIP
     """
 
     __slots__ = ("__weakref__", "_code", "_inline", "_items", "_log", "_next", "_numbers", "_touched")
@@ -69,6 +101,7 @@ class DurableDict(MutableMapping[K, V]):
     _instances: ClassVar[weakref.WeakValueDictionary[int, DurableDict[Any, Any]]] = (
         weakref.WeakValueDictionary()
     )
+    #: The number of each key, and the item with each number.
     _numbers: dict[K, int]
     _items: dict[int, tuple[K, V]]
     #: An ordered set of the numbers of the items that may differ from their records.
@@ -78,6 +111,7 @@ class DurableDict(MutableMapping[K, V]):
     #: The classes and functions in records that cannot be imported; they are pickled with the state.
     _code: CodeTable
     _log: ChangeLog
+    #: The highest number so far.
     _next: int
 
     def __new__(cls, /, *_args: Any, **_kwargs: Any) -> Self:
@@ -107,18 +141,22 @@ class DurableDict(MutableMapping[K, V]):
         return value
 
     def __setitem__(self, key: K, value: V) -> None:
-        if (number := self._numbers.get(key)) is None:
-            number = self._next = self._next + 1
+        number = self._numbers.get(key)
+        if number is None:
+            self._next += 1
+            number = self._next
             self._items[number] = (key, value)
             self._numbers[key] = number
         else:
-            self._items[number] = self._items[number][0], value
+            original_key, _ = self._items[number]  # a dict keeps 1 when 1.0 is set
+            self._items[number] = (original_key, value)
         self._touched[number] = None
 
     def __delitem__(self, key: K) -> None:
         self._forget(self._numbers.pop(key))
 
     def _forget(self, number: int) -> tuple[K, V]:
+        """Remove and return an item; the next checkpoint records that, unless none has seen the item."""
         item = self._items.pop(number)
         if number in self._log.records or number in self._inline:
             self._touched[number] = None
@@ -156,8 +194,8 @@ class DurableDict(MutableMapping[K, V]):
 
     def popitem(self) -> tuple[K, V]:
         """Remove and return the last item, as `dict` does."""
-        key, value = self._forget(self._numbers.popitem()[1])
-        return key, value
+        _, number = self._numbers.popitem()
+        return self._forget(number)
 
     @classmethod
     def fromkeys(cls, keys: Iterable[K], value: Any = None) -> DurableDict[K, Any]:
@@ -332,6 +370,7 @@ class _Encoder:
         try:
             if sharing.is_shared(item):
                 return Reason.SHARED if is_value(item[0]) else Reason.KEY
+            nested: DurableDict[Any, Any]
             for nested in sharing.skipped:
                 if reason := nested._why_not_embedded():  # noqa: SLF001
                     return reason
@@ -428,6 +467,7 @@ class Saving:
 
 
 def any_exist() -> bool:
+    """Return whether this OS process has a `DurableDict`."""
     return bool(DurableDict._instances)  # noqa: SLF001
 
 
@@ -445,6 +485,7 @@ def all_small(besides: object = None) -> bool:
 
 @contextmanager
 def _setting(variable: ContextVar[T], value: T) -> Iterator[None]:
+    """Give a context variable a value within the block."""
     token = variable.set(value)
     try:
         yield
@@ -458,6 +499,7 @@ def loading(contents: Mapping[SegmentId, bytes]) -> Any:
 
 
 def _reduce(mapping: DurableDict[Any, Any]) -> tuple[Any, ...]:
+    """Reduce a dictionary in a state: to its changes if a `Saving` is in progress, otherwise to all its items."""
     saving = _saving.get(None)
     return mapping.__reduce__() if saving is None else saving.reduce(mapping)
 

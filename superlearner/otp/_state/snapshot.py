@@ -81,6 +81,7 @@ def _new_pickler(cls: Any, file: io.BytesIO, buffer_callback: Any = None) -> Any
 
 
 def _by_value(cls: Any, value: Any, arrays: list[pickle.PickleBuffer] | None, callback: Any) -> bytes:
+    """Pickle a value with a pickler of the class `cls`, which is based on cloudpickle's."""
     if arrays:  # left by the previous attempt
         arrays.clear()
     data, pickler = dump_reusing(value, partial(_new_pickler, cls), arrays, callback)
@@ -106,6 +107,7 @@ def _is_falling(process: Process) -> bool:
 
 
 def ended(kernel: Kernel) -> bool:
+    """Return whether the whole tree has exited."""
     return kernel.root is None
 
 
@@ -125,7 +127,9 @@ def take(kernel: Kernel, *, in_place: bool = False, saving: Saving | None = None
     if saving is not None:
         found["segments"] = saving.needed
     snapshot = {"version": _VERSION, "next_serial": kernel.next_serial, **found}
-    return snapshot | ({"ended": kernel.ended} if any(kernel.ended.values()) else {})
+    if any(kernel.ended.values()):
+        snapshot["ended"] = kernel.ended
+    return snapshot
 
 
 def _collect(
@@ -139,22 +143,28 @@ def _collect(
         if process.path is None:
             continue
         if isinstance(process, ServerProcess) and process.status != "starting":
-            host = process.server if isinstance(process.server, ClassHost) else None
-            dump = partial(_pickled, host.saved(process.state) if host else process.state, in_place=in_place)
-            if saving is not None:
-                dump = partial(saving.dump, process.path, dump)
-            if host:
-                dump = partial(host.dump, dump)
-            _put(states, skipped, process.path, dump)
+            _put(states, skipped, process.path, _dumper(process, in_place=in_place, saving=saving))
             if process.attribute_check is not None:
                 process.attribute_check.check()
         elif isinstance(process, SupervisorProcess) and process.state is not None:
-            added = [(c.key, c.spec) for c in process.state.children.values() if c.added]
+            added = [(child.key, child.spec) for child in process.state.children.values() if child.added]
             if added:
                 _put(children, skipped, process.path, partial(dumps, added))
             if process.state.adjusted:
                 options[process.path] = process.state.options()
     return {"states": states, "children": children, "options": options, "skipped": skipped}
+
+
+def _dumper(process: ServerProcess, *, in_place: bool, saving: Saving | None) -> Callable[[], Any]:
+    """Return a function that pickles the state of a server."""
+    host = process.server if isinstance(process.server, ClassHost) else None
+    state = host.saved(process.state) if host else process.state
+    dump: Callable[[], Any] = partial(_pickled, state, in_place=in_place)
+    if saving is not None:
+        dump = partial(saving.dump, process.path, dump)
+    if host:
+        dump = partial(host.dump, dump)
+    return dump
 
 
 def check_attributes(kernel: Kernel) -> None:
@@ -165,12 +175,14 @@ def check_attributes(kernel: Kernel) -> None:
 
 
 def _pickled(state: Any, *, in_place: bool) -> PickledState:
+    """Pickle a state; with `in_place`, its large arrays follow the pickle instead of being copied into it."""
     arrays: list[pickle.PickleBuffer] | None = [] if in_place else None
     pickled = dumps(state, arrays)
     return [pickled, *arrays] if arrays else pickled
 
 
 def _put(into: dict[Any, Any], skipped: dict[Any, str], path: Any, dump: Callable[[], Any]) -> None:
+    """Store the result of `dump` in `into`, or why it failed in `skipped`."""
     try:
         into[path] = dump()
     except Exception as error:  # recorded in the snapshot; the other states are kept
@@ -178,6 +190,7 @@ def _put(into: dict[Any, Any], skipped: dict[Any, str], path: Any, dump: Callabl
 
 
 def describe_failure(error: Exception) -> str:
+    """Return why a state could not be pickled."""
     return str(error) if isinstance(error, Unloadable) else f"{type(error).__name__}: {error}"
 
 
@@ -233,6 +246,7 @@ def ended_restored(kernel: Kernel) -> Iterator[None]:
 
 
 def parts(state: PickledState) -> list[Any]:
+    """Return the pickle of a state, followed by its large arrays."""
     return [state] if isinstance(state, bytes) else state
 
 
