@@ -137,7 +137,8 @@ class _Init:
 def _compiled_init(cls: Any) -> Any:
     # The placeholder that signatures show for a field with a ``default_factory``.
     scope: dict[str, Any] = {"_factory": dataclasses._HAS_DEFAULT_FACTORY}  # type: ignore[attr-defined]  # noqa: SLF001
-    parameters: dict[bool, list[str]] = {False: [], True: []}
+    positional: list[str] = []
+    keyword_only: list[str] = []
     lines = []
     for each in fields(cls):
         name = value = each.name
@@ -150,7 +151,8 @@ def _compiled_init(cls: Any) -> Any:
             default = "=_factory"
             value = f"_make_{name}() if {name} is _factory else {name}"
         if each.init:
-            parameters[bool(each.kw_only)].append(name + default)
+            parameters = keyword_only if each.kw_only else positional
+            parameters.append(name + default)
         elif default:
             value = f"_default_{name}" if each.default is not MISSING else f"_make_{name}()"
         else:
@@ -159,8 +161,8 @@ def _compiled_init(cls: Any) -> Any:
         lines.append(f"_set_{name}(self, {value})")
     if hasattr(cls, "__post_init__"):
         lines.append("self.__post_init__()")
-    keywords = ["*", *parameters[True]] if parameters[True] else []
-    head = ", ".join(["self", *parameters[False], *keywords])
+    keywords = ["*", *keyword_only] if keyword_only else []
+    head = ", ".join(["self", *positional, *keywords])
     exec(f"def __init__({head}):\n " + "\n ".join(lines or ["pass"]), scope)  # noqa: S102 - only field names
     init = scope["__init__"]
     init.__qualname__ = f"{cls.__qualname__}.__init__"

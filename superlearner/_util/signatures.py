@@ -65,9 +65,8 @@ def shows(options: Mapping[str, Any], *, keeps: bool = False) -> Callable[[F], F
             if name not in found.parameters
         ]
         before = [_readable(p) for p in own if p not in keywords]
-        function.__signature__ = found.replace(  # type: ignore[attr-defined]
-            parameters=[*before, *written, *(map(_readable, keywords) if keeps else [])]
-        )
+        after = [_readable(p) for p in keywords] if keeps else []
+        function.__signature__ = found.replace(parameters=[*before, *written, *after])  # type: ignore[attr-defined]
         return function
 
     return decorate

@@ -17,6 +17,9 @@ from superlearner.arsenal.operation import Operation
 
 Schema = Mapping[str, Any]
 
+#: How many validation errors a response lists.
+_MAX_PROBLEMS = 20
+
 
 def from_texts(
     operation: Operation, path: Mapping[str, str], query: Mapping[str, Sequence[str]]
@@ -166,7 +169,7 @@ def _whole_numbers(given: Mapping[str, Any], error: ValidationError) -> Mapping[
 def _problems(error: ValidationError, model: type[BaseModel]) -> tuple[tuple[str, str], ...]:
     """Return the place and the reason of each problem; never the value, which may be a secret."""
     found = error.errors(include_url=False, include_input=False, include_context=False)
-    return tuple((".".join(map(str, one["loc"])), _why(one, model)) for one in found[:20])
+    return tuple((".".join(map(str, one["loc"])), _why(one, model)) for one in found[:_MAX_PROBLEMS])
 
 
 def _why(problem: Mapping[str, Any], model: type[BaseModel]) -> str:

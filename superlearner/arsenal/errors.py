@@ -97,7 +97,7 @@ class NoOperation(SuperlearnerError):
         super().__init__(wanted, known)
         self.wanted = wanted
         near = did_you_mean(wanted, known)
-        self.advice = f"{near} " * bool(near) + "`superlearner op --list` lists all operations."
+        self.advice = f"{near} `superlearner op --list` lists all operations.".lstrip()
 
 
 class NoRoute(NoOperation):

@@ -147,8 +147,11 @@ def load(registry: Registry) -> Registry:
         registry.add_all(importlib.import_module(found.name))
     for point in sorted(entry_points(group=ENTRY_POINTS), key=lambda point: point.name):
         try:
-            found = point.load()
-            (registry.add_all if isinstance(found, ModuleType) else registry.add)(found)
+            loaded = point.load()
+            if isinstance(loaded, ModuleType):
+                registry.add_all(loaded)
+            else:
+                registry.add(loaded)
         except Exception:
             logger.exception("superlearner: the operations of %s were not registered", point.value)
     return registry

@@ -22,6 +22,9 @@ if TYPE_CHECKING:
     from superlearner.cluster.storage.connection_file import ConnectionInfo
     from superlearner.core.snapshot.cluster import ClusterSnapshot
 
+#: How many sandboxes a message names.
+_MAX_LISTED = 5
+
 
 def _names(_ctx: click.Context, _param: click.Parameter, number: int | None) -> list[str] | None:
     from superlearner.cluster.wire.names import node_names
@@ -45,7 +48,8 @@ def running_cluster() -> ConnectionInfo:
         return connection
     from superlearner.cluster.local.not_found import not_found
 
-    if not (state_path().exists() and (kept := _restorable(state_path()))):
+    kept = _restorable(state_path()) if state_path().exists() else None
+    if not kept:
         raise not_found()
     from superlearner.views.text.numbers import count
 
@@ -153,8 +157,8 @@ def _named(sandboxes: list[str]) -> str:
     """
     from superlearner.views.text import numbers as fmt
 
-    more = ", ..." if len(sandboxes) > 5 else ""
-    return f"{fmt.count(len(sandboxes), 'sandbox', 'sandboxes')} ({', '.join(sandboxes[:5])}{more})"
+    more = ", ..." if len(sandboxes) > _MAX_LISTED else ""
+    return f"{fmt.count(len(sandboxes), 'sandbox', 'sandboxes')} ({', '.join(sandboxes[:_MAX_LISTED])}{more})"
 
 
 def _unsaved() -> list[str]:
@@ -236,7 +240,8 @@ def stop(*, keep: bool, yes: bool, as_json: bool) -> None:
     In a terminal it asks for confirmation if there are sandboxes. With --keep they are restored on the next start.
     """
     connection = running_cluster()
-    if keep and not yes and (unsaved := _unsaved()):
+    unsaved = _unsaved() if keep and not yes else None
+    if unsaved:
         refused = SuperlearnerError(" ".join(["Nothing was stopped, because state would be lost.", *unsaved]))
         refused.advice = "Fix that first, or stop with --keep --yes and accept the loss."
         raise refused

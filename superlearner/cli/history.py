@@ -44,7 +44,10 @@ def history(
         page = write_page(
             playback_of(open_history()), real=True, title="A recorded run", save=save, show=show
         )
-        print_json({"written": str(page)}) if as_json else click.echo(f"Wrote {page}")
+        if as_json:
+            print_json({"written": str(page)})
+        else:
+            click.echo(f"Wrote {page}")
         return
     from superlearner.cluster.client.history import History
     from superlearner.cluster.storage.connection_file import journal_path

@@ -52,7 +52,9 @@ class Plan:
             if unknown[0] in supported(simulated=not self.simulated):
                 problem += f" It needs {'a real cluster' if self.simulated else '--simulated'}."
             raise click.BadParameter(problem, param_hint="--faults")
-        faults = (*(self.faults or valid), *["fill_disk"] * (self.disk is not None))
+        faults = tuple(self.faults or valid)
+        if self.disk is not None:
+            faults += ("fill_disk",)
         return FaultSchedule.generate(seed, self.seconds, faults, simulated=self.simulated)
 
     def play(self, seed: int) -> NemesisReport:
@@ -77,13 +79,19 @@ class Plan:
     def command(self, played: FaultSchedule) -> str:
         """Return the command that plays a schedule again."""
         whole = self.schedule(played.seed).steps
-        words = ["superlearner nemesis", *["--simulated"] * self.simulated]
-        words += [f"--seed {played.seed} --seconds {self.seconds:g}"]
-        words += [f"--faults {','.join(self.faults)}"] if self.faults else []
-        words += [] if self.state is None else [f"--state {self.state}"]
-        words += [] if self.disk is None else [f"--disk {shlex.quote(str(self.disk))}"]
+        words = ["superlearner nemesis"]
+        if self.simulated:
+            words.append("--simulated")
+        words.append(f"--seed {played.seed} --seconds {self.seconds:g}")
+        if self.faults:
+            words.append(f"--faults {','.join(self.faults)}")
+        if self.state is not None:
+            words.append(f"--state {self.state}")
+        if self.disk is not None:
+            words.append(f"--disk {shlex.quote(str(self.disk))}")
         if played.steps != whole:
-            words.append(f"--steps {shlex.quote(','.join(str(whole.index(step)) for step in played.steps))}")
+            numbers = ",".join(str(whole.index(step)) for step in played.steps)
+            words.append(f"--steps {shlex.quote(numbers)}")
         return " ".join(words)
 
 
@@ -160,7 +168,8 @@ def nemesis(
     try:
         with click.progressbar(chosen, label="Running seeds", file=sys.stderr) as row:
             for number in row:
-                trials.append(trial := plan.play(number))
+                trial = plan.play(number)
+                trials.append(trial)
                 if trial.verdict is not True and not as_json:
                     click.echo(f"\n{_failure_text(trial, plan)}\n")
     except KeyboardInterrupt:

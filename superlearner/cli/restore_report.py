@@ -120,7 +120,7 @@ def _settled(take_snapshot: Callable[[], ClusterSnapshot]) -> list[SandboxInfo]:
         if waited >= _QUIET and not announced:
             announced = True
             click.echo("Restoring sandboxes...", err=True)
-        time.sleep(0.05 + waited / 10)
+        time.sleep(0.05 + waited / 10)  # poll less often as the wait gets longer
 
 
 def unreadable(path: str | Path | None) -> dict[str, str]:

@@ -150,10 +150,12 @@ def bind(fault: str, arguments: Any) -> dict[str, Any]:
     ({'a': 'alpha', 'b': 'beta'}, {'node': 'alpha'})
     """
     signature = FAULTS[fault].signature
+    if isinstance(arguments, str):
+        arguments = [arguments]
     try:
         if isinstance(arguments, Mapping):
             return signature.bind(**arguments).arguments
-        return signature.bind(*([arguments] if isinstance(arguments, str) else arguments)).arguments
+        return signature.bind(*arguments).arguments
     except TypeError as error:
         raise InvalidSpec(f"{fault} in the schedule: {error}; no fault was injected.") from None
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import permutations, product
 from typing import Any
 
 from superlearner._util.immutable import immutable
@@ -108,9 +109,10 @@ def partition_links(groups: Sequence[Sequence[str]], nodes: Iterable[str]) -> tu
             f'partition({groups!r}) puts all nodes on one side; no fault was injected. Write [["alpha"], ["beta", '
             '"gamma"]].'
         )
-    return tuple(
-        sorted((a, b) for here in sides for there in sides if here is not there for a in here for b in there)
-    )
+    links: list[Link] = []
+    for here, there in permutations(sides, 2):
+        links.extend(product(here, there))
+    return tuple(sorted(links))
 
 
 def link_fault(
@@ -222,13 +224,9 @@ def cut_off(node: str, active: Iterable[FaultRecord]) -> tuple[str, ...]:
     >>> cut_off("alpha", [FaultRecord("partition-1", "partition", {"links": links}, at=0.0)])
     ('beta', 'scheduler')
     """
-    others = {
-        b if a == node else a
-        for fault in active
-        if fault.kind in {"cut", "flap", "partition"}
-        for a, b in fault.detail.get("links") or ()
-        if node in (a, b)
-    }
+    cuts = (fault for fault in active if fault.kind in {"cut", "flap", "partition"})
+    links = (link for fault in cuts for link in fault.detail.get("links") or ())
+    others = {b if a == node else a for a, b in links if node in (a, b)}
     return tuple(sorted(others, key=lambda end: (end in {SCHEDULER, CLIENT}, end)))
 
 

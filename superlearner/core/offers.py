@@ -36,9 +36,7 @@ class NotOffered(SuperlearnerError):
         super().__init__(name, known)
         self.name = name
         near = did_you_mean(name, [other for other in known if other != name])
-        self.advice = (
-            f"{near} " * bool(near) + "List the operations again; if this one is yours, register it again."
-        )
+        self.advice = f"{near} List the operations again; if this one is yours, register it again.".lstrip()
 
 
 @with_fields

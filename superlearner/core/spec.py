@@ -54,7 +54,9 @@ def example_name(wrong: Any, what: str) -> str:
     >>> example_name(0, "node"), example_name(None, "node"), example_name("a/b", "sandbox")
     ('0', 'alpha', 'shop-1')
     """
-    return str(wrong) if isinstance(wrong, int) else "alpha" if what.startswith("node") else "shop-1"
+    if isinstance(wrong, int):
+        return str(wrong)
+    return "alpha" if what.startswith("node") else "shop-1"
 
 
 def parse_bytes(text: int | str, option: str = "memory") -> int:

@@ -216,11 +216,11 @@ def _names(settings: Mapping[str, Any], prefix: str) -> Iterator[str]:
 
 def _in_seconds(settings: Mapping[str, Any], prefix: str = "") -> dict[str, Any]:
     """Return settings with numbers for durations that were written as text."""
-    return {
-        name: _in_seconds(value, f"{prefix}{name}.")
-        if isinstance(value, Mapping)
-        else _seconds(f"{prefix}{name}", value)
-        if isinstance(value, str) and f"{prefix}{name}" in _DURATIONS
-        else value
-        for name, value in settings.items()
-    }
+    converted = dict(settings)
+    for name, value in settings.items():
+        path = f"{prefix}{name}"
+        if isinstance(value, Mapping):
+            converted[name] = _in_seconds(value, f"{path}.")
+        elif isinstance(value, str) and path in _DURATIONS:
+            converted[name] = _seconds(path, value)
+    return converted

@@ -167,4 +167,5 @@ def live(
     draw: Callable[[], None], on_error: Callable[[BaseException], None], *, gather: float = DEBOUNCE
 ) -> Updater | InlineUpdater:
     """Return what keeps a view up to date on this platform."""
-    return (InlineUpdater if sys.platform == "emscripten" else Updater)(draw, on_error, gather=gather)
+    updater = InlineUpdater if sys.platform == "emscripten" else Updater
+    return updater(draw, on_error, gather=gather)

@@ -17,6 +17,9 @@ from superlearner.arsenal.http.tokens import read, token_path
 from superlearner.arsenal.operation import Operation
 from superlearner.arsenal.reference.openapi import API_ROOT, JSON
 
+#: Seconds to wait beyond an operation's timeout, so that the server's own timeout error can arrive.
+_TIMEOUT_MARGIN = 10
+
 
 def ask(
     url: str, operation: Operation, given: Mapping[str, Any], *, confirm: bool, token_file: Path | None = None
@@ -37,7 +40,7 @@ def ask(
     request = urllib.request.Request(target, data=body, headers=headers, method=operation.method)  # noqa: S310
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), _NoRedirect)
     try:
-        with opener.open(request, timeout=operation.timeout + 10) as answer:
+        with opener.open(request, timeout=operation.timeout + _TIMEOUT_MARGIN) as answer:
             return bytes(answer.read())
     except urllib.error.HTTPError as error:
         with error:

@@ -17,6 +17,8 @@ from superlearner.core.history import Event
 KEEP_ALIVE = 15.0
 #: Maximum number of events queued for one client. A slower one is disconnected, and continues with Last-Event-ID.
 MAX_QUEUED = 2000
+#: A sequence number of this many digits fits in a signed 64-bit integer.
+_MAX_SEQ_DIGITS = 18
 
 
 class Events(BaseHandler):
@@ -118,7 +120,7 @@ class Events(BaseHandler):
                     "events/stream", ((name, "this query parameter is unknown or repeated"),)
                 )
         last = self.request.headers.get("Last-Event-ID") or self.get_query_argument("since", None)
-        if last is not None and not (last.isascii() and last.isdecimal() and len(last) < 19):
+        if last is not None and not (last.isascii() and last.isdecimal() and len(last) <= _MAX_SEQ_DIGITS):
             raise r.InvalidParameters("events/stream", (("since", "it must be an event's sequence number"),))
         kind = self.get_query_argument("kind", None)
         sandbox = self.get_query_argument("sandbox", None)

@@ -16,6 +16,7 @@ from superlearner.errors import SuperlearnerError
 
 #: Number of random bytes in a token.
 SECRET_BYTES = 32
+_MIN_SECRET_LENGTH = 16
 
 
 class InvalidTokenFile(SuperlearnerError):
@@ -73,7 +74,7 @@ def read(path: Path) -> list[Token]:
             )
         if token.expires is not None and not isinstance(token.expires, int | float):
             raise InvalidTokenFile(f"The token {token.name!r} in {path} has an invalid expiry time.")
-        if len(token.secret) < 16:
+        if len(token.secret) < _MIN_SECRET_LENGTH:
             raise InvalidTokenFile(f"The secret of the token {token.name!r} in {path} is too short.")
     return tokens
 
@@ -101,7 +102,8 @@ class TokenFile:
         try:
             facts = self.path.stat()
         except FileNotFoundError:
-            self._tokens, self._seen = [], None  # a removed file revokes all tokens
+            self._tokens = []  # a removed file revokes all tokens
+            self._seen = None
             return
         seen = (facts.st_ino, facts.st_mtime_ns, facts.st_mode)
         if seen != self._seen:

@@ -61,7 +61,10 @@ async def send_message(cluster: AwaitedCluster, params: Message) -> Sent:
         converted = to_json_value(reply)
         return Sent(form=params.form, reply=converted.value, in_words=converted.in_words)
     await sandbox.process(params.process)
-    await (sandbox.cast if params.form == "cast" else sandbox.send)(params.process, message)
+    if params.form == "cast":
+        await sandbox.cast(params.process, message)
+    else:
+        await sandbox.send(params.process, message)
     return Sent(form=params.form, reply=None, in_words=[])
 
 

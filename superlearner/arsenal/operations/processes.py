@@ -82,7 +82,11 @@ async def list_processes(cluster: AwaitedCluster, params: ProcessQuery) -> Proce
 def _order(row: ProcessRow, sort: str) -> str:
     serial = 0 if row.pid is None else Pid(row.pid).serial
     place = f"{row.sandbox} {serial:012d}"
-    return place if sort == "pid" else f"{10**15 - getattr(row, sort):016d} {place}"
+    if sort == "pid":
+        return place
+    # The keys are compared as strings, so the value is inverted and padded to put the largest first.
+    inverted = 10**15 - getattr(row, sort)
+    return f"{inverted:016d} {place}"
 
 
 Key = Literal[

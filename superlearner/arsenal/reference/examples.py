@@ -102,7 +102,9 @@ def with_curl(operation: Operation, given: Mapping[str, Any]) -> str:
     curl -sS -H "$AUTH" -X POST "$URL/distributed/sandboxes/shop/restarts"
     """
     target, body = to_request(operation, given, confirm=operation.dangerous)
-    words = ['curl -sS -H "$AUTH"', *(['-H "$JSON"'] if body else [])]
+    words = ['curl -sS -H "$AUTH"']
+    if body:
+        words.append('-H "$JSON"')
     if operation.method != ("POST" if body else "GET"):
         words.append(f"-X {operation.method}")
     words.append(f'"$URL{target}"')
@@ -129,7 +131,9 @@ def as_command(operation: Operation, given: Mapping[str, Any], *, width: int = W
             words += [
                 f"{option} {shlex.quote(text)}" for text in (texts if isinstance(texts, list) else [texts])
             ]
-    return _lines([*words, *(["--confirm"] if operation.dangerous else [])], width)
+    if operation.dangerous:
+        words.append("--confirm")
+    return _lines(words, width)
 
 
 def in_python(operation: Operation, given: Mapping[str, Any]) -> str:
@@ -141,7 +145,8 @@ def in_python(operation: Operation, given: Mapping[str, Any]) -> str:
     """
     words = [_python(given[name]) for name in operation.in_path]
     words += [f"{name}={_python(given[name])}" for name in operation.beside_path if name in given]
-    words += ["confirm=True"] if operation.dangerous else []
+    if operation.dangerous:
+        words.append("confirm=True")
     call = f"cluster.ops.{operation.name}"
     line = f"{call}({', '.join(words)})"
     return line if len(line) <= WIDTH else "\n".join([f"{call}(", *(f"    {word}," for word in words), ")"])

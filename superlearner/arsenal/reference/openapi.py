@@ -167,7 +167,11 @@ def _responses(
             "schema": {"type": "string"},
         }
         responses["304"] = {"description": WHEN[304]}
-    always = {*ALWAYS, *({404} if operation.in_path else ()), *({409} if operation.dangerous else ())}
+    always = set(ALWAYS)
+    if operation.in_path:
+        always.add(404)
+    if operation.dangerous:
+        always.add(409)
     for status in sorted({*always, *operation.errors.values()}):
         names = [error.code for error, own in operation.errors.items() if own == status]
         codes = f" ({', '.join(names)})" if names else ""

@@ -158,9 +158,12 @@ def _operation(operation: Operation, openapi: Mapping[str, Any], *, jupyter: boo
     path = operation.route.path.replace("/", "<wbr>/")
     path = re.sub(r"\{\w+\}", lambda found: f"<i>{found[0]}</i>", path)
     marks = f'<span class="mark {operation.access}">{operation.access}</span>'
-    marks += '<span class="mark danger">dangerous</span>' if operation.dangerous else ""
     words = f"{operation.name} {operation.name.replace('_', ' ')} {operation.method} {operation.route.path} "
-    words += f"{operation.summary} {operation.group} {operation.access} {'dangerous' * operation.dangerous}"
+    words += f"{operation.summary} {operation.group} {operation.access} "
+    if operation.dangerous:
+        marks += '<span class="mark danger">dangerous</span>'
+        words += "dangerous"
+
     text = "".join(f"<p>{_text(part)}</p>" for part in operation.description.split("\n\n") if part.strip())
     body = [text, _facts(operation), _parameters(entry, openapi), _result(operation, entry, openapi)]
     body += [_failures(operation), _examples(operation, jupyter=jupyter)]
@@ -222,7 +225,8 @@ def _fields(
         kind = row.type if where is None else row.type.removesuffix(" or null").removesuffix(";")
         marks = f"<code>{escape(row.name)}</code><span>{escape(kind)}</span>"
         if where is not None:
-            marks += f"<span>in the {where[row.name]}</span>" if row.name in where else ""
+            if row.name in where:
+                marks += f"<span>in the {where[row.name]}</span>"
             if row.required:
                 marks += '<span class="need">required</span>'
             elif row.default in {None, "null"}:

@@ -141,7 +141,9 @@ class _Script:
         answered = await self._reply_from_successor(before, began)
         after = await self._info(REGISTER)
         # The node renews its lease four times within its length, so the last renewal may be a quarter of it ago.
-        early = answered - began < safe_expiry(LEASE) - LEASE / 4 - 0.1
+        earliest_expiry = safe_expiry(LEASE) - LEASE / 4
+        tolerance = 0.1
+        early = answered - began < earliest_expiry - tolerance
         self._log.verify(
             "a frozen node is replaced",
             began,

@@ -69,9 +69,11 @@ async def hold_copy(
 
 
 async def _hold_segment(segment: Callable[..., Coroutine[Any, Any, Any]], id: SegmentId) -> bytes:
-    if isinstance(found := await segment(id), bytes):
+    found = await segment(id)
+    if isinstance(found, bytes):
         return verified(id, found)
-    await copy_blocks(size_of(id), partial(segment, id), content := io.BytesIO())
+    content = io.BytesIO()
+    await copy_blocks(size_of(id), partial(segment, id), content)
     return verified(id, content.getvalue())
 
 

@@ -242,6 +242,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
     def _ask_for_worker(self) -> None:
         """Submit a placeholder task, so that an adaptive cluster starts a worker."""
         if not self._stopping and (self._placeholder is None or self._placeholder.done()):
+            # The task does nothing. It is a builtin, so that even a worker without superlearner can run it.
             self._placeholder = self.client.submit(int, key=f"superlearner-wants-a-worker-{time.time()}")
             self._placeholder.add_done_callback(self._on_placeholder_done)
 

@@ -89,6 +89,8 @@ Found = tuple[str, str, int, int | None, str, tuple[str, ...]]
 
 #: Read from disk once, before schedulers are forked.
 _VERSION = version("superlearner")
+#: Seconds that a lookup waits for a new location if the caller reports the current one as stale.
+_STALE_LOOKUP_WAIT = 0.25
 
 
 class _Serialised(bytes):
@@ -252,7 +254,7 @@ class Requests:
 
     async def _lookup(self, sandbox: str, stale: tuple[str, int] | None) -> Found:
         loop = asyncio.get_running_loop()
-        until = loop.time() + 0.25
+        until = loop.time() + _STALE_LOOKUP_WAIT
         while True:
             record = self._plane.state.sandboxes.get(sandbox)
             if record is None:
@@ -577,13 +579,10 @@ class Requests:
         pid: int = self._plane.node_facts[node]["pid"]
         self._note_fault(number, node=node, pid=pid)
         await self._plane.faults.signal_node(node, number)
-        while (
-            number == SIGKILL
-            and not self._plane.faults.rules.hides(node)
-            and (facts := self._plane.node_facts.get(node)) is not None  # None: exited and forgotten
-            and facts["up"]
-            and facts["pid"] == pid
-        ):
+        while number == SIGKILL and not self._plane.faults.rules.hides(node):
+            facts = self._plane.node_facts.get(node)  # None: exited and forgotten
+            if facts is None or not facts["up"] or facts["pid"] != pid:
+                break
             await self._plane.wait_change()
         return pid
 

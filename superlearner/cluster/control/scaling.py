@@ -83,7 +83,12 @@ class Scaling:
         chosen = self._original(memory_ratio, n, *args, **options)
         workers = self._scheduler.workers
         target = options.get("target")
-        wanted = n if n is not None else 0 if target is None else len(workers) - target
+        if n is not None:
+            wanted = n
+        elif target is not None:
+            wanted = len(workers) - target
+        else:
+            wanted = 0
         if len(chosen) >= wanted:
             return chosen
         self._offered = set(self._kept()[: wanted - len(chosen)])

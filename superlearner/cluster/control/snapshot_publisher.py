@@ -205,9 +205,17 @@ class SnapshotPublisher:
         record = self._plane.state.nodes.get(name)
         if facts is None:
             return None
-        status: NodeStatus = "down"
-        if record is not None:
-            status = "draining" if record.load.draining else "suspected" if record.suspected else "up"
+
+        status: NodeStatus
+        if record is None:
+            status = "down"
+        elif record.load.draining:
+            status = "draining"
+        elif record.suspected:
+            status = "suspected"
+        else:
+            status = "up"
+
         lease = None  # omitted while healthy, as it changes constantly
         if record is not None and (record.suspected or frozen(name, self.faults)):
             lease = self._plane.state.lease_of(name)

@@ -16,6 +16,8 @@ from superlearner.cluster.dask_compat.clients import worker_names
 #: Evaluated remotely, where a function of this package could not be unpickled. It raises no exception for an old
 #: release, since Dask would log it as a failure.
 _QUERY = "(p := __import__('superlearner')).__version__, getattr(p, '__protocol_version__', None)"
+#: How many installations a message names.
+_MAX_LISTED = 10
 
 
 class Installed(NamedTuple):
@@ -49,13 +51,13 @@ async def of_workers(client: Client) -> dict[str, Installed]:
     async with asyncio.timeout(setting.get("connect-timeout")):
         replies = await client.run(eval, _QUERY, {}, on_error="return")
     names = await worker_names(client)
-    return {
-        address: Installed(
-            f"the worker {names.get(address, address)}", *(() if isinstance(reply, Exception) else reply)
-        )
-        for address, reply in replies.items()
-        if not isinstance(reply, OSError)  # the worker has left
-    }
+    found = {}
+    for address, reply in replies.items():
+        if isinstance(reply, OSError):
+            continue  # the worker has left
+        who = f"the worker {names.get(address, address)}"
+        found[address] = Installed(who) if isinstance(reply, Exception) else Installed(who, *reply)
+    return found
 
 
 def listed(found: Iterable[Installed]) -> str:
@@ -65,7 +67,9 @@ def listed(found: Iterable[Installed]) -> str:
     'The worker a lacks superlearner, the worker b has superlearner 0.1.0 (incompatible protocol)'
     """
     parts = sorted(map(str, found))
-    text = ", ".join(parts[:10]) + (f" and {len(parts) - 10} more" if parts[10:] else "")
+    text = ", ".join(parts[:_MAX_LISTED])
+    if len(parts) > _MAX_LISTED:
+        text += f" and {len(parts) - _MAX_LISTED} more"
     return text[:1].upper() + text[1:]
 
 

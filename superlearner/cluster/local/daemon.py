@@ -89,6 +89,8 @@ _RESTART_DELAY = 5.0
 _REGISTRATION_TIMEOUT = 30.0
 #: Seconds between attempts to start a node.
 _RETRY = 1.0
+#: Seconds that a nanny waits for its worker to close.
+_CLOSE_TIMEOUT = 5
 
 
 class _DelayedRestartNanny(local_cluster.HookedNanny):
@@ -198,7 +200,7 @@ class LocalNodes:
             await asyncio.gather(restart_task, return_exceptions=True)
         if nanny is not None:
             self._save()
-            await nanny.close(timeout=5)
+            await nanny.close(timeout=_CLOSE_TIMEOUT)
 
     def signal(self, name: str, number: int) -> None:
         """Send a signal to a node's worker process, if it runs."""
@@ -225,7 +227,8 @@ class LocalNodes:
         frozen: list[psutil.Process] = []  # unlike a pid, it never refers to a later process
         for pid in pids if name in self._nannies else ():
             with contextlib.suppress(psutil.NoSuchProcess):
-                if (process := psutil.Process(pid)).status() != psutil.STATUS_STOPPED:
+                process = psutil.Process(pid)
+                if process.status() != psutil.STATUS_STOPPED:
                     process.suspend()
                     frozen.append(process)
 
@@ -245,7 +248,7 @@ class LocalNodes:
         await asyncio.gather(*restart_tasks.values(), return_exceptions=True)
         nannies = self._nannies
         self._nannies = {}
-        await asyncio.gather(*(nanny.close(timeout=5) for nanny in nannies.values()))
+        await asyncio.gather(*(nanny.close(timeout=_CLOSE_TIMEOUT) for nanny in nannies.values()))
 
 
 def _nodes_file(directory: str) -> Path:

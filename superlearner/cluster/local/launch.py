@@ -45,6 +45,11 @@ _ENVIRONMENT = {
 }
 #: Prefixes the error message with which the daemon refuses to start.
 REFUSED = "refused: "
+#: Seconds to wait for a daemon that failed to start to exit, and for killed processes to disappear.
+_EXIT_TIMEOUT = 10
+_KILL_TIMEOUT = 5
+#: Bytes of the daemon's log that an error quotes.
+_LOG_TAIL = 2000
 
 
 class DaemonFailed(SuperlearnerError):
@@ -186,9 +191,9 @@ def _await_ready(
         elif received:
             return received.decode()
         else:
-            daemon.wait(10)
+            daemon.wait(_EXIT_TIMEOUT)
             log.seek(0)
-            output = log.read()[-2000:].decode(errors="replace").strip()
+            output = log.read()[-_LOG_TAIL:].decode(errors="replace").strip()
             if output.startswith(REFUSED):
                 refused = DaemonFailed(output.removeprefix(REFUSED))
                 refused.advice = ""  # the message says what to do
@@ -201,7 +206,7 @@ def _await_ready(
 
 def _stop_process(daemon: subprocess.Popen[bytes]) -> None:
     with contextlib.suppress(psutil.NoSuchProcess):
-        _stop_tree(psutil.Process(daemon.pid), timeout=10)
+        _stop_tree(psutil.Process(daemon.pid), timeout=_EXIT_TIMEOUT)
     daemon.wait()
     if daemon.stdin:
         daemon.stdin.close()
@@ -215,7 +220,7 @@ def _stop_tree(process: psutil.Process, timeout: float) -> None:
     for left in alive:
         with contextlib.suppress(psutil.NoSuchProcess):
             left.kill()
-    _wait_exit(alive, 5)
+    _wait_exit(alive, _KILL_TIMEOUT)
 
 
 def _wait_exit(processes: list[psutil.Process], timeout: float) -> list[psutil.Process]:

@@ -69,7 +69,8 @@ class Drains:
         for sandbox in here:
             if moving == MAX_CONCURRENT:
                 return
-            if (entry := entries[sandbox]).phase != "running":
+            entry = entries[sandbox]
+            if entry.phase != "running":
                 continue
             drain.attempts[sandbox] = drain.attempts.get(sandbox, 0) + 1
             if drain.attempts[sandbox] <= MAX_ATTEMPTS:

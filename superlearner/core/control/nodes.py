@@ -46,11 +46,15 @@ class Nodes:
 
     def put(self, node: NodeRecord) -> None:
         """Add a node, or replace its record."""
-        self._domains[node.domain] += node.name not in self.records
+        if node.name not in self.records:
+            self._domains[node.domain] += 1
         self.records[node.name] = node
         self.changed.add(node.name)
         self.ranking.put(node.load)
-        (self.suspected.add if node.suspected else self.suspected.discard)(node.name)
+        if node.suspected:
+            self.suspected.add(node.name)
+        else:
+            self.suspected.discard(node.name)
 
     def remove(self, name: str) -> None:
         """Remove a node that is lost; it stays a member of the cluster."""

@@ -52,7 +52,8 @@ class Registry:
     def add(self, entry: SandboxEntry) -> None:
         """Add a sandbox."""
         self.entries[entry.id] = entry
-        self.held += entry.phase == "held"
+        if entry.phase == "held":
+            self.held += 1
         self.sandboxes[entry.id] = entry.record
         self.changed.add(entry.id)
         self.tombstones.pop(entry.id, None)
@@ -78,8 +79,8 @@ class Registry:
                 entry.timer = None
             if phase == "lost":
                 self.lost[entry.id] = None
-            self.starting += (phase == "starting") - (entry.phase == "starting")
-            self.held += (phase == "held") - (entry.phase == "held")
+            self._count(entry.phase, -1)
+            self._count(phase, 1)
             entry.phase = phase
             self.index_peers(entry)
         entry.record = self.sandboxes[entry.id] = replace(entry.record, status=entry.status, **changes)
@@ -88,6 +89,13 @@ class Registry:
         else:
             self.without_state.pop(entry.id, None)
         self.changed.add(entry.id)
+
+    def _count(self, phase: Phase, change: int) -> None:
+        """Adjust the number of sandboxes in `phase`, if that phase is counted."""
+        if phase == "starting":
+            self.starting += change
+        elif phase == "held":
+            self.held += change
 
     def index_peers(self, entry: SandboxEntry) -> None:
         """Index a sandbox by whether it has fewer peers than it should have."""

@@ -112,7 +112,8 @@ class Requests:
         entry.chosen = event.checkpoint
         if event.checkpoint is None:
             self._sandboxes.discard_state(entry, event)
-        if entry.group is not None and (group := self._groups.by_id[entry.group]).status == "failed":
+        group = None if entry.group is None else self._groups.by_id[entry.group]
+        if group is not None and group.status == "failed":
             group.restart(event)
         else:
             self._lifecycle.apply(entry, RestartCommand(), event)

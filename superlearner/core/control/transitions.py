@@ -92,7 +92,8 @@ class Lifecycle:
         first = entry.fresh
         entry.fresh = False
         entry.seed = None
-        self._registry.set(entry, "running", pid=fact.pid, restarts=entry.record.restarts + (not first))
+        restarts = entry.record.restarts if first else entry.record.restarts + 1
+        self._registry.set(entry, "running", pid=fact.pid, restarts=restarts)
         kind = "sandbox_started" if first else "sandbox_restarted"
         self._outbox.record(kind, event, entry, detail=_restored(fact))
         self._replicas.send_peers(entry)

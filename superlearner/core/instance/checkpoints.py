@@ -169,8 +169,13 @@ class InstanceCheckpoints:
         self._unwritten = replication.in_directory is False
         self.stored = _describe(version, trouble, nodes=nodes, at=version.at)
         self._addresses.update(to)
-        asked = [self._node, *peers, *([] if replication.on_control_plane is None else [_CONTROL_PLANE])]
-        confirmed = [*nodes, *([_CONTROL_PLANE] if replication.on_control_plane else [])]
+
+        asked = [self._node, *peers]
+        confirmed = list(nodes)
+        if replication.on_control_plane is not None:
+            asked.append(_CONTROL_PLANE)
+        if replication.on_control_plane:
+            confirmed.append(_CONTROL_PLANE)
         report_first = self.durable and self._holders.must_report(version.seq, asked, confirmed)
         yield from self._report(now=reports or report_first)
         if trouble is None and report_first:

@@ -88,7 +88,7 @@ def _sandbox(snapshot: ClusterSnapshot, event: Event) -> SandboxInfo:
         status=status,
         node=event.node if status in {"starting", "running", "migrating"} else None,
         epoch=event.epoch or known.epoch,
-        restarts=known.restarts + (event.kind == "sandbox_restarted"),
+        restarts=known.restarts + 1 if event.kind == "sandbox_restarted" else known.restarts,
         reason=None if status == "running" else event.reason,
     )
 

@@ -48,11 +48,12 @@ class Table(Mapping[str, T], Generic[T]):
                 copied.add(place)
                 buckets[place] = dict(buckets[place])
             bucket = buckets[place]
-            length += (row is not None) - (key in bucket)
+            size_before = len(bucket)
             if row is None:
                 bucket.pop(key, None)
             else:
                 bucket[key] = row
+            length += len(bucket) - size_before
         return tuple(buckets), length
 
     def __getitem__(self, key: str) -> T:

@@ -14,6 +14,8 @@ from superlearner._util.immutable import immutable
 from superlearner.views.controls.actions import INLINE_GROUPS, URGENT, Action
 from superlearner.views.text.status_marks import Tone
 
+_ANSWERS: dict[str, Literal["", "yes", "no"]] = {"yes": "yes", "no": "no"}
+
 
 @immutable
 class StatusLine:
@@ -46,8 +48,7 @@ class Press:
                 "choice": str(choice),
                 "answer": str(reply),
             }:
-                answer: Literal["", "yes", "no"] = "yes" if reply == "yes" else "no" if reply == "no" else ""
-                return cls(name, target, turn, choice, answer)
+                return cls(name, target, turn, choice, _ANSWERS.get(reply, ""))
             case _:
                 return None
 

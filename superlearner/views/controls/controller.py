@@ -50,7 +50,8 @@ class ButtonController:
         with self._lock:
             if self.selected == selected:
                 return
-            self.selected, self._state = selected, self._state.selection_changed()
+            self.selected = selected
+            self._state = self._state.selection_changed()
         self._changed()
 
     def press(self, press: button_state.Press, snapshot: ClusterSnapshot, note: str) -> None:

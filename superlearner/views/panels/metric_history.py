@@ -140,10 +140,12 @@ class MetricHistory:
         ongoing = [replace(band, end=self.end) for band in self._open.values()]
         groups: list[tuple[Band, list[str]]] = []
         for band in sorted([*self._closed, *ongoing], key=lambda band: (band.label, band.start)):
-            if groups and (last := groups[-1][0]).label == band.label and band.start <= last.end:
-                groups[-1] = replace(last, end=max(last.end, band.end)), [*groups[-1][1], band.note]
-            else:
-                groups.append((band, [band.note]))
+            if groups:
+                last, notes = groups[-1]
+                if last.label == band.label and band.start <= last.end:
+                    groups[-1] = (replace(last, end=max(last.end, band.end)), [*notes, band.note])
+                    continue
+            groups.append((band, [band.note]))
         merged = (replace(band, note=_summary(notes)) for band, notes in groups if band.end >= self.start)
         return sorted(merged, key=lambda band: band.start)
 
@@ -152,7 +154,8 @@ class MetricHistory:
 
     def _saw(self, at: float) -> None:
         if at:
-            self.start, self.end = min(self.start or at, at), max(self.end, at)
+            self.start = min(self.start or at, at)
+            self.end = max(self.end, at)
 
     def _begin(self, kind: str, id: Any, at: float, note: str) -> None:
         self._open.setdefault((kind, id), Band(at, at, kind, note, _COLORS[kind]))

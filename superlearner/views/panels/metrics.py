@@ -107,14 +107,18 @@ def _peak(points: list[Point], since: float) -> float:
     return max((value for at, value in points if value is not None and at >= since), default=-1)
 
 
+def _placement_kind(rank: int, score: float | None) -> str:
+    if score is None:
+        return "excluded"
+    return "chosen" if rank == 0 else "candidate"
+
+
 def _placement(history: MetricHistory, sandbox: str, *, real: bool) -> Plot:
     if sandbox not in history.placements:
         sandbox = next(reversed(history.placements), "")
     scores = history.placements.get(sandbox, [])[: len(PALETTE)]  # the best first
-    kinds = [
-        "excluded" if score is None else "candidate" if rank else "chosen"
-        for rank, (_, score, _) in enumerate(scores)
-    ]
+    kinds = [_placement_kind(rank, score) for rank, (_, score, _) in enumerate(scores)]
+    # The style of each kind, and the index of its colour in the palette.
     styles: dict[str, tuple[Style, int]] = {
         "chosen": ("bars", 0),
         "candidate": ("bars", 7),

@@ -51,6 +51,9 @@ _LARGER = (0, 6, 10)
 _WIDER = (0, 3, 6)
 #: The text version lists a series up to this length, and summarises a longer one.
 _LISTED = 24
+#: The width of one bar and of all bars of a category, as fractions of the distance between categories.
+_MAX_BAR_WIDTH = 0.4
+_BAR_GROUP_WIDTH = 0.8
 
 
 @immutable
@@ -166,8 +169,10 @@ class Plot:
         elif x_axis == "time":
             times = ends or all_x or [0]
             found["x_range"] = {"start": min(times), "end": max(*times, min(times) + 1)}
-        levels = all_y[:1] if y_axis == "category" else [0, 0 if any(all_y) else 1]
+
         # Invisible points, so that the axes include zero and `x_range`, and exist without data.
+        numeric_levels = [0, 0] if any(all_y) else [0, 1]
+        levels = all_y[:1] if y_axis == "category" else numeric_levels
         anchors = ends or all_x[:1] or ["" if x_axis == "category" else 1]
         rows["extent"] = [(x, y) for x in anchors for y in levels]
         if y_axis == "category":
@@ -221,7 +226,7 @@ class Plot:
                     for n, other in enumerate(self.series)
                     if other.style == "bars" and series.x[i] in other.x
                 ]
-                width = min(0.4, 0.8 / len(grouped))
+                width = min(_MAX_BAR_WIDTH, _BAR_GROUP_WIDTH / len(grouped))
                 offset = (grouped.index(index) - (len(grouped) - 1) / 2) * width
                 yield (
                     "bars",
@@ -281,7 +286,9 @@ def _format(value: Any) -> str:
     if isinstance(value, str):
         return value
     number = _number(value)
-    return UNKNOWN if number is None else f"{number:.0f}" if abs(number) >= 1000 else f"{number:.4g}"
+    if number is None:
+        return UNKNOWN
+    return f"{number:.0f}" if abs(number) >= 1000 else f"{number:.4g}"
 
 
 def _require(name: str, value: str, choices: tuple[str, ...]) -> None:

@@ -43,14 +43,17 @@ class SeriesPanel(Board):
         owner: str = "",
     ) -> None:
         if isinstance(cluster, Sandbox):
-            cluster, sandboxes = cluster.cluster, cluster.id
+            sandboxes = [cluster.id]
+            cluster = cluster.cluster
         self._recorded = isinstance(cluster, History)
         refuse_async(cluster, "The chart")
         if not self._recorded and not hasattr(cluster, "live_snapshot"):
             raise InvalidSpec(f"Cannot chart {cluster!r}: pass a cluster, a sandbox or open_history().")
         if not isinstance(window, int | float) or not 0 < window < math.inf:
             raise InvalidSpec(f"window={window!r} must be a positive number of seconds.")
-        ids = None if sandboxes is None else [sandboxes] if isinstance(sandboxes, str) else sorted(sandboxes)
+        if isinstance(sandboxes, str):
+            sandboxes = [sandboxes]
+        ids = None if sandboxes is None else sorted(sandboxes)
         self.real = is_real(cluster)
         self._names = choose_metrics(metrics, physical=self.real and ids is None)
         self._window = None if self._recorded else window

@@ -246,7 +246,8 @@ class Sweep(Panel):
 
     @property
     def _total(self) -> int:
-        return self._done + (self._current is not None) + len(self._queue)
+        running = 0 if self._current is None else 1
+        return self._done + running + len(self._queue)
 
     def _measurement(self, parameters: Mapping[str, Any], real: bool = False) -> Measurement:
         return Measurement(self._run, parameters, real or self._real, self._refresh)
@@ -376,7 +377,8 @@ class Sweep(Panel):
     # -- Drawing
 
     def _choose(self, key: str) -> None:
-        self._chosen, self._outcome = key, summary(self._points[key], self._controls)
+        self._chosen = key
+        self._outcome = summary(self._points[key], self._controls)
         failures = list(self._failures.values())
         self.chart.show(plots(self._points, key, self._controls, self._time_label, failures))
         self.chart.note = provenance(self._points.values())

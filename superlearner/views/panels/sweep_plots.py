@@ -58,8 +58,8 @@ def plots(
 
     def name_of(point: Point | FailedPoint, names: list[str]) -> str:
         values = {name: point.parameters[name] for name in names}
-        if len(names) == 1 and isinstance(option := values[names[0]], str):  # a word needs no name
-            return controls.label(names[0], option)
+        if len(names) == 1 and isinstance(values[names[0]], str):  # a word needs no name
+            return controls.label(names[0], values[names[0]])
         return controls.describe(values)
 
     def gaps(marks: list[_Datum]) -> Iterator[_Datum]:
@@ -67,7 +67,10 @@ def plots(
         curves = {(name_of(points[m.key], other_controls), bool(points[m.key].real)): m.key for m in marks}
         for failure in failures:
             key = curves.get((name_of(failure, other_controls), failure.real))
-            if key is not None and is_number(x := x_of(failure)) and all(mark.x != x for mark in marks):
+            if key is None:
+                continue
+            x = x_of(failure)
+            if is_number(x) and all(mark.x != x for mark in marks):
                 yield _Datum(x, None, key)
 
     def against_parameter(metric: str, values: Mapping[str, Value]) -> Plot:
@@ -132,11 +135,14 @@ def plots(
         spare = cycle([color for color in _REAL_COLORS if color >= len(curves)] or _REAL_COLORS)
         for on_top in (False, True):
             for color, (name, marks) in enumerate(curves.items()):
-                if own := [mark for mark in marks if bool(both and points[mark.key].real) == on_top]:
-                    label = _joined(name, "real") if on_top else name or ("simulated" if both else "")
-                    yield series_of(
-                        label, own, real_style if on_top else style, next(spare) if on_top else color
-                    )
+                own = [mark for mark in marks if bool(both and points[mark.key].real) == on_top]
+                if not own:
+                    continue
+                if on_top:
+                    yield series_of(_joined(name, "real"), own, real_style, next(spare))
+                else:
+                    default_label = "simulated" if both else ""
+                    yield series_of(name or default_label, own, style, color)
 
     def series_of(label: str, marks: list[_Datum], style: Style, color: int | None) -> Series:
         x, y, keys = ([mark[i] for mark in marks] for i in range(3))
@@ -145,9 +151,10 @@ def plots(
     found = []
     for metric in metrics:
         values = {key: plottable(point.metrics.get(metric)) for key, point in points.items()}
-        found.append(
-            (against_time if any(map(_is_series, values.values())) else against_parameter)(metric, values)
-        )
+        if any(map(_is_series, values.values())):
+            found.append(against_time(metric, values))
+        else:
+            found.append(against_parameter(metric, values))
     return found
 
 

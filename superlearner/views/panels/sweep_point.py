@@ -182,7 +182,8 @@ class Measurement(Observer):
         for _ in range(_INTERRUPTS):
             if self._finished.wait(_GRACE):
                 return
-            if self._interrupt and (thread := self._thread) is not None and _runs_user_code(thread):
+            thread = self._thread
+            if self._interrupt and thread is not None and _runs_user_code(thread):
                 ctypes.pythonapi.PyThreadState_SetAsyncExc(
                     ctypes.c_ulong(thread), ctypes.py_object(Cancelled)
                 )
@@ -250,4 +251,6 @@ def _number(value: Any) -> float | None:
         return None
     if not isinstance(value, SupportsFloat):
         raise TypeError
-    return int(value) if isinstance(value, Integral) else float(value) if math.isfinite(value) else None
+    if isinstance(value, Integral):
+        return int(value)
+    return float(value) if math.isfinite(value) else None

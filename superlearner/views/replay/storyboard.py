@@ -204,9 +204,11 @@ class Storyboard:
 
         def name(lane: str) -> str:
             sandbox, _, process = lane.partition("/")
-            return self._special.get(lane) or (
-                sandbox if process in ("", _ACTOR) else process if uses[process] == 1 else lane
-            )
+            if special := self._special.get(lane):
+                return special
+            if process in ("", _ACTOR):
+                return sandbox
+            return process if uses[process] == 1 else lane
 
         return name
 

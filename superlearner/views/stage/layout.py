@@ -278,7 +278,8 @@ def _node(row: NodeInfo, snapshot: ClusterSnapshot, recent: RecentEvents) -> dic
     if is_frozen:
         fields["frozen"] = True
     if apart:
-        fields["cut"], fields["apart"] = list(apart), endpoints(apart)
+        fields["cut"] = list(apart)
+        fields["apart"] = endpoints(apart)
     if row.lease is not None and (is_frozen or row.lease.suspected) and status != "down":
         fields["lease"] = [row.lease.heard_at, row.lease.ends_at]
     elif row.lease is not None and is_withheld(row.lease) and status != "down":
@@ -295,7 +296,10 @@ def _sandbox(row: SandboxInfo, snapshot: ClusterSnapshot, recent: RecentEvents) 
         # predates the sandbox's start.
         metrics = snapshot.measured.get(row.node or "", {}).get("sandboxes", {}).get(row.id, {})
         stuck = row.id in recent.stuck or (metrics.get("responsive") is False and metrics.get("processes"))
-        status = "ended" if row.id in recent.hosts else "stuck" if stuck else status
+        if row.id in recent.hosts:
+            status = "ended"
+        elif stuck:
+            status = "stuck"
     if row.id in recent.left and recent.left[row.id] == (row.node, row.epoch):
         status = "gone"  # its node has just been lost, and it has no other yet
     fields: dict[str, Any] = {"node": row.node, "epoch": row.epoch, "status": status}

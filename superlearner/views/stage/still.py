@@ -17,7 +17,13 @@ from superlearner.views.stage.layout import State, status_label, text, trees
 from superlearner.views.text.numbers import ending, shorten
 from superlearner.views.text.status_marks import origin
 
-_INK, _SOFT, _LINE, _BODY, _END = "#212121", "#666", "#bbb", "#f4f4f4", "#d32f2f"
+_INK = "#212121"
+_SOFT = "#666"
+_LINE = "#bbb"
+_BODY = "#f4f4f4"
+_END = "#d32f2f"
+#: The approximate width of a character, in pixels.
+_CHAR_WIDTH = 7
 _WIDTH = 290
 _GAP = 24
 _COLUMNS = 3
@@ -92,7 +98,7 @@ def position(depth: int, row: int, x: int = _MARGIN, y: int = _MARGIN) -> tuple[
 
 
 def _note_lines(note: str) -> list[str]:
-    return wrap(note, _WIDTH // 7)
+    return wrap(note, _WIDTH // _CHAR_WIDTH)
 
 
 def _document(width: int, height: int, description: str, parts: Iterable[str]) -> str:
@@ -126,12 +132,12 @@ def _process(process: Mapping[str, Any], x: int, y: int, room: int) -> str:
     restarts = f"↻ {process['restarts']}" if process.get("restarts") else ""
     label = " · ".join(filter(None, (str(process["name"]), value, restarts)))
     dashes = "" if up else ' stroke-dasharray="3 2"'
-    width = min(room, 24 + 7 * len(label))
+    width = min(room, 24 + _CHAR_WIDTH * len(label))
     return (
         f"<g><title>{escape(process.get('description', label))}</title>"
         f'<rect x="{x}" y="{y}" width="{width}" height="22" rx="{2 if supervisor else 11}" '
         f'fill="#fff" stroke="{_INK if up else _LINE}"{dashes}/>'
-        f"{_text(x + 11, y + 15, shorten(label, (width - 17) // 7), fill=_INK if up else _SOFT)}</g>"
+        f"{_text(x + 11, y + 15, shorten(label, (width - 17) // _CHAR_WIDTH), fill=_INK if up else _SOFT)}</g>"
     )
 
 

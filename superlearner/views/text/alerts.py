@@ -135,4 +135,6 @@ def _tone(score: int | None) -> Tone:
     """Return the tone of a score; 50 means that the underlying metric is at its limit."""
     if score is None:
         return "quiet"
-    return "bad" if score < 50 else "warn" if score < 80 else "good"
+    if score < 50:
+        return "bad"
+    return "warn" if score < 80 else "good"

@@ -51,7 +51,9 @@ class FeedView:
 
     def text(self) -> str:
         """Return the feed as lines of text."""
-        lines = [f"{self.title} ({origin(self.real)})", *([self.note] if self.note else [])]
+        lines = [f"{self.title} ({origin(self.real)})"]
+        if self.note:
+            lines.append(self.note)
         lines += [f"{entry.time} {entry.symbol} {entry.sentence}" for entry in self.entries]
         return "\n".join(lines if self.entries else [*lines, "Nothing has happened yet."])
 
@@ -105,8 +107,12 @@ def feed(
 
 def _more(event: Event) -> str:
     facts = [event.kind.replace("_", " ")]
-    facts += [f"node {event.node}"] if event.node else []
-    facts += [f"epoch {event.epoch}"] if event.epoch is not None else []
-    facts += [f"pid {event.pid}"] if event.pid else []
-    facts += [f"caused by {event.cause}"] if event.cause else []
+    if event.node:
+        facts.append(f"node {event.node}")
+    if event.epoch is not None:
+        facts.append(f"epoch {event.epoch}")
+    if event.pid:
+        facts.append(f"pid {event.pid}")
+    if event.cause:
+        facts.append(f"caused by {event.cause}")
     return ", ".join(facts)

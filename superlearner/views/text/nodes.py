@@ -189,7 +189,8 @@ def _card(info: NodeInfo, now: float, faults: Sequence[FaultRecord], tz: tzinfo 
     uptime = None if gone else info.uptime
     cut = cut_off(info.name, faults)
     flags = ["paused"] if frozen(info.name, faults) else []
-    flags += ["cut off"] if SCHEDULER in cut else []
+    if SCHEDULER in cut:
+        flags.append("cut off")
     words = [status.word, *flags, health.word, f"CPU {fmt.percent(cpu)}", f"memory {fmt.size(memory)}"]
     return NodeCard(
         key=info.name,

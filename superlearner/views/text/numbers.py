@@ -9,6 +9,8 @@ from datetime import UTC, datetime, tzinfo
 UNKNOWN = "–"
 
 _STEPS = ((2**30, "GiB"), (2**20, "MiB"), (2**10, "KiB"))
+_HOUR = 3600
+_DAY = 24 * _HOUR
 
 
 def size(count: float | None) -> str:
@@ -35,16 +37,17 @@ def seconds(value: float | None) -> str:
         return UNKNOWN
     if value < 0.010:
         return f"{value * 1000:.1f} ms"
+    # These limits are just below 1 s and 60 s, so that rounding never gives "1000 ms" or "60.0 s".
     if value < 0.9995:
         return f"{value * 1000:.0f} ms"
     if value < 59.95:
         return f"{value:.1f} s"
     whole = round(value)
-    if whole < 3600:
+    if whole < _HOUR:
         return f"{whole // 60} min {whole % 60:02d} s"
-    if whole < 172_800:
-        return f"{whole // 3600} h {whole % 3600 // 60:02d} min"
-    return f"{whole // 86_400} days"
+    if whole < 2 * _DAY:
+        return f"{whole // _HOUR} h {whole % _HOUR // 60:02d} min"
+    return f"{whole // _DAY} days"
 
 
 def age(at: float | None, now: float) -> str:

@@ -124,7 +124,12 @@ def _row(info: SandboxInfo, now: float, tz: tzinfo | None) -> SandboxRow:
     status = mark(info.status)
     alive = info.status in ("running", "suspended", "migrating")
     where = info.node or fmt.UNKNOWN
-    move = moving(info.move) if info.move else moved(info.moved) if info.moved else fmt.UNKNOWN
+    if info.move:
+        move = moving(info.move)
+    elif info.moved:
+        move = moved(info.moved)
+    else:
+        move = fmt.UNKNOWN
     return SandboxRow(
         key=info.id,
         id=info.id,

@@ -117,5 +117,12 @@ def bars(values: Sequence[float | None]) -> str:
     known = [value for value in shown if value is not None]
     least = min(known, default=0.0)
     span = max(known, default=0.0) - min(known, default=0.0)
-    steps = (" " if v is None else _BLOCKS[round(7 * (v - least) / span)] if span else "▁" for v in shown)
-    return "".join(steps)
+
+    def block(value: float | None) -> str:
+        if value is None:
+            return " "
+        if not span:
+            return _BLOCKS[0]
+        return _BLOCKS[round((len(_BLOCKS) - 1) * (value - least) / span)]
+
+    return "".join(map(block, shown))

@@ -183,9 +183,11 @@ class Page:
         try:
             while not self._broadcast.ended:
                 if self._broadcast.update != update:
-                    yield (update := self._broadcast.update)
+                    update = self._broadcast.update
+                    yield update
                 if update and buttons != (now := _json(self._buttons())):
-                    yield (buttons := now)
+                    buttons = now
+                    yield buttons
                 if update and self._wants_record:
                     self._wants_record = False
                     yield await asyncio.to_thread(self._broadcast.record)

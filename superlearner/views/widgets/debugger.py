@@ -74,7 +74,8 @@ class DebuggerWidget(ipywidgets.VBox):  # type: ignore[misc]
                 or self._steps.trace is not self._trace
                 or len(self._trace.frames) > self._sent + MAX_TAIL
             ):
-                self._steps, self._sent = Steps(self._trace), len(self._trace.frames)
+                self._steps = Steps(self._trace)
+                self._sent = len(self._trace.frames)
                 self._screen.view = json.dumps(view(self._steps))
             self._steps.extend()
             self._version += 1
