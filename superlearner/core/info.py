@@ -199,7 +199,7 @@ class SandboxInfo:
     status: SandboxStatus
     #: The node that it runs on.
     node: str | None = None
-    #: The OS process that hosts it.
+    #: The pid of the sandbox's process.
     pid: int | None = None
     #: Increases with every migration and failover.
     epoch: int = 0

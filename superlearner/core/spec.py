@@ -99,25 +99,39 @@ def _require_type(value: Any, option: str, wanted: type, example: str) -> None:
 class Resources:
     """The resource limits of one sandbox. All but `cpu` are enforced; the exit reason names the one hit.
 
-    >>> Resources(memory="64 MiB", cpu=0.5).memory
+    Parameters
+    ----------
+    memory
+        Bytes, or a string such as ``"64 MiB"``. None: no limit of its own.
+    cpu
+        The fraction of one core that placement reserves for it.
+    cpu_time
+        Total CPU time, in seconds. None: no limit.
+    wall_clock
+        Maximum lifetime, in seconds. None: no limit.
+    open_files
+        Maximum number of open files and sockets.
+    processes
+        Maximum number of OS processes and threads besides its main one. None: no limit, so a fork bomb in the sandbox
+        affects the whole machine.
+    disk
+        Maximum size of its temporary directory, and of any single file that it writes: bytes, or a string such as
+        ``"16 MiB"``. Each file counts as at least 4 KiB. None: no limit.
+
+    Examples
+    --------
+    >>> limits = Resources(memory="64 MiB", cpu=0.5)
+    >>> limits.memory
     67108864
+    >>> cluster.create_sandbox("shop", Shop, resources=limits)  # doctest: +SKIP
     """
 
-    #: Bytes, or a string such as ``"64 MiB"``. None: no limit of its own.
     memory: int | str | None = None
-    #: The fraction of one core that placement reserves for it.
     cpu: float = 0.1
-    #: Total CPU time, in seconds. None: no limit.
     cpu_time: float | None = None
-    #: Maximum lifetime, in seconds. None: no limit.
     wall_clock: float | None = None
-    #: Maximum number of open files and sockets.
     open_files: int = 256
-    #: Maximum number of OS processes and threads besides its main one. None: no limit, so a fork bomb in the sandbox
-    #: affects the whole machine.
     processes: int | None = 512
-    #: Maximum size of its temporary directory, and of any single file that it writes: bytes, or a string such as ``"16
-    #: MiB"``. Each file counts as at least 4 KiB. None: no limit.
     disk: int | str | None = None
 
     def __post_init__(self) -> None:
@@ -168,27 +182,45 @@ class Checkpoint:
     share one checkpoint, which contains the states of all processes, so this mode suits small states. Messages that
     the sandbox sends on its own, such as a cast to another sandbox, do not wait.
 
-    >>> Checkpoint(every=2.0).copies
-    2
-    >>> Checkpoint(durability="reply", copies=1).durability
+    Parameters
+    ----------
+    every
+        Seconds between checkpoints; skipped if no message was handled since the last one. None: no time-based
+        checkpoints.
+    messages
+        Messages between checkpoints. None: no count-based checkpoints.
+    copies
+        The number of replicas on other nodes, in addition to the one on the sandbox's own node. With
+        ``durability="reply"`` and state in an object store, that store takes their place.
+    keep
+        The number of versions that each node keeps, so that a bad one has a fallback.
+    durability
+        ``"interval"``: replies are sent immediately, and changes since the latest checkpoint may be lost. ``"reply"``:
+        a reply is sent once its effect is stored.
+    fsync
+        Whether a reply also waits until its checkpoint is synced to disk, and so survives a power cut. It implies
+        ``durability="reply"`` and needs a state directory. Otherwise checkpoints are synced every two seconds.
+
+    Examples
+    --------
+    Save every two seconds, and accept the loss of the changes since then:
+
+    >>> Checkpoint(every=2.0).durability
+    'interval'
+
+    Store every change before it is acknowledged:
+
+    >>> durable = Checkpoint(durability="reply", copies=1)
+    >>> durable.durability
     'reply'
+    >>> cluster.create_sandbox("bank", Bank, checkpoint=durable)  # doctest: +SKIP
     """
 
-    #: Seconds between checkpoints; skipped if no message was handled since the last one. None: no time-based
-    #: checkpoints.
     every: float | None = 1.0
-    #: Messages between checkpoints. None: no count-based checkpoints.
     messages: int | None = None
-    #: The number of replicas on other nodes, in addition to the one on the sandbox's own node. With
-    #: ``durability="reply"`` and state in an object store, that store takes their place.
     copies: int = 2
-    #: The number of versions that each node keeps, so that a bad one has a fallback.
     keep: int = 3
-    #: ``"interval"``: replies are sent immediately, and changes since the latest checkpoint may be lost. ``"reply"``: a
-    #: reply is sent once its effect is stored.
     durability: Durability = _INTERVAL
-    #: Whether a reply also waits until its checkpoint is synced to disk, and so survives a power cut. It implies
-    #: ``durability="reply"`` and needs a state directory. Otherwise checkpoints are synced every two seconds.
     fsync: bool = False
 
     @property

@@ -57,9 +57,17 @@ class Cluster(Manager[Mode]):
     n_workers
         An alias of `nodes`, for compatibility with Dask.
 
-    >>> with Cluster(nodes=3) as cluster:                              # doctest: +SKIP
-    ...     shop = cluster.create_sandbox("shop", Counter)
-    ...     shop.call("Counter", "increment")
+    Examples
+    --------
+    >>> import superlearner as sl
+    >>> class Counter:
+    ...     count = 0
+    ...     def increment(self):
+    ...         self.count += 1
+    ...         return self.count
+    >>> with sl.Cluster(nodes=3) as cluster:  # doctest: +SKIP
+    ...     counter = cluster.actor(Counter)
+    ...     counter.increment().result()
     1
     """
 
@@ -246,7 +254,7 @@ def connect(
     storage_options
         For an ``s3://`` location: ``key``, ``secret``, ``token``, ``endpoint_url`` and ``region_name`` as in Dask, or
         the options of obstore's ``S3Store``. What is omitted comes from the ``AWS_*`` variables or the role of each
-        host.
+        machine.
 
     Raises
     ------
@@ -256,6 +264,19 @@ def connect(
         The scheduler, or every worker, lacks superlearner or has an incompatible version; nothing was changed there.
     InvalidSpec
         The arguments conflict, or `state_dir` is in use or cannot be used; nothing was changed.
+
+    Examples
+    --------
+    Use the local cluster of this machine, and start it if necessary:
+
+    >>> import superlearner as sl
+    >>> cluster = sl.connect()  # doctest: +SKIP
+
+    Use an existing Dask cluster, with state that survives its restart:
+
+    >>> from distributed import Client
+    >>> client = Client("tcp://scheduler:8786")  # doctest: +SKIP
+    >>> cluster = sl.connect(client, state_dir="/shared/superlearner")  # doctest: +SKIP
     """
     refuse_simulated_connection()
     directory = None

@@ -60,6 +60,22 @@ def sweep(
     ------
     InvalidSpec
         The controls do not match the function; no panel was opened.
+
+    Examples
+    --------
+    Plot the length of an outage against the length of the lease:
+
+    >>> import superlearner as sl
+    >>> class Echo(sl.GenServer):
+    ...     def handle_call(self, request, sender, state):
+    ...         return sl.Reply(request, state)
+    >>> def outage(cluster):
+    ...     shop = cluster.create_sandbox("shop", Echo)
+    ...     began = cluster.time()
+    ...     cluster.chaos.pause_node(shop.info().node)
+    ...     shop.call("Echo", "hello", timeout=60, idempotent=True)
+    ...     return {"outage (s)": cluster.time() - began}
+    >>> panel = sweep(outage, lease=(0.5, 8))  # doctest: +SKIP
     """
     return Sweep(run, controls, real=real, labels=labels or {}).show()
 

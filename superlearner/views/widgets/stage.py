@@ -437,7 +437,20 @@ def watch(sandbox: Any) -> StageBoard:
 
 
 def dashboard(subject: Any) -> Dashboard | RecordedDashboard:
-    """Return the dashboard of a cluster, or of a run from `superlearner.open_history`, opened at its end."""
+    """Return a dashboard for display in a notebook.
+
+    Parameters
+    ----------
+    subject
+        A cluster, for a live view with buttons that act on it. Closing the dashboard leaves the cluster open. Or a
+        recorded run from `superlearner.open_history`, which opens at its end.
+
+    Examples
+    --------
+    >>> import superlearner as sl
+    >>> sl.dashboard(sl.connect())  # doctest: +SKIP
+    >>> sl.dashboard(sl.open_history())  # doctest: +SKIP
+    """
     if isinstance(subject, History):
         return RecordedDashboard(subject)
     return Dashboard(subject)
