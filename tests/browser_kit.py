@@ -1,13 +1,13 @@
-"""An interpreter that lacks what a browser lacks."""
+"""Simulates a browser's Python by removing the features that it lacks."""
 
 from __future__ import annotations
 
-#: What cannot be installed there, or would take long to load.
+#: Modules that cannot be installed in a browser, or are slow to load there.
 MISSING = ("dask", "distributed", "jupytext", "psutil", "resource", "tornado")
 
 
 def without(*modules: str) -> str:
-    """Return a program that takes some modules, the start of threads and file locks away from its interpreter."""
+    """Return a program that disables these modules, threads and file locks in its interpreter."""
     return f"""
 import sys, threading
 sys.modules.update(dict.fromkeys({modules!r}))

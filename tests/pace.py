@@ -1,8 +1,8 @@
-"""How slow this machine is now, and the time limits of the tests scaled by it.
+"""Measures how slow this machine is, and scales the tests' timeouts accordingly.
 
-A time limit in a test tells a hang from an answer that takes its time, and that time depends on the machine and on what
-else runs there. Such limits are written for a good, quiet machine and passed through `scaled`. The leases, timeouts and
-intervals that superlearner itself promises are never scaled.
+A timeout in a test distinguishes a hang from a slow reply, and what is slow depends on the machine and its load. Such
+timeouts are written for a fast, idle machine and passed through `scaled`. The leases, timeouts and intervals that
+superlearner itself promises are never scaled.
 """
 
 from __future__ import annotations
@@ -13,19 +13,19 @@ import sys
 import time
 from functools import cache
 
-#: Sets the factor instead of the measurement.
+#: Overrides the measured factor.
 VARIABLE = "SUPERLEARNER_TEST_SLOWNESS"
-#: Seconds in which a good, quiet machine starts an interpreter that imports asyncio.
+#: Seconds that a fast, idle machine takes to start an interpreter and import asyncio.
 _GOOD = 0.1
-#: How often that is measured: other work comes in bursts.
+#: The number of measurements, because load comes in bursts.
 _STARTS = 3
-#: The largest factor that is measured: a test that hangs has to fail before its run is given up.
+#: The maximum measured factor, so that a hanging test fails before the whole run times out.
 _MOST = 6.0
 
 
 @cache
 def slowness() -> float:
-    """Return how many times slower than a good machine this one is now; measured once, and never below 1."""
+    """Return how many times slower than a fast machine this one is; measured once, and at least 1."""
     if given := os.environ.get(VARIABLE):
         return float(given)
     began = time.monotonic()
@@ -35,5 +35,5 @@ def slowness() -> float:
 
 
 def scaled(seconds: float) -> float:
-    """Return the time limit for this machine that is `seconds` on a good one."""
+    """Scale a timeout for a fast machine to this one."""
     return seconds * slowness()

@@ -39,7 +39,7 @@ class World:
     """A running cluster, and the objects that examples create in it."""
 
     cluster: sl.Cluster
-    #: What an example keeps from its making to its check.
+    #: Values that an example passes from its setup to its check.
     stored: Any = None
     _afterwards: list[Callable[[], Any]] = field(default_factory=list)
     _fresh: list[str] = field(default_factory=list)
@@ -81,9 +81,9 @@ def nothing(world: World) -> dict[str, Json]:
 
 @dataclass(frozen=True)
 class Example:
-    """How an operation is used: parameters as JSON has them, and what must be true of its result.
+    """An example call of an operation: its JSON parameters, and a check of its result.
 
-    `given` makes what it needs, anew for each face; `check` gets the result as JSON, and what `given` returned.
+    `given` does the setup, again for each interface. `check` gets the JSON result and what `given` returned.
     """
 
     given: Callable[[World], Mapping[str, Json]]
@@ -95,7 +95,7 @@ class Answer:
     """A response of a server."""
 
     status: int
-    #: By name, in small letters or large.
+    #: By name, in any case.
     headers: Message
     body: bytes
 
@@ -224,7 +224,7 @@ JUPYTER_TOKEN = "for-the-tests-only"
 #: A base URL as on a hub.
 BASE = "/user/ann/"
 SETTINGS = Path(sl.__file__).parent / "cli" / "settings" / "server.json"
-#: Says where it listens once it does: its own log tells that before.
+#: Prints its address once it is listening; its own log prints that too early.
 JUPYTER_SERVER = """
 import sys
 from jupyter_server.serverapp import ServerApp

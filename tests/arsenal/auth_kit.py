@@ -26,13 +26,13 @@ ROUTES += sorted(set(OPERATIONS))
 VERBS = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"]
 OTHER_SITES = [{"Origin": "https://evil.example"}, {"Origin": "null"}, {"Host": "evil.example"}]
 
-#: Asks one server: verb, path and headers; status and the error's code.
+#: Sends a request to one server: takes the method, path and headers, and returns the status and error code.
 Ask = Callable[[str, str, Mapping[str, str]], tuple[int, str | None]]
 
 
 @contextlib.contextmanager
 def asking(url: str) -> Iterator[Ask]:
-    """Give a way to ask, on one connection."""
+    """Yield a function that sends requests over one connection."""
     parts = urlsplit(url)
     connection = http.client.HTTPConnection(parts.hostname, parts.port, timeout=30)
 
@@ -49,7 +49,7 @@ def asking(url: str) -> Iterator[Ask]:
 def everywhere(
     url: str, headers: Mapping[str, str], verbs: Sequence[str] = VERBS
 ) -> Iterator[tuple[str, str, int, str | None]]:
-    """Ask every route by every verb; yield the verb and the route, and what came of it."""
+    """Request every route with every method; yield the method, the route and the response."""
     with asking(url) as ask:
         for verb in verbs:
             for route in ROUTES:

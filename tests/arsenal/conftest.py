@@ -12,7 +12,7 @@ from superlearner.cluster.local.launch import start_daemon, stop_daemon
 from superlearner.cluster.storage.connection_file import find_connection
 from superlearner.cluster.wire.names import node_names
 
-#: What ends the shared cluster, while it runs.
+#: Stops the shared cluster, if it is running.
 _shared = ExitStack()
 
 
@@ -26,14 +26,14 @@ def shared_cluster(leaving_nothing: Callable[[], AbstractContextManager[None]]) 
 
 @pytest.hookimpl(trylast=True)
 def pytest_runtest_teardown(nextitem: pytest.Item | None) -> None:
-    """End it when the next test is of another folder: those start clusters of their own."""
+    """Stop the shared cluster if the next test is in another folder, because those start their own."""
     if nextitem is None or nextitem.path.parent != Path(__file__).parent:
         _shared.close()
 
 
 @pytest.fixture(scope="module")
 def lasting(request: pytest.FixtureRequest) -> bool:
-    """Whether this module uses the shared cluster, which then runs before anything is counted."""
+    """Whether this module uses the shared cluster, which is then started before the leak check begins."""
     here = (item for item in request.session.items if item.path == request.path)
     uses = any("shared_cluster" in item.fixturenames for item in here)
     if uses:
@@ -51,13 +51,13 @@ def cluster(shared_cluster: None) -> Iterator[sl.Cluster]:
 
 @pytest.fixture(scope="module")
 def world(cluster: sl.Cluster) -> World:
-    """The cluster, and what examples make in it."""
+    """The cluster, and the objects that examples create in it."""
     return World(cluster)
 
 
 @pytest.fixture(autouse=True)
 def as_it_was(request: pytest.FixtureRequest) -> Iterator[None]:
-    """Undo what the examples of a test have done to the cluster, so that the next one finds it as it was."""
+    """Undo the effects of a test's examples on the cluster."""
     yield
     if "world" in request.fixturenames:
         request.getfixturevalue("world").tidy()

@@ -1,4 +1,4 @@
-"""Applications for the tests of the cluster; they travel by value, as those of a notebook do."""
+"""Applications for cluster tests; they are pickled by value, like those of a notebook."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the tests of the cluster share: waiting for an event, running a coroutine, and a Dask cluster by hand."""
+"""Helpers for cluster tests: waiting for an event, running a coroutine, and starting a Dask cluster manually."""
 
 from __future__ import annotations
 
@@ -26,9 +26,9 @@ from superlearner.cluster.storage.connection_file import ConnectionInfo
 def awaiting(
     cluster: sl.Cluster, kind: str, timeout: float = 20.0, **fields: object
 ) -> Iterator[Callable[[], sl.Event]]:
-    """Within the block make something happen; then the given function waits for its event, `timeout` at most.
+    """Subscribe to an event; yield a function that waits for it for at most `timeout` seconds.
 
-    `fields` are those of the event, or of its detail.
+    `fields` must match fields of the event or of its detail.
     """
     seen: deque[sl.Event] = deque()
     news = threading.Event()
@@ -57,7 +57,7 @@ def awaiting(
 
 
 def run(work):
-    """Run a coroutine in a fresh loop; when the test takes too long, tell where it and every other task waits."""
+    """Run a coroutine in a new loop; on a timeout, report where each task is waiting."""
     with asyncio.Runner() as runner:
         try:
             return runner.run(work)
@@ -79,9 +79,9 @@ def waits_at(task):
 
 
 def end(processes: Sequence[subprocess.Popen[str]]) -> None:
-    """End Dask's own commands, politely, one after the other: a worker says farewell to its scheduler.
+    """Stop Dask's commands gracefully and in order, so that a worker can unregister from its scheduler.
 
-    One that takes its time over it is killed.
+    A process that takes too long is killed.
     """
     for process in processes:
         process.terminate()
@@ -127,9 +127,9 @@ def dask_by_hand(
     where: Callable[[str], tuple[str, list[str]]] = _on_loopback,
     env: Mapping[str, str] | None = None,
 ) -> Iterator[str]:
-    """Run `dask scheduler` and a `dask worker` for each name, with their nannies; give the address.
+    """Run `dask scheduler`, and a `dask worker` with a nanny for each name; yield the address.
 
-    `where` gives for a name, or ``"scheduler"``, the host's address and the words before the command.
+    `where` maps a name, or ``"scheduler"``, to the host's address and a prefix for the command.
     """
     host, before = where("scheduler")
     command = [*before, *DASK, "scheduler", "--host", host, "--port", "0", "--dashboard-address", f"{host}:0"]
@@ -160,7 +160,7 @@ def children_of(connection: ConnectionInfo) -> tuple[psutil.Process, psutil.Proc
 
 
 def wait_for_nodes(cluster: sl.Cluster, number: int) -> None:
-    """Wait until so many nodes have joined, and their nannies know it: before, Dask's would start none again."""
+    """Wait until this many nodes have joined and their nannies know it; until then, Dask would not restart them."""
     with awaiting(cluster, "node_joined") as joined:
         while sum(node.status == "up" for node in cluster.nodes()) < number:
             joined()

@@ -14,7 +14,7 @@ from superlearner.cluster.storage.connection_file import ConnectionInfo
 from superlearner.cluster.wire import channel
 from superlearner.cluster.wire.names import node_names
 
-#: Modules that leave a cluster as good as they found it, and so have one together: to start one takes seconds.
+#: Modules that leave a cluster unchanged. They share one, because starting it takes seconds.
 SHARING = {
     "test_actors.py",
     "test_actor_contract.py",
@@ -38,14 +38,14 @@ SHARING = {
     "test_two_programs.py",
 }
 _ids = itertools.count(1)
-#: The shared cluster, while it runs, and what ends it.
+#: The shared cluster, if it is running, and its cleanup.
 _running: list[ConnectionInfo] = []
 _shared = ExitStack()
 
 
 @pytest.fixture(scope="module")
 def shared_cluster(lasting_daemons: set[int]) -> ConnectionInfo:
-    """The cluster that some modules share; started anew where tests of other folders came between them."""
+    """The cluster that some modules share; it is started again if tests of other folders ran in between."""
     if not _running:
         connection = start_daemon(node_names(3), detached=False)
         _running.append(connection)
@@ -58,14 +58,14 @@ def shared_cluster(lasting_daemons: set[int]) -> ConnectionInfo:
 
 @pytest.hookimpl(trylast=True)
 def pytest_runtest_teardown(item: pytest.Item, nextitem: pytest.Item | None) -> None:
-    """End it when the next test is of another folder."""
+    """Stop the shared cluster if the next test is in another folder."""
     if nextitem is None or nextitem.path.parent != item.path.parent:
         _shared.close()
 
 
 @pytest.fixture(scope="module")
 def lasting(request: pytest.FixtureRequest) -> bool:
-    """Start the shared cluster before anything is counted that a module may leave behind."""
+    """Start the shared cluster before the leak check begins."""
     if request.path.name in SHARING:
         request.getfixturevalue("shared_cluster")
     return False
@@ -73,7 +73,7 @@ def lasting(request: pytest.FixtureRequest) -> bool:
 
 @pytest.fixture(scope="module")
 def cluster(request: pytest.FixtureRequest) -> Iterator[sl.Cluster]:
-    """A cluster of three nodes: the module's own, or the one that some share."""
+    """A cluster of three nodes: the module's own, or the shared one."""
     if request.path.name not in SHARING:
         with sl.Cluster(nodes=3) as running:
             yield running
@@ -99,7 +99,7 @@ def no_unix_socket(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.fixture
 def unused_port() -> int:
-    """A port at which nobody listens."""
+    """A port on which nothing listens."""
     with socket.socket() as probe:
         probe.bind(("127.0.0.1", 0))
         return probe.getsockname()[1]

@@ -1,4 +1,4 @@
-"""What the contract of managers is tried with: the five ways to have one, and an application that listens."""
+"""Helpers for the contract of managers: the five kinds of manager, and an application that records messages."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ SUBJECTS = ("cluster", "local", "dual in a cluster", "dual alone", "virtual")
 
 @contextmanager
 def open_manager(subject: str, cluster: sl.Cluster | None) -> Iterator[sl.Cluster | sl.LocalSandboxManager]:
-    """Give a manager; the two that need a cluster use the one given."""
+    """Yield a manager; the two kinds that need a cluster use the given one."""
     match subject:
         case "cluster":
             yield cluster
@@ -35,7 +35,7 @@ def open_manager(subject: str, cluster: sl.Cluster | None) -> Iterator[sl.Cluste
 
 
 def awaitable_manager(subject: str, cluster: sl.Cluster):
-    """Return the same as an object to await."""
+    """Return the asynchronous form of the manager."""
     match subject:
         case "cluster":
             return sl.connect(cluster.address, security=cluster.security, asynchronous=True)
@@ -50,7 +50,7 @@ def awaitable_manager(subject: str, cluster: sl.Cluster):
 
 
 class Listener(GenServer):
-    """Keeps and prints what it is sent, in order."""
+    """Records and prints the messages that it receives, in order."""
 
     def init(self):
         return []

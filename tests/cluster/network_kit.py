@@ -1,7 +1,7 @@
-"""Machines that are none: network namespaces on a bridge, whose links are cut with the kernel's own means.
+"""Simulated machines: network namespaces on a bridge, whose links are cut in the kernel.
 
-Everything is below names that begin with this process's id, and is removed by `Network.close`. A client runs
-in a namespace as a process of its own (``network_client.py``), and is told what to do in expressions.
+All names start with this process's pid, and `Network.close` removes everything. A client runs in a namespace as a
+separate process (``network_client.py``), which evaluates the expressions that it is sent.
 """
 
 from __future__ import annotations
@@ -17,21 +17,21 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-#: Where frames go that nobody is to get: an address of local administration that no link has.
+#: The destination of frames that are to be dropped: a locally administered address that no link has.
 NOBODY = "02:00:00:00:00:01"
 
 _numbers = itertools.count(1)
 
 
 def ip(*words: str) -> None:
-    """Run `ip`; a refusal of the kernel is raised with its words."""
+    """Run `ip`; if it fails, raise an error with its message."""
     done = subprocess.run(["ip", *words], capture_output=True, text=True, check=False)
     if done.returncode:
         raise OSError(f"ip {' '.join(words)}: {done.stderr.strip()}")
 
 
 def why_not() -> str | None:
-    """Return what is missing here for networks of namespaces; None: nothing."""
+    """Return why network namespaces cannot be used here, or None if they can."""
     if os.geteuid() != 0:
         return "network namespaces need root"
     network = Network()
@@ -55,7 +55,7 @@ class Network:
         self._made: list[str] = []
 
     def open(self, names: Sequence[str]) -> Network:
-        """Make a namespace for each name."""
+        """Create a namespace for each name."""
         self._add_namespace("hub")
         ip("-n", self._space("hub"), "link", "add", "bridge", "type", "bridge")
         ip("-n", self._space("hub"), "link", "set", "bridge", "up")
@@ -87,7 +87,7 @@ class Network:
         return f"10.77.0.{self._places[name]}"
 
     def within(self, name: str) -> list[str]:
-        """Return the words before a command that is to run in a namespace."""
+        """Return the prefix that runs a command in a namespace."""
         return ["ip", "netns", "exec", self._space(name)]
 
     # -- Breaking and healing ------------------------------------------------------------------------
@@ -101,31 +101,31 @@ class Network:
                     os.kill(int(pid), signal.SIGKILL)
 
     def silence(self, name: str) -> None:
-        """Drop every packet from and to a namespace: its own link is up, and nobody is told anything."""
+        """Silently drop every packet from and to a namespace; its link stays up."""
         ip("-n", self._space("hub"), "link", "set", f"port{self._places[name]}", "nomaster")
 
     def unplug(self, name: str) -> None:
-        """Pull the cable out: the link of the namespace is down."""
+        """Take the namespace's link down, as if its cable were pulled."""
         ip("-n", self._space("hub"), "link", "set", f"port{self._places[name]}", "down")
 
     def plug(self, name: str) -> None:
-        """Take `silence` and `unplug` back."""
+        """Undo `silence` and `unplug`."""
         ip("-n", self._space("hub"), "link", "set", f"port{self._places[name]}", "master", "bridge", "up")
 
     def cut(self, one: str, other: str) -> None:
-        """Drop the packets between two namespaces alone."""
+        """Drop only the packets between two namespaces."""
         for here, there in ((one, other), (other, one)):
             entry = [self.address(there), "lladdr", NOBODY, "dev", "eth0", "nud", "permanent"]
             ip("-n", self._space(here), "neighbour", "replace", *entry)
 
     def heal(self, one: str, other: str) -> None:
-        """Take `cut` back."""
+        """Undo `cut`."""
         for here, there in ((one, other), (other, one)):
             ip("-n", self._space(here), "neighbour", "delete", self.address(there), "dev", "eth0")
 
 
 class Refused(Exception):
-    """What a client was told instead of a value; its text begins with the name of the error."""
+    """An error in the client; the message starts with the name of its class."""
 
 
 class Remote:
@@ -150,18 +150,18 @@ class Remote:
         self._read()
 
     def __call__(self, expression: str) -> Any:
-        """Return what an expression gives there, as plain data; raise `Refused` when it raises."""
+        """Evaluate an expression in the client and return plain data; raise `Refused` if it raises."""
         self.begin(expression)
         return self._read()
 
     def begin(self, expression: str) -> None:
-        """Have an expression evaluated; `end` gives what comes of it."""
+        """Start evaluating an expression; `end` returns the result."""
         assert self._process.stdin is not None
         self._process.stdin.write(f"{expression}\n")
         self._process.stdin.flush()
 
     def end(self) -> Any:
-        """Return what came of `begin`."""
+        """Return the result of `begin`."""
         return self._read()
 
     def _read(self) -> Any:
@@ -174,7 +174,7 @@ class Remote:
         return value
 
     def close(self) -> None:
-        """End it."""
+        """Stop the client."""
         assert self._process.stdin is not None
         assert self._process.stdout is not None
         self._process.stdin.close()

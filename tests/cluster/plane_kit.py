@@ -1,4 +1,4 @@
-"""A control plane without a cluster: it decides, and nothing is carried out."""
+"""A control plane without a cluster: it makes decisions, but nothing executes them."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from superlearner.core.spec import SandboxSpec
 
 
 class Plane(ControlDriver):
-    """Drives the machine, and carries out nothing."""
+    """Drives the control machine without executing its instructions."""
 
     address = "tcp://scheduler"
 
@@ -33,7 +33,7 @@ class Plane(ControlDriver):
             self.tell(NodeJoined, name, address)
 
     def lose(self, name, reason="its process has ended"):
-        """A node's worker has ended."""
+        """Report that a node's worker has exited."""
         self._node_ended(name, f"tcp://{name}", reason)
 
     def abandon(self, address):

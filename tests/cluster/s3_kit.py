@@ -32,7 +32,7 @@ def find_weed():
 
 @contextlib.contextmanager
 def s3_server(program, folder):
-    """Run SeaweedFS with one bucket; give its endpoint."""
+    """Run SeaweedFS with one bucket; yield its endpoint."""
     keys = [{"accessKey": KEY, "secretKey": SECRET}]
     identity = {
         "name": "test",

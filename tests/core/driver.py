@@ -1,7 +1,7 @@
-"""A tiny cluster that carries out the control machine's instructions late, out of order, twice, or not at all.
+"""A tiny cluster that executes the control machine's instructions late, out of order, twice, or not at all.
 
-It uses only what the machine shows to everybody, so that it drives any machine with the same events. The checks of
-what happens are in `core_sim`, the random schedules in `random_schedules`.
+It uses only the machine's public interface, so it can drive any machine with the same events. The checks are in
+`core_sim`, and the random schedules in `random_schedules`.
 """
 
 from __future__ import annotations
@@ -84,7 +84,7 @@ class Living:
 
 
 class Driver:
-    """The nodes and the instances, and what is under way between them and the machine."""
+    """The nodes, the instances, and the messages in flight between them and the machine."""
 
     def __init__(self, state: ControlState | None = None):
         self.state = state or ControlState()
@@ -92,7 +92,7 @@ class Driver:
         self.count = itertools.count(1)
         self.nodes: dict[str, str] = {}
         self.instances: dict[tuple[str, int], Living] = {}
-        #: Orders that nobody has begun, and reports that have not arrived.
+        #: Orders that have not started, and reports that have not arrived.
         self.orders: list[Any] = []
         self.reports: list[Any] = []
         self.timers: list[str] = []
@@ -108,7 +108,7 @@ class Driver:
     # -- The machine --
 
     def tell(self, event):
-        """Hand an event to the machine, and carry out what is done at once."""
+        """Pass an event to the machine, and execute the instructions that take effect immediately."""
         if isinstance(event, REQUESTS):
             self.asked.append(event.cause)
         out = self.state.handle(event)
@@ -156,7 +156,7 @@ class Driver:
                 self.kept[spec.id] = SavedSandbox(spec, instruction.epoch)
                 self.orders.append(instruction)
             case AbandonNode() | GrantLease() | Rejoin():
-                pass  # nothing is under way to a node here
+                pass  # nothing is in flight to a node here
             case StopInstance() | RestartInstance() | QuiesceInstance():
                 self.orders.append(instruction)
             case _:
@@ -207,7 +207,7 @@ class Driver:
     # -- Nodes --
 
     def join(self, name):
-        """A node comes, or comes back under a new address before its loss was noticed."""
+        """A node joins, or rejoins under a new address before its loss was noticed."""
         self._vanish(name)
         self.nodes[name] = f"tcp://{name}:{next(self.count)}"
         self.tell(NodeJoined(name, self.nodes[name], cause=self.cause(), at=self.at()))
@@ -219,7 +219,7 @@ class Driver:
         self.tell(NodeLost(name, address, cause=self.cause(), at=self.at()))
 
     def crash(self, checkpointed=frozenset()):
-        """The control plane ends, with its nodes and all that they run; the next one has what was kept."""
+        """Kill the control plane and all nodes; the next control plane gets what was stored."""
         self.instances, self.orders, self.reports, self.timers = {}, [], [], []
         self.asked = [cause for cause in self.asked if self.answers[cause]]  # the others know nothing
         self.state = type(self.state)(self.state.policy)
@@ -239,7 +239,7 @@ class Driver:
     # -- Effects: each takes an order or a report by its place in the queue --
 
     def perform(self, index, *, well=True, cancelled=True):
-        """Carry out one order; `cancelled` tells whether a stop reaches a start that has not begun."""
+        """Execute one order; `cancelled` is whether a stop may cancel a start that has not begun."""
         order = self.orders.pop(index)
         node = order.node
         common = {"cause": order.cause, "at": self.at()}
@@ -296,12 +296,12 @@ class Driver:
         self.tell(TimerFired(self.timers.pop(index), cause=self.cause(), at=self.now))
 
     def exit(self, key, *, gave_up=False, reason="crash"):
-        """An instance ends by itself; it holds its place until it is stopped."""
+        """An instance exits on its own; it keeps its place until it is stopped."""
         self.instances[key].status = "ended"
         self.reports.append(InstanceExited(*key, reason, gave_up, cause=self.cause(), at=self.at()))
 
     def reboot(self, key):
-        """An instance starts its OS process again by itself."""
+        """An instance restarts its OS process."""
         self.reports.append(
             InstanceRestarted(*key, next(self.count), "crash", cause=self.cause(), at=self.at())
         )
@@ -315,7 +315,7 @@ class Driver:
         self.reports.append(CheckpointStored(*key, living.seq, 10, nodes, cause=self.cause(), at=self.at()))
 
     def rest(self):
-        """Let everything happen that waits for no timer."""
+        """Run everything that does not wait for a timer."""
         while self.orders or self.reports:
             if self.orders:
                 self.perform(0)
@@ -325,7 +325,7 @@ class Driver:
     # -- The end --
 
     def settle(self):
-        """End all faults, and let everything happen."""
+        """Heal all faults, and run until nothing is left to do."""
         for name in ("alpha", "beta", "gamma"):
             if name not in self.nodes:
                 self.join(name)

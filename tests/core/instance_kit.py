@@ -25,10 +25,10 @@ def damaged(epoch: int, seq: int) -> CheckpointVersion:
 
 
 class Node:
-    """Carries out what the rules decide, for one instance.
+    """Executes the decisions of the rules for one instance.
 
-    `outcomes` holds, by the type of a decision, the outcomes that are not the usual ones: a list is used up from its
-    start, an exception is raised, and a function is called with the decision.
+    `outcomes` overrides the default outcome by the type of decision: a list is consumed in order, an exception is
+    raised, and a function is called with the decision.
     """
 
     def __init__(
@@ -59,7 +59,7 @@ class Node:
         )
         self.state = InstanceState(order)
         self.store = CheckpointStore()
-        #: What is held here and elsewhere, newest first.
+        #: The local and remote checkpoints, newest first.
         self.everywhere: list[CheckpointVersion] = []
         self.outcomes: dict[type, Any] = {}
         self.done: list[to_do.Decision] = []
@@ -71,7 +71,7 @@ class Node:
         return to_do.run_now(steps, self._carry_out)
 
     def run_begun(self) -> None:
-        """Run the background rules, with those that they begin."""
+        """Run the background rules, including those that they start."""
         while self.begun:
             self.run(self.begun.pop(0))
 
@@ -124,7 +124,7 @@ class Node:
 
 
 def running(**options: Any) -> Node:
-    """Return a node whose instance runs, with nothing noted yet."""
+    """Return a node with a running instance and no recorded decisions."""
     node = Node(**options)
     node.run(node.state.start())
     node.done.clear()

@@ -1,4 +1,4 @@
-"""Short scenes for the control machine, for what random schedules do not reach or seldom do."""
+"""Short scenarios for the control machine, for situations that random schedules rarely or never reach."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def from_elsewhere(machine: Machine) -> None:
 
 
 def ends_while_it_moves(machine: Machine) -> None:
-    """The owner ends while it comes to rest, and while the new instance starts."""
+    """The owner exits while it quiesces, and while the new instance starts."""
     for restart in ("permanent", "transient", "temporary"):
         for reason in ("normal", "crash", ["shutdown", "done"]):
             for orders in (0, 1):
@@ -80,7 +80,7 @@ def quorum_lost_while_it_comes_to_rest(machine: Machine) -> None:
 
 
 def stopped_by_somebody_else(machine: Machine) -> None:
-    """An instance is gone that nobody has ordered to stop."""
+    """An instance disappears without an order to stop."""
     for restart in ("permanent", "transient", "temporary"):
         cluster = _cluster(machine)
         cluster.create("shop", restart=restart)
@@ -92,7 +92,7 @@ def stopped_by_somebody_else(machine: Machine) -> None:
 
 
 def ends_too_often(machine: Machine) -> None:
-    """A sandbox spends its budget on each node in turn, and is given up until somebody restarts it."""
+    """A sandbox exceeds its restart intensity on each node in turn, and stays failed until it is restarted."""
     cluster = _cluster(machine, ControlPolicy(max_restarts=3, max_seconds=60.0))
     cluster.create("shop")
     cluster.rest()
@@ -105,7 +105,7 @@ def ends_too_often(machine: Machine) -> None:
 
 
 def few_tombstones(machine: Machine) -> None:
-    """The last epochs of most destroyed sandboxes are forgotten; theirs go on above all of them."""
+    """Most tombstones are evicted; recreated sandboxes get epochs above all evicted ones."""
     cluster = _cluster(machine, ControlPolicy(tombstones=1))
     for sandbox in ("shop", "shop", "bank", "game", "shop", "mill"):
         cluster.create(sandbox)
@@ -115,7 +115,7 @@ def few_tombstones(machine: Machine) -> None:
 
 
 def remembered_twice(machine: Machine) -> None:
-    """An earlier run is brought back to a cluster that has some of it already."""
+    """An earlier run is restored into a cluster that already has some of its sandboxes."""
     cluster = _cluster(machine)
     cluster.group("web")
     cluster.create("shop", group="web")
@@ -137,7 +137,7 @@ def remembered_twice(machine: Machine) -> None:
 
 
 def restarted_by_hand_and_by_its_group(machine: Machine) -> None:
-    """A member that is down is asked for while its group is about to start all of them."""
+    """A restart of a stopped member is requested while its group is about to start all members."""
     for strategy in ("one_for_one", "rest_for_one", "one_for_all"):
         cluster = _cluster(machine)
         cluster.group("web", strategy=strategy)
@@ -153,7 +153,7 @@ def restarted_by_hand_and_by_its_group(machine: Machine) -> None:
 
 
 def group_gives_up(machine: Machine) -> None:
-    """A group spends its budget while one of its members is down already; then it is restarted."""
+    """A group exceeds its restart intensity while one member is already down, and is then restarted."""
     for strategy in ("one_for_one", "rest_for_one", "one_for_all"):
         cluster = _cluster(machine, ControlPolicy(backoff=Backoff(first=0.5)))
         cluster.group("web", strategy=strategy, max_restarts=1)
@@ -187,7 +187,7 @@ def some_labels_in_common(machine: Machine) -> None:
 
 
 def drains(machine: Machine) -> None:
-    """A node with more sandboxes than move at once is emptied; one that is not there, and one twice, are not."""
+    """Drain a node with more sandboxes than can migrate concurrently; draining a missing node, or twice, is refused."""
     cluster = _cluster(machine)
     for number in range(7):
         cluster.create(f"shop-{number}", node="alpha")
@@ -201,7 +201,7 @@ def drains(machine: Machine) -> None:
 
 
 def rebalances(machine: Machine) -> None:
-    """A new node takes its share of what the others carry."""
+    """A new node takes its share of the other nodes' sandboxes."""
     cluster = _cluster(machine, nodes=("alpha", "beta"))
     for number in range(8):
         cluster.create(

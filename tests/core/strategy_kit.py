@@ -1,4 +1,4 @@
-"""A world that carries out what a supervisor machine decides, as a runtime does."""
+"""A fake runtime that executes the instructions of a supervisor machine."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def worker(id, **options):
 
 
 class World:
-    """Carries instructions out as a runtime does, and notes what it did."""
+    """Executes instructions like a runtime, and records them."""
 
     def __init__(self, spec, failing=()):
         self.state = SupervisorState(spec)

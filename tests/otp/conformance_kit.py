@@ -60,14 +60,15 @@ class Trapping(Doer):
 
 
 def answer(value=None):
-    """A request that is answered with a value, or with what a function says inside of the server."""
+    """A request whose reply is a value, or the result of calling a function inside the server."""
     return lambda _sender, state: Reply(value() if callable(value) else value, state)
 
 
 class Member(GenServer):
-    """Notes its life in a log: ``+a`` when it starts, ``-a reason`` when it is terminated, ``!a`` when it cannot.
+    """Logs ``+a`` when it starts, ``-a reason`` when it is terminated, and ``!a`` when it fails to start.
 
-    `plan` says what its next starts do: "ok", "fail", "ignore" or a function that `init` calls; then always "ok".
+    `plan` lists the outcomes of its next starts: "ok", "fail", "ignore" or a function that `init` calls. Any further
+    start succeeds.
     """
 
     trap_exit = True
@@ -101,7 +102,7 @@ def member(log, me, *plan, cls=Member, **options):
 
 
 def took(log):
-    """What the log says, and empty it."""
+    """Return the log's entries, and clear it."""
     said = " ".join(log)
     log.clear()
     return said
@@ -113,7 +114,7 @@ def running(*children, **options):
 
 
 async def ended(rt):
-    """Wait for the root's end; return its reason."""
+    """Wait for the root to exit; return its reason."""
     return await rt.wait(5)
 
 
@@ -128,7 +129,7 @@ async def kill_and_settle(rt, target, reason="boom", supervisor="root"):
 
 
 async def turns_until(condition):
-    """Let the loop turn until something is so."""
+    """Run the event loop until a condition holds."""
     while True:
         if condition():
             return

@@ -22,7 +22,7 @@ from superlearner.sandbox.pickling.payload import dumps, dumps_error, loads
 from superlearner.sandbox.spawn.forkserver import ForkServer
 from superlearner.sandbox.state_files import StateFolder
 
-#: Seconds that a neighbour may take for a call while two processors carry an abuse, a test and other work.
+#: Seconds that a call to a neighbour may take while two CPUs also run the misbehaving sandbox and other work.
 PATIENCE = scaled(5.0)
 
 
@@ -106,7 +106,7 @@ class Ways:
     def __init__(self, instances: dict[str, Instance], answer: ResponseCallback) -> None:
         self._instances, self._answer = instances, answer
         self._keys: dict[int, Instance] = {}
-        #: What came from the host, as verbs.
+        #: The kinds of the messages that came from the host.
         self.taken: list[str] = []
         self.closed = False
 
@@ -143,7 +143,7 @@ class Node(NodeServices):
     def __init__(self, name: str = "alpha", shared: ForkServer | None = None) -> None:
         self.node = name
         self._shared = shared
-        #: The shared one; a test may put one of its own here before it starts anything.
+        #: The shared one; a test may replace it before it starts anything.
         self.fork_server = shared or ForkServer()
         self.checkpoints = CheckpointStore()
         self.states: StateFolder | None = None

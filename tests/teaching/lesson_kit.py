@@ -1,4 +1,4 @@
-"""The cells of a lesson, and what is said below them."""
+"""The cells of a lesson, and their verdicts."""
 
 from __future__ import annotations
 
