@@ -6,6 +6,8 @@ Only `DurableDict` and `read_only`, which ``superlearner`` exports, are for appl
 # ruff: noqa: F401
 # mypy: implicit-reexport
 
+from superlearner.otp._classes import cloudpickle_hook
+from superlearner.otp._classes import copies as class_copies
 from superlearner.otp._classes import identity as class_identity
 from superlearner.otp._classes.code_pickler import (
     CodePickler,

@@ -36,6 +36,7 @@ SHARING = {
     "test_shared_contract.py",
     "test_timer_checkpoints.py",
     "test_two_programs.py",
+    "test_tasks_of_two_programs.py",
 }
 _ids = itertools.count(1)
 #: The shared cluster, if it is running, and its cleanup.

@@ -10,8 +10,8 @@ from unittest import mock
 import cloudpickle
 import pytest
 from class_kit import Side
+from program_kit import host, without_hook
 
-from superlearner.otp._classes import dask_classes as _dask_classes
 from superlearner.otp._classes import identity as _class_identity
 from superlearner.otp._classes.code_pickler import CodePickler
 from superlearner.otp._classes.variables import reloading, unpickling
@@ -65,7 +65,8 @@ def old_pickle(side, expression):
     ids = {}
     with side.active(), mock.patch.object(cloudpickle.cloudpickle, "_get_or_create_tracker_id") as new_id:
         new_id.side_effect = lambda cls: ids.setdefault(cls, uuid.uuid4().hex)
-        OldPickler(file := io.BytesIO()).dump(side(expression))
+        with without_hook():
+            OldPickler(file := io.BytesIO()).dump(side(expression))
         return file.getvalue()
 
 
@@ -88,7 +89,7 @@ def test_a_notebook_and_a_script_compile_the_same_definition():
 @each_definition
 def test_a_copy_from_an_earlier_release_has_the_id_of_its_definition(source):
     pickled = old_pickle(Side(IMPORTS + source), "C")
-    with Side().active():
+    with host().active():
         assert _class_identity.identify(pickle.loads(pickled)).id[:3] == id_in(source)
 
 
@@ -275,14 +276,6 @@ def test_a_restored_sandbox_keeps_its_changes(sides):
     assert (shop.look(), shop.unpriced(), type(shop)) == ((1, 1, 3), True, restored("type(got)"))
 
 
-def test_dask_shares_a_class_between_programs_only_if_their_settings_are_equal():
-    def dask_id(source):
-        with (side := Side(source)).active():
-            return _dask_classes._id_of(side("Shop"))
-
-    assert dask_id(SHOP) == dask_id(SHOP) != dask_id(SHOP + "RATE = 2")
-
-
 ORDERS = IMPORTS + """
 class Status(enum.Enum):
     OPEN, DONE = 1, 2
@@ -363,7 +356,7 @@ def test_copies_in_an_old_checkpoint_are_unified_unless_keys_collide(number, uni
         old_pickle(Side(ORDERS), "Shop()"),
         old_pickle(Side(ORDERS), f"{{Order({number}): Status.DONE}}"),
     )
-    sandbox, alerts = Side(), []
+    sandbox, alerts = host(), []
     with sandbox.active():
         shop = pickle.loads(first)
         shop.orders |= pickle.loads(second)

@@ -18,7 +18,7 @@ from typing import Any, NoReturn, Protocol, TypeVar
 from superlearner._util.durations import in_seconds
 from superlearner.cluster.client.send_order import queued_tasks
 from superlearner.errors import ClusterClosed, NotSerializable, SuperlearnerError
-from superlearner.otp.lowlevel import Conflict
+from superlearner.otp.lowlevel import Conflict, class_copies
 from superlearner.sandbox.host.actor import PROCESS, Invoke, MethodResult
 from superlearner.sandbox.pickling import payload
 from superlearner.sandbox.pickling.changed_classes import warn_once
@@ -89,6 +89,8 @@ class ActorFuture(Future[T]):
         self._task: asyncio.Task[MethodResult] | None = None
         #: The result, until the first caller of `result` unpickles it in its own thread.
         self._pickled: Payload | None = None
+        #: The Dask task that makes the call, whose classes the result gets.
+        self._caller = class_copies.current_task()
         self._simulated = hasattr(self._loop, "wait_until")
         if self._simulated:
             self._waiters = _SimulatedWaiters(self._loop)
@@ -115,7 +117,7 @@ class ActorFuture(Future[T]):
                 del error, self  # a cycle through the traceback would keep an unnamed actor alive
         with self._condition:
             if self._pickled is not None:
-                self._result, conflicts = payload.loads_comparing(self._pickled, "the result")
+                self._result, conflicts = payload.loads_comparing(self._pickled, "the result", self._caller)
                 self._pickled = None
                 if conflicts:
                     warn_once(self._proxy._sandbox, conflicts)  # noqa: SLF001
@@ -234,7 +236,7 @@ class ActorFuture(Future[T]):
             self._withdraw()
         else:
             try:
-                error, conflicts = payload.loads_comparing(body, "the result")
+                error, conflicts = payload.loads_comparing(body, "the result", self._caller)
             except NotSerializable as unreadable:
                 error = unreadable
                 conflicts = []

@@ -11,6 +11,7 @@ from typing import Any, TypeVar, cast
 
 from superlearner.cluster.client.observer import current_observer
 from superlearner.errors import ClusterClosed, SuperlearnerError
+from superlearner.otp.lowlevel import class_copies
 
 T = TypeVar("T")
 #: Seconds between two calls of an observer during a wait.
@@ -75,6 +76,7 @@ class Runner:
                 "and would deadlock; nothing was done. Put the work on a queue and run it in another thread."
             )
         __tracebackhide__ = True  # IPython omits this frame from tracebacks
+        class_copies.current_task()  # `work` inherits it, for the classes of its reply
         future = asyncio.run_coroutine_threadsafe(work, self._loop)
         try:
             if (observer := current_observer.get()) is not None:

@@ -20,6 +20,7 @@ from superlearner.cluster.client.offer_handlers import OfferHandler
 from superlearner.cluster.client.runner import Runner
 from superlearner.cluster.client.state_warnings import StateWarnings
 from superlearner.cluster.client.transport import ClusterTransport
+from superlearner.cluster.dask_compat import tasks as dask_tasks
 from superlearner.cluster.storage.connection_file import ConnectionInfo, SchedulerAddress
 from superlearner.core.offers import Offer
 from superlearner.errors import ClusterClosed, ClusterNotFound, ClusterSilent, InvalidSpec
@@ -182,6 +183,7 @@ class Session:
         self._connection_info = await self._finder()
         if "distributed" not in sys.modules:  # it takes a second, and the loop may be the caller's
             await asyncio.to_thread(import_module, "distributed")
+        dask_tasks.install_in_client()
         return ClusterTransport(
             self._connection_info.address, self._connection_info.security.get_connection_args("client")
         )

@@ -27,6 +27,7 @@ from superlearner.cluster.control.protocols import NodeLauncher
 from superlearner.cluster.control.scaling import Scaling
 from superlearner.cluster.control.scheduler_log import SchedulerLog
 from superlearner.cluster.dask_compat import features, servers
+from superlearner.cluster.dask_compat import tasks as dask_tasks
 from superlearner.cluster.dask_compat.plugin_loader import UNUSABLE_OP, Guarded
 from superlearner.cluster.node.agent import LEASE_OP, RENEWER_OP, REPORT_OP, START_OP, node_name
 from superlearner.cluster.node.commands import ChannelNodeClient
@@ -104,6 +105,7 @@ class ControlPlane(ControlDriver, SchedulerPlugin):
         self.scheduler = scheduler
         self.address = scheduler.address
         keep_errors_apart_in(scheduler)
+        dask_tasks.install_on_scheduler(scheduler)
         if isinstance(self.state_path, Bucket):
             await self._take_over_store(self.state_path)
         elif self._directory is not None:

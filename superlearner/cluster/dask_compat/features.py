@@ -173,6 +173,24 @@ WORKER = Feature(
         *_of("distributed:Nanny#", "plugins run"),
     ),
 )
+TASK_INPUTS = Feature(
+    "finding the classes that a task was given",
+    (
+        "distributed.worker:thread_state",
+        *_of("distributed:Worker#", "state data thread_id loop"),
+        *_of("distributed.worker_state_machine:WorkerState#", "tasks executing"),
+        *_of("distributed.worker_state_machine:TaskState.", "run_spec dependencies"),
+    ),
+    "actors' replies get the classes of a worker's latest task, which may be another program's",
+)
+TASK_SUBMITTERS = Feature(
+    "finding the program that submitted a task",
+    (
+        *_of("distributed:Scheduler#", "tasks client_comms"),
+        *_of("distributed.scheduler:", "TaskState#who_wants TaskState#dependents ClientState#client_key"),
+    ),
+    "replies to a task that was not given their class may get another program's copy of it",
+)
 WORKER_MEMORY = Feature(
     "reading a worker's memory limit",
     ("distributed:Worker#memory_manager", "distributed.worker_memory:WorkerMemoryManager#memory_limit"),
@@ -213,8 +231,8 @@ SHARED_IMPORTS = Feature(
 
 FEATURES: dict[Role, tuple[Feature, ...]] = {
     "client": (HELPERS, TRANSPORT, FAST_FRAMES, QUIET_CLOSE, STOP_SENDER, DASHBOARD_LINK),
-    "scheduler": (SCHEDULER, RETIREMENT, JOBS, WORKER_TTL, STREAM_FLUSH),
-    "worker": (WORKER, WORKER_MEMORY, WORKER_RESOURCES, STREAM_FLUSH),
+    "scheduler": (SCHEDULER, RETIREMENT, JOBS, WORKER_TTL, STREAM_FLUSH, TASK_SUBMITTERS),
+    "worker": (WORKER, WORKER_MEMORY, WORKER_RESOURCES, STREAM_FLUSH, TASK_INPUTS),
     "daemon": (DAEMON, QUIET_SCHEDULER, FAST_NANNY, SHARED_IMPORTS),
 }
 

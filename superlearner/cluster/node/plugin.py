@@ -16,6 +16,7 @@ from distributed import Client, Worker, get_worker
 from distributed.diagnostics.plugin import WorkerPlugin
 
 from superlearner.cluster.dask_compat import features, servers
+from superlearner.cluster.dask_compat import tasks as dask_tasks
 from superlearner.cluster.dask_compat.helpers import CPU_COUNT, MEMORY_LIMIT
 from superlearner.cluster.node.agent import REPORT_OP, NodeAgent, node_name
 from superlearner.cluster.node.checkpoint_writer import CheckpointWriter
@@ -63,6 +64,7 @@ class NodePlugin(NodeAgent, WorkerPlugin):
     async def setup(self, worker: Worker) -> None:
         """Start the agent. If the object store is unusable, start it later, and let the worker run tasks meanwhile."""
         _check_dask(worker)
+        dask_tasks.install_on_worker()
         if isinstance(self.state, Bucket) and (why := await asyncio.to_thread(self.state.why_unusable)):
             reason = (
                 f"On this worker, the store {self.state} {why}. The worker joins once it can use the store."

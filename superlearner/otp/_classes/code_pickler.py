@@ -18,10 +18,9 @@ from typing import Any, ClassVar, NamedTuple
 import cloudpickle
 
 from superlearner._util.moved_modules import pickled_as_released
-from superlearner.otp._classes import dask_classes, variables
+from superlearner.otp._classes import variables
+from superlearner.otp._classes.cloudpickle_compat import should_pickle_by_reference
 from superlearner.otp._classes.fingerprints import CACHED, is_single_dispatch
-
-dask_classes.install()
 
 Function = Callable[..., Any]
 
@@ -99,7 +98,7 @@ class CodePickler(cloudpickle.Pickler):  # type: ignore[misc]
         return reduced
 
     def is_by_name(self, obj: type | FunctionType | ModuleType) -> bool:
-        return bool(cloudpickle.cloudpickle._should_pickle_by_reference(obj))  # noqa: SLF001
+        return bool(should_pickle_by_reference(obj))
 
     def _function_getnewargs(self, func: FunctionType) -> tuple[Any, ...]:
         # cloudpickle gives each function cells of its own. Share them as it shares globals, by the id of the original.

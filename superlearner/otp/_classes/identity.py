@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 from weakref import WeakKeyDictionary, WeakSet, WeakValueDictionary
 
 from superlearner._util.moved_modules import pickled_as_released
+from superlearner.otp._classes.copies import Copies, Origin, current_program, current_task
 from superlearner.otp._classes.fingerprints import (
     attributes,
     definition,
@@ -46,12 +47,14 @@ Conflict = tuple[ClassId, ClassId]
 @dataclass
 class ClassRecord:
     id: ClassId
-    #: False for a copy that was unpickled.
+    #: Whether it is a program's class: defined here, or brought by cloudpickle to a process that is not a sandbox.
     defined_here: bool
     #: Whether it has its attributes; a copy is created empty.
     complete: bool = True
     #: The versions of its attributes, for `superlearner.otp._classes.variables`; None before the first use.
     versions: dict[Any, Any] | None = None
+    #: Whether superlearner's unpickler has created it.
+    from_message: bool = False
 
 
 @dataclass
@@ -63,6 +66,10 @@ class Registry:
     #: Whether it shares the interpreter, whose classes are then not its own.
     simulated: bool = False
     classes: WeakValueDictionary[ClassId, type] = field(default_factory=WeakValueDictionary)
+    #: The classes that cloudpickle has brought and, outside a sandbox, the copies that replies have created.
+    copies: Copies = field(default_factory=Copies)
+    #: By name: the `foreign` classes that are not among the `copies` yet.
+    unidentified: dict[str, WeakKeyDictionary[type, None]] = field(default_factory=dict)
     #: By name: the class that a sandbox's application uses, or else the first to arrive.
     current: WeakValueDictionary[tuple[str, str], type] = field(default_factory=WeakValueDictionary)
     #: The changed classes whose older version was found to be in use.
@@ -84,12 +91,13 @@ class _Thread(threading.local):
 
 thread = _Thread()
 records: WeakKeyDictionary[type, ClassRecord] = WeakKeyDictionary()
-#: Copies that came with a random id, in order: from an earlier release, or from a Dask client without superlearner.
+#: Copies that came with only a random id, in order: from an earlier release, or from a program that uses no cluster.
 foreign: WeakKeyDictionary[type, None] = WeakKeyDictionary()
 #: Empty classes that were created for unpickling, but not needed.
 discarded: WeakSet[type] = WeakSet()
 _numbers: defaultdict[ClassId, Iterator[int]] = defaultdict(functools.partial(itertools.count, 1))
 _registry = Registry()
+_creating = threading.RLock()
 
 
 def registry() -> Registry:
@@ -105,7 +113,9 @@ def identify(cls: type) -> ClassRecord:
         else:
             _record_namesakes(cls, also=cls)
     record = records[cls]
-    registry().classes.setdefault(record.id, cls)
+    own = registry()
+    if own.sandbox or cls not in own.copies.origins:
+        own.classes.setdefault(record.id, cls)
     return record
 
 
@@ -135,7 +145,8 @@ def _record(cls: type) -> None:
     id = ClassId(module_of(cls), _qualname(cls), definition(cls, bases, with_data=not named))
     if not named:
         id = unused(id)
-    own.classes.setdefault(records.setdefault(cls, ClassRecord(id, cls not in foreign)).id, cls)
+    record = records.setdefault(cls, ClassRecord(id, defined_here=not (own.sandbox and cls in foreign)))
+    own.classes.setdefault(record.id, cls)
     own.current.setdefault(id[:2], cls)
 
 
@@ -160,36 +171,82 @@ def defined(module: str, qualname: str) -> type | None:
     return cls if isinstance(cls, type) and cls.__qualname__ == qualname and not is_installed(cls) else None
 
 
-def find(id: ClassId) -> type | None:
-    """Return this process's class with an id, if it has been used before or has a name."""
+def add_foreign(cls: type) -> None:
+    """Note a copy that cloudpickle has created from a pickle without an annotation; it is identified on demand."""
+    foreign[cls] = None
     own = registry()
-    cls = None if id.number or (own.sandbox and id in own.classes) else defined(id.module, id.qualname)
-    # A Dask worker that has imported the client's script prefers the copies that come with the tasks.
-    if cls is not None and identify(cls).id == id and cls.__module__ != "__mp_main__":
-        own.classes[id] = cls
-    return own.classes.get(id)
+    if not own.sandbox:
+        own.unidentified.setdefault(cls.__name__, WeakKeyDictionary())[cls] = None
+
+
+def own_class(id: ClassId, like: type | None = None) -> type | None:
+    """Return the class with an id that this process defines, or that a sandbox has.
+
+    A numbered class is found only if it has been used before, or resembles the empty class `like`.
+    """
+    own = registry()
+    if like is not None:
+        discarded.add(like)
+        if not own.simulated:
+            _record_namesakes(like)
+    if not id.number and not (own.sandbox and id in own.classes):
+        named = defined(id.module, id.qualname)
+        if named is not None and identify(named).id == id:
+            own.classes[id] = named
+
+    cls = own.classes.get(id)
+    if cls is None or own.sandbox:
+        return cls
+    # A Dask worker may have imported the client's script, but tasks bring their own copies of its classes.
+    is_copy = cls in foreign or cls in own.copies.origins or cls.__module__ == "__mp_main__"
+    return None if is_copy else cls
+
+
+def find(id: ClassId, like: type | None = None) -> type | None:
+    """Return the class that a message's id stands for here, if there is one yet; `like` is as for `own_class`."""
+    own = registry()
+    cls = own_class(id, like)
+    if own.sandbox:
+        return cls
+
+    if own.unidentified:
+        for copy in list(own.unidentified.pop(id.qualname.rpartition(".")[2], ())):
+            if copy in foreign:
+                own.copies.add(identify(copy).id, copy, Origin(None, "own"))
+    candidates = own.copies.of(id)
+    if not candidates:
+        return cls
+    task = current_task()
+    given = None if task is None else task.given(candidates)
+    if given is not None:
+        return given
+    return own.copies.lend(id, current_program()) if cls is None else cls
 
 
 def resolve(id: ClassId, new_class: Callable[[], type]) -> type:
-    """Return this process's class with an id; if there is none, an empty one from `new_class`."""
+    """Return the class that a message's id stands for here; if there is none, an empty one from `new_class`."""
     own = registry()
     if (cls := find(id)) is None:
-        discarded.add(new := new_class())
-        if not own.simulated:
-            _record_namesakes(new)
-        if (cls := own.classes.setdefault(id, new)) is new:
-            adopt(new, id)
+        empty = new_class()
+        program = None if own.sandbox else current_program()
+        with _creating:
+            if (cls := find(id, like=empty)) is None:
+                cls = empty
+                _adopt(cls, id, program)
     if not id.number and thread.conflicts is not None:
         _compare_with_current(own, id, cls, thread.conflicts)
     return cls
 
 
-def adopt(copy: type, id: ClassId) -> None:
-    """Make an empty class this process's copy of the class with an id."""
+def _adopt(copy: type, id: ClassId, program: str | None) -> None:
+    """Make an empty class this process's copy of the class with an id; outside a sandbox, for one program."""
+    own = registry()
     copy.__qualname__ = id.qualname
-    records[copy] = ClassRecord(id, defined_here=False, complete=False)
-    registry().classes[id] = copy
-    registry().current.setdefault(id[:2], copy)
+    records[copy] = ClassRecord(id, defined_here=False, complete=False, from_message=True)
+    own.classes[id] = copy
+    own.current.setdefault(id[:2], copy)
+    if not own.sandbox:
+        own.copies.add(id, copy, Origin(program, "reply"))
 
 
 def _compare_with_current(own: Registry, id: ClassId, cls: type, conflicts: list[Conflict]) -> None:

@@ -21,6 +21,7 @@ from typing import Any
 import cloudpickle
 
 from superlearner.otp._classes import identity
+from superlearner.otp._classes.cloudpickle_compat import extract_code_globals
 from superlearner.otp._classes.code_pickler import WithUpdates
 from superlearner.otp._classes.fingerprints import fingerprint, is_single_dispatch
 from superlearner.otp._classes.variables import global_slots
@@ -73,7 +74,7 @@ class ClassPickle:
                 self._mutable += obj, vars(obj), identity.records[obj].versions
         elif kind is types.FunctionType:
             if not pickler.is_by_name(obj):
-                names = cloudpickle.cloudpickle._extract_code_globals(obj.__code__)  # noqa: SLF001
+                names = extract_code_globals(obj.__code__)
                 self._mutable += obj, vars(obj), *global_slots(obj.__globals__, names)
                 self._mutable += [obj.registry] if is_single_dispatch(obj) else []
         elif issubclass(kind, types.ModuleType):

@@ -14,10 +14,9 @@ from enum import Enum
 from types import CellType, FunctionType, ModuleType
 from typing import Any, Literal, NamedTuple, cast
 
-from cloudpickle.cloudpickle import _class_setstate, _extract_code_globals, _should_pickle_by_reference
-
 from superlearner._util.moved_modules import pickled_as_released
 from superlearner.otp._classes import identity, models
+from superlearner.otp._classes.cloudpickle_compat import class_setstate, extract_code_globals
 from superlearner.otp._classes.fingerprints import (
     CACHED,
     SCALARS,
@@ -179,7 +178,7 @@ def _variables(cls: type, by_name: Callable[[Any], bool] = is_installed) -> dict
         else:
             scope = part.__globals__
             kind = ":"
-            names = [name for name in _extract_code_globals(part.__code__) if name in scope]
+            names = [name for name in extract_code_globals(part.__code__) if name in scope]
             for name, cell in cells(part):
                 add(f"{path}/{name}", cell, name, cell.cell_contents)
             for name, value in vars(part).copy().items():
@@ -255,17 +254,11 @@ def _versions(
     return variables
 
 
-def initial_values(cls: type) -> str:
-    """Return a hash of the values that the variables of a class had at its first use."""
-    variables = _versions(cls, _should_pickle_by_reference)
-    return content_hash([(path, v.version.origin) for path, v in variables.items()]).hex()
-
-
 def reduce_class(
     cls: type, reduced: tuple[Any, ...], updates: list[Update], by_name: Callable[[Any], bool]
 ) -> tuple[Any, ...]:
     """Add the id to cloudpickle's reduction of a class; append what `apply_updates` needs to `updates`."""
-    make, (*arguments, _, extra), state, *_ = reduced
+    make, (*arguments, _random_id, _annotation), state, *_ = reduced
     record = identify(cls)
     values = {}
     for path, variable in _versions(cls, by_name).items():
@@ -279,7 +272,7 @@ def reduce_class(
             )
         values[path] = version.packed(), variable.value
     updates.append((cls, state, values))
-    return _load_class, (tuple(record.id), make, *arguments, None, extra), state, None, None, _fill_class
+    return _load_class, (tuple(record.id), make, *arguments, None, None), state, None, None, _fill_class
 
 
 def constants(update: Update) -> Iterator[tuple[int, tuple[Any, ...]]]:
@@ -457,7 +450,7 @@ def assignable(cls: type, state: Any) -> Any:
 
 
 def _replace(cls: type, state: Any) -> None:
-    _class_setstate(cls, assignable(cls, state))
+    class_setstate(cls, assignable(cls, state))
     identity.records[cls].versions = None
     identity.registry().merged.clear()
 

@@ -13,6 +13,7 @@ beside it, which the other side could not import.
 from __future__ import annotations
 
 import contextlib
+import contextvars
 import functools
 import os
 import pickle
@@ -30,7 +31,7 @@ import cloudpickle
 
 from superlearner._util.user_code import is_package_file
 from superlearner.errors import MessageTooLarge, NotSerializable, ProcessDied, SuperlearnerError, in_words
-from superlearner.otp.lowlevel import class_identity, snapshots
+from superlearner.otp.lowlevel import class_copies, class_identity, cloudpickle_hook, snapshots
 from superlearner.otp.messages import explain
 from superlearner.sandbox.pickling import by_value
 from superlearner.sandbox.pickling.parcel import LARGE, Deferred, HoldsParcel, Parcel, Payload, size_of
@@ -169,8 +170,17 @@ def loads(data: Payload | memoryview, what: str = "the message") -> Any:
         raise NotSerializable(what, f"it cannot be unpickled here: {_one_line(error)}") from error
 
 
-def loads_comparing(data: Payload, what: str) -> tuple[Any, list[class_identity.Conflict]]:
-    """Deserialise as `loads` does; also return the classes in it that this process has a different version of."""
+def loads_comparing(
+    data: Payload, what: str, task: class_copies.Task | None = None
+) -> tuple[Any, list[class_identity.Conflict]]:
+    """Deserialise as `loads` does; also return the classes in it that this process has a different version of.
+
+    `task` is the Dask task whose classes the value gets.
+    """
+    if task is not None:
+        context = contextvars.copy_context()
+        context.run(class_copies.task_in_context.set, task)
+        return context.run(loads_comparing, data, what)
     thread = class_identity.thread
     conflicts: list[class_identity.Conflict] = []
     thread.conflicts = conflicts
@@ -324,6 +334,7 @@ def pickle_modules_by_reference() -> None:
     global _by_value_enabled, _module_count  # set once for the whole OS process
     _by_value_enabled, _module_count = False, 0
     class_identity.registry().sandbox = True
+    cloudpickle_hook.install()  # for old checkpoints, and for actors that submit Dask tasks
     installed = _prefixes(_INSTALLED)
     picklers = dumps, dumps_snapshot, dumps_message, _Pickled.of, snapshots.dumps
     sys.meta_path.insert(0, PickledImports(picklers, lambda file: file.startswith(installed)))

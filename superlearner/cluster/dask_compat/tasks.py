@@ -1,0 +1,162 @@
+"""Tells `superlearner.otp._classes.copies` which classes a running task was given, and which program submitted it."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+import uuid
+from collections.abc import Iterator
+from contextlib import suppress
+from types import SimpleNamespace
+from typing import TYPE_CHECKING, Any
+
+import cloudpickle
+
+from superlearner import setting
+from superlearner.cluster.dask_compat.features import TASK_INPUTS, TASK_SUBMITTERS
+from superlearner.cluster.dask_compat.servers import add_handlers
+from superlearner.otp.lowlevel import class_copies, cloudpickle_hook
+
+if TYPE_CHECKING:
+    from distributed import Scheduler, Worker
+
+_SUBMITTER_OP = "superlearner_submitter"
+_UUID_LENGTH = 36
+#: Begins the id of a client that a task has opened; it works for the program of that task, which is unknown.
+_WORKER_CLIENT = "Client-worker-"
+
+
+def install_in_client() -> None:
+    """Annotate the classes in this process's tasks. The process may be a worker of another Dask cluster."""
+    from distributed import get_worker
+
+    cloudpickle_hook.install()
+    with suppress(ValueError):
+        get_worker()
+        install_on_worker()
+
+
+def install_on_scheduler(scheduler: Scheduler) -> None:
+    """Pass on the annotations of the classes in tasks, and tell workers who submitted a task."""
+
+    def submitter(key: Any) -> str | None:
+        return _submitter(scheduler, key)
+
+    cloudpickle_hook.install()
+    add_handlers(scheduler, rpc={_SUBMITTER_OP: submitter}, stream={})
+
+
+def install_on_worker() -> None:
+    """From now on, choose the classes of an actor's reply by the task that has called it."""
+    cloudpickle_hook.install()
+    class_copies.find_task = _find_task if TASK_INPUTS.available else lambda: None
+
+
+def _submitter(scheduler: Scheduler, key: Any) -> str | None:
+    """Return the program that wants the result of a task, or of a task that depends on it."""
+    if not TASK_SUBMITTERS.available or key not in scheduler.tasks:
+        return None
+    pending = [scheduler.tasks[key]]
+    seen = set(pending)
+    while pending:
+        task = pending.pop()
+        for client in task.who_wants or ():
+            name = client.client_key
+            if name in scheduler.client_comms and not name.startswith(_WORKER_CLIENT):
+                with suppress(ValueError):
+                    return cloudpickle_hook.program_of(uuid.UUID(name[-_UUID_LENGTH:]))
+        unseen = task.dependents - seen
+        seen |= unseen
+        pending += unseen
+    return None
+
+
+def _find_task() -> class_copies.Task | None:
+    from distributed import get_worker
+
+    known = class_copies.task_in_context.get()
+    try:
+        worker = get_worker()
+    except ValueError:
+        return known
+    key = _running_key(worker)
+    if key is None or (isinstance(known, RunningTask) and known.key == key):
+        return known
+    task = RunningTask(worker, key)
+    class_copies.task_in_context.set(task)
+    return task
+
+
+def _running_key(worker: Worker) -> Any:
+    """Return the key of the task that this thread or coroutine runs; None if there is none."""
+    from distributed.worker import thread_state
+
+    if not _on_loop_of(worker):
+        return getattr(thread_state, "key", None)
+    coroutine = asyncio.current_task()
+    name = None if coroutine is None else coroutine.get_name()
+    return next((task.key for task in worker.state.executing if name == f"execute({task.key!r})"), None)
+
+
+def _on_loop_of(worker: Worker) -> bool:
+    return threading.get_ident() == worker.thread_id
+
+
+class RunningTask:
+    """A task on this worker. It is inspected once, if a reply contains a class that is pickled by value."""
+
+    def __init__(self, worker: Worker, key: Any) -> None:
+        self._worker = worker
+        self.key = key
+        self._lock = threading.RLock()
+        self._classes: set[type] = set()
+        self._unsearched = self._parts()
+        self._asked = False
+        self._program: str | None = None
+
+    def given(self, candidates: list[type]) -> type | None:
+        """Return the candidate that the task's function, arguments or inputs contain."""
+        with self._lock:
+            while self._classes.isdisjoint(candidates):
+                part = next(self._unsearched, self)
+                if part is self:
+                    return None
+                self._classes |= _classes_in(part)
+            return next(cls for cls in candidates if cls in self._classes)
+
+    def program(self) -> str | None:
+        """Ask the scheduler which program submitted the task. A coroutine cannot wait for that, and gets None."""
+        with self._lock:
+            if not self._asked and not _on_loop_of(self._worker):
+                self._asked = True
+                asking = asyncio.run_coroutine_threadsafe(self._ask(), self._worker.loop.asyncio_loop)
+                with suppress(Exception):  # the scheduler is unreachable, or runs an earlier release
+                    self._program = asking.result(setting.get("connect-timeout"))
+            return self._program
+
+    async def _ask(self) -> Any:
+        return await getattr(self._worker.scheduler, _SUBMITTER_OP)(key=self.key)
+
+    def _parts(self) -> Iterator[Any]:
+        """Yield the function with its arguments, and then the inputs, which may be large."""
+        with suppress(KeyError):  # the task has finished
+            task = self._worker.state.tasks[self.key]
+            yield task.run_spec
+            for dependency in list(task.dependencies):
+                yield self._worker.data.get(dependency.key)
+
+
+def _classes_in(value: Any) -> set[type]:
+    """Return the classes that a value's pickle would contain; no array is copied."""
+    found: set[type] = set()
+
+    class Collector(cloudpickle.Pickler):  # type: ignore[misc]
+        def reducer_override(self, obj: Any) -> Any:
+            if issubclass(type(obj), type):
+                found.add(obj)
+            return super().reducer_override(obj)
+
+    nowhere = SimpleNamespace(write=lambda _: None)
+    with suppress(Exception):  # an input need not be picklable
+        Collector(nowhere, 5, buffer_callback=lambda _: False).dump(value)
+    return found

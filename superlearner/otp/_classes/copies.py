@@ -1,0 +1,111 @@
+"""Chooses among the copies of a class, in a process that is not a sandbox and does not define the class itself.
+
+cloudpickle gives a Dask worker one copy of a class for each program, with that program's settings. An actor's reply
+names only the definition. So it gets the copy that its task was given, or else a copy of the program that submitted the
+task. If there is none yet, superlearner's unpickler creates one, which that program's class fills when it arrives.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable
+from contextvars import ContextVar
+from typing import Literal, NamedTuple, Protocol
+from weakref import WeakKeyDictionary
+
+#: ``"own"``: a program's class, as cloudpickle delivered it. ``"reply"``: created for an actor's reply.
+#: ``"lent"``: a program's class that also stands for the class of replies, in tasks that were not given it.
+Role = Literal["own", "reply", "lent"]
+#: Stands for the program that runs in this process.
+THIS_PROGRAM = "this"
+
+
+class Task(Protocol):
+    """A running Dask task."""
+
+    def given(self, candidates: list[type]) -> type | None:
+        """Return the candidate that the task's function, arguments or inputs contain."""
+
+    def program(self) -> str | None:
+        """Return the program that submitted the task; None if that is unknown."""
+
+
+class Origin(NamedTuple):
+    """Where a copy comes from."""
+
+    #: None if it is unknown.
+    program: str | None
+    role: Role
+    #: Orders a program's classes of one definition: rerunning a cell gives a higher number.
+    serial: int = 0
+
+    def is_rerun_of(self, other: Origin) -> bool:
+        """Return whether this copy's class has replaced the other's in their program."""
+        return self.program is not None and self.program == other.program and self.serial > other.serial
+
+    def suits(self, program: str | None) -> bool:
+        """Return whether the copy may serve a program, as it is not known to belong to another one."""
+        return program in (None, THIS_PROGRAM) or self.program in (program, None, THIS_PROGRAM)
+
+
+class Copies:
+    """The copies in one process, by the id of their definition. It keeps none of them alive."""
+
+    def __init__(self) -> None:
+        self.origins: WeakKeyDictionary[type, Origin] = WeakKeyDictionary()
+        self._by_id: dict[Hashable, WeakKeyDictionary[type, None]] = {}
+        self._prune_at = 0
+
+    def add(self, id: Hashable, cls: type, origin: Origin) -> None:
+        """Record a copy as the latest of its definition."""
+        if len(self._by_id) > self._prune_at:
+            self._prune()
+        same = self._by_id.setdefault(id, WeakKeyDictionary())
+        same.pop(cls, None)
+        same[cls] = None
+        self.origins[cls] = origin
+
+    def of(self, id: Hashable) -> list[type]:
+        """Return the copies of a definition, the latest first."""
+        if id not in self._by_id:
+            return []
+        found = (reference() for reference in reversed(self._by_id.get(id, WeakKeyDictionary()).keyrefs()))
+        return [cls for cls in found if cls is not None]
+
+    def of_program(self, id: Hashable, program: str | None) -> list[type]:
+        """Return the copies that may serve a program: first its own, from the newest to the oldest."""
+        suitable = [cls for cls in self.of(id) if self.origins[cls].suits(program)]
+        own = [cls for cls in suitable if program is not None and self.origins[cls].program == program]
+        own.sort(key=lambda cls: self.origins[cls].serial, reverse=True)
+        return own + [cls for cls in suitable if cls not in own]
+
+    def lend(self, id: Hashable, program: str | None) -> type | None:
+        """Return the copy for a program's replies, if there is one."""
+        cls = next(iter(self.of_program(id, program)), None)
+        if cls is not None and self.origins[cls].role == "own":
+            self.origins[cls] = self.origins[cls]._replace(role="lent")
+        return cls
+
+    def _prune(self) -> None:
+        for id, same in list(self._by_id.items()):
+            if not same:
+                self._by_id.pop(id, None)
+        self._prune_at = 2 * len(self._by_id)
+
+
+#: The task whose reply is being unpickled, possibly by the thread of its connection.
+task_in_context: ContextVar[Task | None] = ContextVar("superlearner_task", default=None)
+#: Only in a Dask worker: finds the task that is calling, and stores it in `task_in_context`.
+find_task: Callable[[], Task | None] | None = None
+
+
+def current_task() -> Task | None:
+    """Return the Dask task that is calling; work that it starts on an event loop afterwards belongs to it too."""
+    return None if find_task is None else find_task()
+
+
+def current_program() -> str | None:
+    """Return the program for which the caller works; None if that is unknown."""
+    if find_task is None:
+        return THIS_PROGRAM
+    task = find_task()
+    return None if task is None else task.program()
