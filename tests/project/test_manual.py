@@ -179,7 +179,7 @@ LIMITS = {
     "256 KiB or more": "sandbox.state_files:FILED",
     "state of 1 MiB": "core.durability.checkpoints:LARGE",
     "about 8 KiB": "core.durability.change_log:TAIL",
-    "from 1,000 such items": "otp._state.inline_items:_MANY_INLINE",
+    "from 1,000 such items": "otp._state.inline_items:_MANY",
     "of up to 64 KiB": "otp._state.inline_items:MAX_EMBEDDED",
     "from 50 of those": "otp._state.inline_items:_MANY_NESTED",
     "last 16 replaced": "otp._classes.variables:_MAX_SUPERSEDED",
