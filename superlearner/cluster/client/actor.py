@@ -102,7 +102,8 @@ class _RequestIds:
         """Return the id of a new call, and the lowest number of a call that has not finished."""
         with self._lock:
             self._caller = self._caller or uuid.uuid4().hex
-            self._unfinished[number := next(self._numbers)] = None
+            number = next(self._numbers)
+            self._unfinished[number] = None
             lowest = next(iter(self._unfinished))
         future.add_done_callback(partial(self._finish, number))
         return f"{self._caller}.{number}", lowest
@@ -332,8 +333,13 @@ def _next_ticket(loop: asyncio.AbstractEventLoop) -> int:
     tickets = _tickets.get(loop)
     if tickets is None:
         simulated = getattr(loop, "process", None)
-        seed = os.urandom(8) if simulated is None else zlib.crc32(simulated.name.encode()).to_bytes(4) * 2
-        tickets = _tickets.setdefault(loop, itertools.count(int.from_bytes(b"\x01" + seed)))
+        if simulated is None:
+            seed = os.urandom(8)
+        else:
+            checksum = zlib.crc32(simulated.name.encode()).to_bytes(4)
+            seed = checksum + checksum
+        first = int.from_bytes(b"\x01" + seed)
+        tickets = _tickets.setdefault(loop, itertools.count(first))
     return next(tickets)
 
 

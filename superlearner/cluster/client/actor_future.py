@@ -77,11 +77,11 @@ class ActorFuture(Future[T]):
     Callbacks run on the event loop of the connection, so they must not block.
     """
 
-    def __init__(self, way: ActorCalls, proxy: Any) -> None:
+    def __init__(self, route: ActorCalls, proxy: Any) -> None:
         super().__init__()
         # An unnamed actor stops with its proxy, so the future keeps that alive.
-        self._route = way
-        self._loop = way.loop
+        self._route = route
+        self._loop = route.loop
         self._proxy = proxy
         #: Identify the call at the actor, for cancellation and retries; set by the proxy.
         self._ticket = -1
@@ -139,8 +139,9 @@ class ActorFuture(Future[T]):
         except TimeoutError:
             within = timeout if isinstance(timeout, str) or limit is None else f"{limit:g} s"
             why = self._why_waiting()
+            because = f": {why}" if why else ""
             raise TimeoutError(
-                f"The method did not finish within {within}{why and f': {why}'}; it was not cancelled. "
+                f"The method did not finish within {within}{because}; it was not cancelled. "
                 "Call result() again, or await the future."
             ) from None
 
@@ -183,7 +184,8 @@ class ActorFuture(Future[T]):
             del self
 
     async def _cancel(self) -> None:
-        if (task := self._task) in queued_tasks and task is not None:
+        task = self._task
+        if task is not None and task in queued_tasks:
             task.cancel()  # before it can send the call
             self._withdraw()
         elif await self._command("cancel_call", (PROCESS, self._ticket)):
@@ -203,7 +205,7 @@ class ActorFuture(Future[T]):
         self.set_running_or_notify_cancel()  # wakes concurrent.futures.wait
         self._route.in_flight.pop(self, None)
         with contextlib.suppress(RuntimeError):  # the loop is closed
-            self._loop.call_soon_threadsafe(lambda: self._task and self._task.cancel())
+            self._loop.call_soon_threadsafe(self._cancel_task)
         return True
 
     # These run on the event loop of the connection.
@@ -212,6 +214,10 @@ class ActorFuture(Future[T]):
         self._task = self._loop.create_task(work)
         self._task.add_done_callback(self._on_task_done)
         return self._task
+
+    def _cancel_task(self) -> None:
+        if self._task is not None:
+            self._task.cancel()
 
     def _on_task_done(self, task: asyncio.Task[MethodResult]) -> None:
         self._task = None

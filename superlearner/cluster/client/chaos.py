@@ -253,11 +253,14 @@ class Chaos(HasMode[Mode]):
             ) from None
         cluster = "real" if self._session.real else "virtual"
         known = sorted(name for name in FAULTS if hasattr(self, name))
-        if fault not in (valid := [name for name in known if cluster in FAULTS[name].clusters]):
-            raise (Unsupported if fault in known else InvalidSpec)(
+        valid = [name for name in known if cluster in FAULTS[name].clusters]
+        if fault not in valid:
+            error_class = Unsupported if fault in known else InvalidSpec
+            raise error_class(
                 f"{unavailable(fault, cluster)}; no fault was injected. Valid faults: {', '.join(valid)}."
             )
-        check_arguments(fault, arguments := bind(fault, arguments))
+        arguments = bind(fault, arguments)
+        check_arguments(fault, arguments)
         return Step(seconds, fault, arguments)
 
     async def _faults(self) -> list[Fault[Mode]]:

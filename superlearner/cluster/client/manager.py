@@ -622,7 +622,8 @@ class Manager(HasMode[Mode]):
             with suppress(NotDurable):  # keep the original error
                 await asyncio.shield(self._session.transport.ask("destroy", sandbox=new.id))
             if isinstance(error, NotDurable):
-                error.definite, error.advice = True, f"Nothing was created. {unsaved_advice(error.reason)}"
+                error.definite = True
+                error.advice = f"Nothing was created. {unsaved_advice(error.reason)}"
             raise
 
     async def _find_actor(self, name: str) -> Actor:

@@ -58,6 +58,8 @@ _FOREIGN = {
     "max_task_retries": "Use durable=True: interrupted calls are then retried, and take effect once.",
     "concurrency_groups": "Use max_concurrency=, and an asyncio.Semaphore for each group.",
 }
+#: Maximum characters of the class's name in the id of an unnamed actor.
+_MAX_ID_PREFIX = 40
 _warned: WeakSet[type] = WeakSet()
 
 
@@ -95,16 +97,20 @@ class NewActor:
             _check_options(keywords)
             options = dict(keywords)
             kwargs = factory.keywords
-            factory, args = factory.func, (*factory.args, *args)
+            args = (*factory.args, *args)
+            factory = factory.func
             _check_class(factory)
             _check_arguments(factory, args, kwargs, {})
         else:
             _check_class(factory)
             options, kwargs = _sort_keywords(factory, args, keywords)
+
         name = options.pop("name", None)
         durable = _pop_flag(options, "durable")
-        if (get_if_exists := _pop_flag(options, "get_if_exists")) and name is None:
+        get_if_exists = _pop_flag(options, "get_if_exists")
+        if get_if_exists and name is None:
             raise InvalidSpec("get_if_exists=True needs a name to look up; nothing was created. Pass name=.")
+
         checkpoint = options.get("checkpoint", Checkpoint())
         # A value of another type is refused later, with the sandbox's other options.
         if durable and isinstance(checkpoint, Checkpoint):
@@ -114,28 +120,26 @@ class NewActor:
                     'durable=True, or pass a Checkpoint without durability="interval".'
                 )
             options["checkpoint"] = replace(checkpoint, durability="reply")
-        others = _pop_flag(options, "allow_other_workers")
+
+        allow_other_workers = _pop_flag(options, "allow_other_workers")
         resources = options.get("resources")
         # A dict with the fields of `Resources` is rejected later, with a hint.
         if isinstance(resources, dict) and resources and not resources.keys() & options_of(Resources).keys():
             options["worker_resources"] = options.pop("resources") | (options.get("worker_resources") or {})
         max_concurrency = options.pop("max_concurrency", 1)
         _check_concurrency(factory, max_concurrency, options.get("checkpoint"))
-        if name is None:
-            id = f"{re.sub('[^A-Za-z0-9_]', '', factory.__name__)[:40] or 'actor'}-{uuid.uuid4().hex[:12]}"
-        else:
-            id = validate_id(name, "name")
+
         return cls(
             factory,
             args,
             kwargs,
-            id,
-            name is not None,
-            durable,
-            options,
-            max_concurrency,
-            get_if_exists,
-            others,
+            id=_generated_id(factory) if name is None else validate_id(name, "name"),
+            named=name is not None,
+            durable=durable,
+            options=options,
+            max_concurrency=max_concurrency,
+            get_if_exists=get_if_exists,
+            allow_other_workers=allow_other_workers,
         )
 
     @property
@@ -173,6 +177,12 @@ class NewActor:
         return replace(self, args=args, kwargs=kwargs, options=options)
 
 
+def _generated_id(factory: Any) -> str:
+    """Return a unique id for an unnamed actor, such as ``Counter-3f9c0a71be52``."""
+    prefix = re.sub("[^A-Za-z0-9_]", "", factory.__name__)[:_MAX_ID_PREFIX] or "actor"
+    return f"{prefix}-{uuid.uuid4().hex[:12]}"
+
+
 def _node_names(worker: Any, nodes: list[NodeInfo]) -> list[str]:
     """Resolve a Dask worker's name, address or host to node names; a named node may join later."""
     wanted = location(str(worker))
@@ -187,7 +197,8 @@ def _node_names(worker: Any, nodes: list[NodeInfo]) -> list[str]:
 
 
 def _pop_flag(options: dict[str, Any], option: str) -> bool:
-    if not isinstance(value := options.pop(option, False), bool):
+    value = options.pop(option, False)
+    if not isinstance(value, bool):
         raise InvalidSpec(f"{option}={value!r} must be True or False; nothing was created.")
     return value
 
@@ -225,10 +236,7 @@ def _check_concurrency(cls: Any, limit: Any, checkpoint: Any) -> None:
 def _warn_if_mixed(cls: type) -> None:
     """Warn once per class if it has plain public methods, which run in parallel with the async ones."""
     plain = [
-        name
-        for name in ActorClass.of(cls).methods
-        if inspect.isfunction(method := inspect.getattr_static(cls, name, None))
-        and not any(map(inspect.iscoroutinefunction, (method, inspect.unwrap(method))))
+        name for name in ActorClass.of(cls).methods if _is_plain(inspect.getattr_static(cls, name, None))
     ]
     if plain and cls not in _warned:
         _warned.add(cls)
@@ -239,6 +247,13 @@ def _warn_if_mixed(cls: type) -> None:
             RuntimeWarning,
             stacklevel=5,
         )
+
+
+def _is_plain(member: Any) -> bool:
+    """Return whether a class attribute is a function that neither is async nor wraps an async one."""
+    if not inspect.isfunction(member):
+        return False
+    return not (inspect.iscoroutinefunction(member) or inspect.iscoroutinefunction(inspect.unwrap(member)))
 
 
 def _sort_keywords(
@@ -253,7 +268,8 @@ def _sort_keywords(
     kwargs = {key: value for key, value in keywords.items() if key not in options}
     _check_arguments(cls, args, kwargs, options)
     if "name" in options and (details := _details_parameter(cls, args, kwargs)) is not None:
-        if passed := _keeps_details(*details):
+        passed = _keeps_details(*details)
+        if passed:
             kwargs["name"] = options["name"]
         arguments = [cls.__name__, *["..."] * len(args), *(f"{key}=..." for key in kwargs)]
         logger.warning(
@@ -348,11 +364,9 @@ def _check_arguments(
         takes.bind(*args, **kwargs)
     except TypeError as error:
         unknown = next((name for name in kwargs if name not in takes.parameters), None)
-        hint = (
-            ""
-            if unknown is None
-            else _FOREIGN.get(unknown) or nearest(unknown, [*takes.parameters, *OPTIONS])
-        )
+        hint = ""
+        if unknown is not None:
+            hint = _FOREIGN.get(unknown) or nearest(unknown, [*takes.parameters, *OPTIONS])
         raise InvalidSpec(
             f"{cls.__name__} cannot be instantiated: {error}; nothing was created. {hint}".rstrip()
         ) from None

@@ -21,7 +21,8 @@ queued_tasks: set[asyncio.Task[Any] | None] = set()
 @contextmanager
 def queued_in_client() -> Iterator[None]:
     """Keep the current task in `queued_tasks` within the block."""
-    queued_tasks.add(task := asyncio.current_task())
+    task = asyncio.current_task()
+    queued_tasks.add(task)
     try:
         yield
     finally:
@@ -63,8 +64,9 @@ class Position:
         self._lanes = lanes
         self._sandbox = sandbox
         self._lane = lane
+        lane.issued += 1
         #: 0 once it has finished.
-        self._number = lane.issued = lane.issued + 1
+        self._number = lane.issued
         self._queued = False
         self._waiter: asyncio.Future[None] | None = None
         #: Where the request is in flight, if it is.
@@ -112,6 +114,7 @@ class Position:
             del self._lanes[self._sandbox]
 
     def _land(self) -> None:
+        """Mark the request as no longer in flight, and wake the oldest unsent one."""
         lane = self._lane
         if self.place is not None:
             self.place = None

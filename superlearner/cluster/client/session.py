@@ -137,9 +137,9 @@ class Session:
         self.loop: asyncio.AbstractEventLoop
 
     def __repr__(self) -> str:
-        return (
-            "closed" if self._closed else self._transport.address if self._transport else "not yet connected"
-        )
+        if self._closed:
+            return "closed"
+        return self._transport.address if self._transport else "not yet connected"
 
     def awaited(self) -> Session:
         """Return the same open session for code that runs on its loop, which must not block there."""

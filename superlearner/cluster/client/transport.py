@@ -60,6 +60,8 @@ logger = logging.getLogger(__name__)
 #: Initial and maximum seconds between reconnects; the delay doubles while the scheduler has no control plane.
 _RETRY = 0.05
 _MAX_RETRY = 2.0
+#: The fraction of a call's timeout for which the control plane may wait for a quorum, so that `NoQuorum` arrives first.
+QUORUM_PATIENCE = 0.8
 #: Requests that the control plane handles without waiting, so a timeout means that it is frozen.
 _READ_VERBS = frozenset(
     {
@@ -217,8 +219,10 @@ class ClusterTransport:
         self._routes.learn(hello)
         self._long_waits.enabled = hello.get("external", False)
         # The same server, through a comm backend with exempt connections.
-        if can_break(there := hello["address"]):
-            self._exempt_address = f"{there.partition('://')[0]}://{self.address.partition('://')[2]}"
+        if can_break(hello["address"]):
+            scheme, _, _ = hello["address"].partition("://")
+            _, _, location = self.address.partition("://")
+            self._exempt_address = f"{scheme}://{location}"
 
     async def close(self) -> None:
         """Close every channel."""
@@ -500,7 +504,7 @@ class ClusterTransport:
                     else:
                         first = False
                         async with asyncio.timeout_at(deadline):
-                            patience = None if timeout is None else 0.8 * timeout
+                            patience = None if timeout is None else QUORUM_PATIENCE * timeout
                             with nullcontext() if doubt else queued_in_client():
                                 place, channel = await self._connect_in_turn(
                                     position, sandbox, stale, patience
@@ -527,7 +531,8 @@ class ClusterTransport:
                     return payload.loads(answer, "the reply")
                 ended = outcome(status, answer)
                 doubt = doubt or is_ambiguous(ended)
-                deaths += ended == "died"
+                if ended == "died":
+                    deaths += 1
                 match decide(ended, idempotent=idempotent, deaths=deaths):
                     case "elsewhere":
                         stale = place
@@ -576,7 +581,9 @@ class ClusterTransport:
                 deadline = deadline or asyncio.get_running_loop().time() + limit
                 try:
                     async with asyncio.timeout_at(deadline):
-                        place, channel = await self.connect_to_sandbox(sandbox, stale, 0.8 * limit)
+                        place, channel = await self.connect_to_sandbox(
+                            sandbox, stale, QUORUM_PATIENCE * limit
+                        )
                 except TimeoutError:
                     raise await self._not_sent(sandbox, target, limit) from None
             try:

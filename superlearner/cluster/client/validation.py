@@ -15,6 +15,8 @@ from superlearner.sandbox.protocol.frames import MAX_FRAME
 #: Maximum bytes of an application, which the scheduler and the nodes handle in one piece.
 APPLICATION_LIMIT = 64 * 2**20
 _TEXTS = (bytes, bytearray, str)
+#: The length from which their size is checked before they are pickled.
+_LONG_TEXT = 2**16
 
 
 def message_limit() -> int:
@@ -25,7 +27,11 @@ def message_limit() -> int:
 def serialized_message(value: Any, what: str = "the request") -> Payload:
     """Serialise a value for a sandbox; raise `NotSerializable`, or `MessageTooLarge` above `message_limit`."""
     # A value that is obviously too large is refused before it is copied.
-    dumps = payload.dumps_large if isinstance(value, _TEXTS) and len(value) > 2**16 else payload.dumps_message
+    dumps = (
+        payload.dumps_large
+        if isinstance(value, _TEXTS) and len(value) > _LONG_TEXT
+        else payload.dumps_message
+    )
     return dumps(value, what, message_limit)
 
 
@@ -34,7 +40,9 @@ def serialized_application(value: Any) -> bytes:
     payload.pickle_importers_by_value()
     data = payload.dumps(value, "the application")
     # A message limit that one frame can carry also applies to applications.
-    limit = configured if (configured := message_limit()) <= MAX_FRAME else APPLICATION_LIMIT
+    limit = message_limit()
+    if limit > MAX_FRAME:
+        limit = APPLICATION_LIMIT
     if len(data) > limit:
         raise MessageTooLarge("the application", len(data), limit)
     return data

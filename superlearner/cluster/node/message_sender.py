@@ -22,7 +22,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Protocol
 
-from superlearner.cluster.client.transport import InstanceAddress
+from superlearner.cluster.client.transport import QUORUM_PATIENCE, InstanceAddress
 from superlearner.cluster.wire.channel import ChannelClosed
 from superlearner.core.retry import decide, is_ambiguous
 from superlearner.sandbox.instance.services import ResponseCallback
@@ -131,12 +131,7 @@ class MessageSender:
     def take(self, message: Message) -> None:
         """Send a message after all earlier ones."""
         message.seq = next(self._seqs)
-        waiting = (
-            self._awaited_bytes if self._channel is not None else self._awaited_bytes + self.posted_bytes
-        )
-        if len(self._queue) >= MAX_QUEUED or (
-            waiting > MAX_QUEUED_BYTES and (message.number or not self._channel)
-        ):
+        if self._is_overloaded(message):
             self._answer_host(message, REFUSED, _OVERLOADED)
             return
         self._count_bytes(message, len(message.body))
@@ -144,6 +139,14 @@ class MessageSender:
             self._send(message)
         else:
             self._wait(message)
+
+    def _is_overloaded(self, message: Message) -> bool:
+        if len(self._queue) >= MAX_QUEUED:
+            return True
+        if self._channel is None:
+            return self._awaited_bytes + self.posted_bytes > MAX_QUEUED_BYTES
+        # On an open channel, casts and sends pause the host instead; see `congested`.
+        return bool(message.number) and self._awaited_bytes > MAX_QUEUED_BYTES
 
     @property
     def congested(self) -> bool:
@@ -230,7 +233,7 @@ class MessageSender:
         try:
             while self._queue:
                 first = next(iter(self._queue.values())).time_left(self._loop.time())
-                patience = None if first is None else 0.8 * first
+                patience = None if first is None else QUORUM_PATIENCE * first
                 self._place, self._channel = await self._locate(self.sandbox, self._stale, patience)
                 self._stale = None
                 self._generation += 1
@@ -263,7 +266,7 @@ class MessageSender:
             self._channel.post(message.verb, *sender, self.sandbox, *request)
         except ChannelClosed:
             # This message was not sent. `channel_closed` will handle the earlier ones.
-            self._channel, self._stale = None, self._place
+            self._detach()
             self._wait(message)
             return
         message.route = self._channel
@@ -272,6 +275,11 @@ class MessageSender:
             self._sent[message.seq] = message
         else:
             self._posts.append(message)
+
+    def _detach(self) -> None:
+        """Stop using the current address; the next lookup must find another."""
+        self._channel = None
+        self._stale = self._place
 
     # -- Responses
 
@@ -289,7 +297,8 @@ class MessageSender:
         """Send a call with a request id again, unless it got a normal response."""
         ended = outcome(status, body)
         message.may_have_run = message.may_have_run or is_ambiguous(ended)
-        message.deaths += ended == "died"
+        if ended == "died":
+            message.deaths += 1
         if decide(ended, idempotent=True, deaths=message.deaths) not in ("again", "elsewhere"):
             return False
         self._retry(message)
@@ -322,7 +331,7 @@ class MessageSender:
         back = list(filter(is_refused, (*self._posts, *self._sent.values())))
         self._posts = deque(itertools.filterfalse(is_refused, self._posts))
         if generation == self._generation and self._channel is not None:
-            self._channel, self._stale = None, self._place
+            self._detach()
         for message in sorted(back, key=lambda m: m.seq):
             self._sent.pop(message.seq, None)
             self._retry(message)

@@ -29,14 +29,22 @@ def batch_calls(messages: Iterable[tuple[Any, ...]]) -> list[tuple[Any, ...]]:
             found.append(message)
             continue
         if place is not None:
-            last = found[place]
-            if last[4] == target and last[6] == timeout and last[3] == epoch:
-                if last[0] == "call":
-                    found[place] = ("calls", [last[1], id], sandbox, epoch, target, [last[5], body], timeout)
+            last_verb, last_id, _, last_epoch, last_target, last_body, last_timeout = found[place]
+            if last_target == target and last_timeout == timeout and last_epoch == epoch:
+                if last_verb == "call":
+                    found[place] = (
+                        "calls",
+                        [last_id, id],
+                        sandbox,
+                        epoch,
+                        target,
+                        [last_body, body],
+                        timeout,
+                    )
                     continue
-                if len(last[1]) < MAX_BATCH:
-                    last[1].append(id)
-                    last[5].append(body)
+                if len(last_id) < MAX_BATCH:  # already a batch, with lists of ids and bodies
+                    last_id.append(id)
+                    last_body.append(body)
                     continue
         places[sandbox] = len(found)
         found.append(message)

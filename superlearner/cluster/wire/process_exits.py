@@ -57,7 +57,8 @@ class ProcessWatcher:
             fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
         except OSError:
             return True
-        return bool(int(fields[6]) & _PF_EXITING)
+        flags = int(fields[6])
+        return bool(flags & _PF_EXITING)
 
     def _on_end(self, pid: int, ended: Callable[[], None]) -> None:
         self._unwatch(pid)

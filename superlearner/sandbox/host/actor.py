@@ -132,9 +132,12 @@ class ActorServer(ClassHost):
         self._hooks = LifecycleHooks(self._process, self._context)
         self.timers = Timers(self._process)
         self._reads = ReadOnlyCalls(self._process)
-        # Set by `explore`.
-        checked = getattr(self._process.loop, "check_read_only", None) or (lambda run, _saved: run)
-        self._invoke, self._read = checked(invoke, self.saved), checked(read, self.saved)
+        self._invoke: Callable[..., Any] = invoke
+        self._read: Callable[..., MethodResult] = read
+        checked = getattr(self._process.loop, "check_read_only", None)  # set by `explore`
+        if checked is not None:
+            self._invoke = checked(invoke, self.saved)
+            self._read = checked(read, self.saved)
 
     @property
     def _setup(self) -> _Setup:
@@ -152,6 +155,7 @@ class ActorServer(ClassHost):
         return NoReply(_Unmade(), continue_="__init__")
 
     def _adopt(self, cls: type) -> None:
+        """Prepare for an object of `cls`."""
         self._class_data.watch(cls)
         self._reads.declared |= any(map(is_read_only, members_of(cls)))
         if hasattr(cls, STOP_HOOK):
@@ -270,7 +274,8 @@ class ActorServer(ClassHost):
 
     def background_work(self) -> list[str]:
         """Describe the object's resources outside its state."""
-        if isinstance(state := self._process.state, _Unmade):
+        state = self._process.state
+        if isinstance(state, _Unmade):
             return []
         cls = type(state)
         return sorted(
@@ -287,17 +292,19 @@ class ActorServer(ClassHost):
         """Describe the running calls if others are queued behind them; else return an empty string."""
         process = self._process
         calls = self._concurrent
-        if calls is not None and calls.waiting is not None:
+        if calls is None:
+            if process.mailbox and process.kernel.in_place:
+                return f"calls are queued behind {process.current}(), as the actor runs one method at a time"
+        elif calls.waiting is not None:
             return f"all {calls.limit} slots of max_concurrency are taken by calls of {calls.describe()}"
-        if calls is not None and calls.thread.locked() and len(calls.running) > 1:
+        elif calls.thread.locked() and len(calls.running) > 1:
             return f"of {calls.describe()}, the plain methods share one thread, and each caller's calls start in order"
-        if calls is not None or not process.mailbox or not process.kernel.in_place:
-            return ""
-        return f"calls are queued behind {process.current}(), as the actor runs one method at a time"
+        return ""
 
     def would_deadlock(self, method: str) -> bool:
         """Return whether the calling code is a method that a call of `method` would have to wait for."""
-        if (loop := asyncio._get_running_loop()) is self._process.loop:  # noqa: SLF001 - None elsewhere
+        loop = asyncio._get_running_loop()  # noqa: SLF001 - None elsewhere
+        if loop is self._process.loop:
             task = asyncio.current_task(loop)
             return self._concurrent is None and task is not None and task is self._process.task
         simulated = getattr(self._process.loop, "executor", None) is self._thread
@@ -319,7 +326,8 @@ class ActorServer(ClassHost):
     async def _run_timer(self, call: TimerCall, state: Any) -> NoReply:
         self._reads.stored_after = self._process.handled
         request = Invoke(call.method, call)  # type: ignore[arg-type] # see `invoke`
-        if isinstance(result := await self._handle_call(request, call, state, NOT_RUN), Reply):
+        result = await self._handle_call(request, call, state, NOT_RUN)
+        if isinstance(result, Reply):
             call.answer(result.value)
         return NoReply(state)
 
@@ -381,10 +389,13 @@ class ActorServer(ClassHost):
             changes.read_only += 1  # while it waits
             if not await self._concurrent.free_slot(request.ticket):
                 return Reply(("cancelled", b""), state)
-            changes.read_only -= isinstance(request, Invoke)
+            if isinstance(request, Invoke):
+                changes.read_only -= 1
             self._start(self._concurrent, request, sender, state)
             return NoReply(state)
-        changes.read_only += not isinstance(request, Invoke)
+
+        if not isinstance(request, Invoke):
+            changes.read_only += 1
         try:
             return Reply(await self._answer(request, state, begun), state)
         except Exception as error:
@@ -400,18 +411,13 @@ class ActorServer(ClassHost):
                 started()  # the next call wakes when this one first waits
                 outcome = guarded(self._invoke, state, name, request.arguments)
             else:
-                loop = self._process.loop
-                begins = functools.partial(loop.call_soon_threadsafe, loop.call_later, _HEAD_START, started)
-                work = (
-                    (self._invoke, state, name, request.arguments, begins)
-                    if isinstance(request, Invoke)
-                    else (self._read, state, name)
-                )
+                work = self._work_for(request, state, started)
                 async with calls.thread:
                     outcome = await self._in_thread(*work)
                 started()
-            # Like any asyncio task, it gets a copy of the context.
-            return await stepped(outcome, self._context.copy()) if inspect.iscoroutine(outcome) else outcome  # type: ignore[no-any-return]
+            if inspect.iscoroutine(outcome):
+                outcome = await stepped(outcome, self._context.copy())  # a copy, as any asyncio task gets
+            return outcome  # type: ignore[no-any-return]
 
         def reply(task: asyncio.Task[MethodResult]) -> None:
             error = asyncio.CancelledError() if task.cancelled() else task.exception()
@@ -421,7 +427,16 @@ class ActorServer(ClassHost):
         ordered = calls.in_order(request.ticket >> _TICKET_BITS, call, on_loop=on_loop)
         calls.start(name, ordered, reply, atomic=not interruptible)
 
+    def _work_for(self, request: Invoke | Read, state: Any, started: Callable[[], None]) -> tuple[Any, ...]:
+        """Return the function and the arguments that run a concurrent call in the actor's thread."""
+        if isinstance(request, Read):
+            return self._read, state, request.attribute
+        loop = self._process.loop
+        begins = functools.partial(loop.call_soon_threadsafe, loop.call_later, _HEAD_START, started)
+        return self._invoke, state, request.method, request.arguments, begins
+
     async def _answer(self, request: Any, state: Any, begun: Any) -> MethodResult:
+        """Finish a request, from where `QuickCalls` has left it, and return its reply."""
         outcome: MethodResult
         if begun is NOT_RUN:
             begun = await self._quick.wait()

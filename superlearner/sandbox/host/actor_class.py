@@ -58,7 +58,10 @@ class ActorClass:
                 methods[name] = (inspect.getdoc(member), _signature(member, bound=bound))
             else:
                 attributes.append(name)
-        own = {*getattr(instance, "__dict__", ()), *(["key"] if _assigns(described, "key") else [])}
+
+        own = set(getattr(instance, "__dict__", ()))
+        if _assigns(described, "key"):
+            own.add("key")
         attributes += [name for name in ("key", "result") if name in own and name not in attributes]
         doc = inspect.getdoc(described)
         return cls(described.__name__, doc, methods, tuple(attributes), durable, made, _is_dynamic(described))
@@ -101,7 +104,9 @@ def _signature(member: Callable[..., Any], *, bound: bool) -> inspect.Signature 
         found = inspect.signature(member)
     except (TypeError, ValueError):  # written in C, or a decorator hides it
         return None
-    parameters = list(found.parameters.values())[0 if bound else 1 :]
+    parameters = list(found.parameters.values())
+    if not bound:
+        parameters = parameters[1:]
     return inspect.Signature([p.replace(default=_shown(p.default), annotation=p.empty) for p in parameters])
 
 

@@ -82,9 +82,12 @@ def _check_signal(host: int, target: int, number: int) -> None:
     # 0 is our own process group; below -1, the negated id of a process group.
     if target == 0 or (target != -1 and is_below(abs(target), host)):
         return
-    whom = (
-        "all processes" if target == -1 else f"process {target}" if target > 0 else f"process group {-target}"
-    )
+    if target == -1:
+        whom = "all processes"
+    elif target > 0:
+        whom = f"process {target}"
+    else:
+        whom = f"process group {-target}"
     raise PermissionError(
         errno.EPERM,
         f"A sandbox may only signal itself and the processes it started, so {_name(number)} to {whom} was not sent",

@@ -76,11 +76,11 @@ class ResponseBatcher:
 class BatchedCall(Sender):
     """A client's call that arrived in a batch."""
 
-    __slots__ = ("_batch", "_over", "due", "number", "target")
+    __slots__ = ("_batch", "_on_answered", "due", "number", "target")
 
     def __init__(
         self,
-        together: BatchedCalls,
+        batch: BatchedCalls,
         number: int,
         target: Any,
         due: float,
@@ -93,8 +93,8 @@ class BatchedCall(Sender):
         self.target = target
         #: When the call times out, on the clock of the event loop.
         self.due = due
-        self._batch = together
-        self._over: Callable[[], object] | None = None
+        self._batch = batch
+        self._on_answered: Callable[[], object] | None = None
 
     def answer(self, value: Any) -> None:
         """Send the reply, unless there was one or the call has timed out."""
@@ -109,8 +109,8 @@ class BatchedCall(Sender):
     def _end(self) -> bool:
         if self._batch.waiting.pop(self.number, None) is None:
             return False
-        if self._over is not None:
-            self._over()
+        if self._on_answered is not None:
+            self._on_answered()
         return True
 
     @property
@@ -120,7 +120,7 @@ class BatchedCall(Sender):
 
     def on_answered(self, then: Callable[[], object]) -> None:
         """Call `then` when there is a reply, or the call has timed out."""
-        self._over = then
+        self._on_answered = then
 
 
 class BatchedCalls:
@@ -150,9 +150,9 @@ class BatchedCalls:
         due = float("inf") if self._timeout is None else self._loop.time() + self._timeout
         for number, payload in enumerate(payloads, first):
             try:
-                asked = BatchedCall(self, number, target, due, caller, callee, loads(payload, "the request"))
-                waiting[number] = asked
-                kernel.deliver_call(asked)
+                call = BatchedCall(self, number, target, due, caller, callee, loads(payload, "the request"))
+                waiting[number] = call
+                kernel.deliver_call(call)
             except BaseException as error:  # rebuilding a request may raise SystemExit
                 waiting.pop(number, None)
                 self.fail(number, error)
@@ -162,7 +162,7 @@ class BatchedCalls:
     def _expire(self) -> None:
         now = self._loop.time()
         self._timer = None
-        for asked in list(takewhile(lambda asked: asked.due <= now, self.waiting.values())):
-            asked.fail(CallTimeout(asked.target, self._timeout))
+        for call in list(takewhile(lambda call: call.due <= now, self.waiting.values())):
+            call.fail(CallTimeout(call.target, self._timeout))
         if self.waiting:
             self._timer = self._loop.call_at(next(iter(self.waiting.values())).due, self._expire)

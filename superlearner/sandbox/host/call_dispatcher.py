@@ -70,18 +70,18 @@ class CallDispatcher:
 
     def calls(self, first: int, target: Any, payloads: list[bytes], timeout: float | None) -> None:
         """Dispatch one or more calls; as `BatchedCalls` if the target is a registered name."""
-        together = self._batches.get(timeout)
-        if together is None and len(self._batches) < _MAX_SHARED_TIMERS:
-            together = BatchedCalls(self._kernel, timeout, self._reply_batched, self._fail_batched)
-            self._batches[timeout] = together
+        batch = self._batches.get(timeout)
+        if batch is None and len(self._batches) < _MAX_SHARED_TIMERS:
+            batch = BatchedCalls(self._kernel, timeout, self._reply_batched, self._fail_batched)
+            self._batches[timeout] = batch
         # Partitions, pids, unknown names and durable responses need a separate call each.
         plain = isinstance(target, str) and not self._durable
         callee = self._kernel.addresses.get(target) if plain else None
-        if callee is None or together is None:
+        if callee is None or batch is None:
             for number, payload in enumerate(payloads, first):
                 self._call(number, target, payload, timeout)
         else:
-            together.take(first, target, callee, payloads)
+            batch.take(first, target, callee, payloads)
 
     def _reply_batched(self, number: int, value: Any) -> None:
         # Called from within a handler: send its events first. The checkpoint waits until the handler has returned.
@@ -158,9 +158,8 @@ class CallDispatcher:
         if (error := answer.exception()) is not None:
             self._encoder.fail(self._write, number, error)
         else:
-            write = (
-                self._write_covered if type(response := answer.result()) is CoveredResponse else self._write
-            )
+            response = answer.result()
+            write = self._write_covered if type(response) is CoveredResponse else self._write
             self._encoder.send(write, number, response)
 
 

@@ -36,6 +36,8 @@ _FORK_FROM = 0.05
 _FORK_TIMEOUT = 60.0
 #: Bytes allocated by the application from which the first checkpoint is forked.
 _FORK_FROM_MEMORY = 2**26
+#: In place of a message count: a state has changed since the last checkpoint without a new message.
+_CHANGED = -1
 
 
 class Checkpointer:
@@ -61,8 +63,8 @@ class Checkpointer:
         self._unsaved = UnsavedStates(kernel)
         self._segments = SegmentSender(config.get("manifest", b""), config["states"], write)
         self._pace = CheckpointPace()
-        #: The message count at the last checkpoint; -1 if a state has changed since then without a new message.
-        self._saved_at = -1 if config["dirty"] else kernel.handled
+        #: The message count at the last checkpoint, or `_CHANGED`.
+        self._saved_at = _CHANGED if config["dirty"] else kernel.handled
         #: The message count at which the next checkpoint is due.
         self._save_due = kernel.handled + (config["messages"] or math.inf)
         self._saves = 0
@@ -115,7 +117,7 @@ class Checkpointer:
     def rewrite(self) -> None:
         """Handle the node's report that it has lost a segment."""
         self._segments.forget()
-        self._saved_at = -1
+        self._saved_at = _CHANGED
 
     def delay(self) -> str | None:
         """Return what delays the checkpoint that the policy requires: empty if nothing does, None if none is due."""
@@ -162,18 +164,20 @@ class Checkpointer:
         return self._kernel.handled != self._saved_at or self._has_running_work or self._timers_changed
 
     def _skip_message(self) -> None:
-        self._saved_at += self._saved_at >= 0
+        if self._saved_at != _CHANGED:
+            self._saved_at += 1
         self._save_due += 1
 
     def _mark_dirty(self, _: object) -> None:
-        self._saved_at = -1
+        self._saved_at = _CHANGED
 
     @property
     def _may_fork(self) -> bool:
         return self._config["forks"] and not self._fork_stalled
 
     def _list_background(self) -> None:
-        self._background, self._listed_at = background_work(self._kernel), self._kernel.handled
+        self._background = background_work(self._kernel)
+        self._listed_at = self._kernel.handled
         self._has_running_work = passive(self._background) != self._background
 
     def _on_time(self) -> None:
@@ -190,7 +194,7 @@ class Checkpointer:
             before = self._background
             self._list_background()
             if self._background != before:  # the last checkpoint has the old list
-                self._saved_at = -1
+                self._saved_at = _CHANGED
         if self._idle_since is not None and self._dirty:
             due = self._idle_since + self._config["every"]
             self._idle_since = None
@@ -253,8 +257,9 @@ class Checkpointer:
             self._kernel.in_place.postpone(number, functools.partial(self.save_soon, number))
             return
         if self._forked is not None:
-            forked, self._forked = self._forked, None  # its state is older
-            forked.cancel()
+            self._forked.cancel()  # its state is older
+            self._forked = None
+
         began, path = self._begin_save(number)
         frame = self._take_checkpoint(number, path, self._segments.begin())
         slow = self._loop.time() - began >= _FORK_FROM
@@ -279,7 +284,7 @@ class Checkpointer:
         if self._config["messages"] is not None:
             self._save_due = self._saved_at + self._config["messages"]
         if self._kernel.in_place.interruptible:  # these methods continue to change the state
-            self._saved_at = -1
+            self._saved_at = _CHANGED
         for process in self._kernel.processes.values():
             # An async handler that is running returns its state later.
             if isinstance(process, ServerProcess) and process.task is not None:
@@ -291,7 +296,8 @@ class Checkpointer:
         self._saves += 1
         held_actors.before_checkpoint()
         folder = self._config["states"]
-        return self._loop.time(), folder and host_file(folder, os.getpid(), self._saves)
+        path = host_file(folder, os.getpid(), self._saves) if folder else None
+        return self._loop.time(), path
 
     def _save_forked(self) -> bool:
         """Take the checkpoint in a forked child if that is worthwhile; return whether it was forked."""
@@ -304,28 +310,15 @@ class Checkpointer:
         assert path is not None
 
         def finish(frame: list[Any] | None) -> None:
-            if self._forked is forked and frame is not None:
-                self._forked = None
-                if not _costs(frame):
-                    self._pace = CheckpointPace()  # the next one need not wait
-                kind, _number, payload, *details = frame
-                if not isinstance(payload, list):
-                    self._forks = self._loop.time() - began >= _FORK_FROM
-                    self._pace.end(self._loop.time())
-                if kind == "saved":
-                    _handled, _next_serial, skipped = details
-                    self._unsaved.saved_by_child(dict(skipped))
-                self._write(frame)
+            if self._forked is not forked:  # a newer checkpoint has replaced it
+                delete(path)
                 return
-            delete(path)
-            if self._forked is forked:
-                self._forked = None
-                self._forks = False
-                self._fork_stalled = True
-                self._pace = CheckpointPace()  # waiting for the child is not a checkpoint cost
-                reason = "its forked child stalled or died; the sandbox now takes checkpoints without forking"
-                self._write(["not_saved", 0, reason])
-                self.save_soon()
+            self._forked = None
+            if frame is None:
+                delete(path)
+                self._on_fork_stalled()
+            else:
+                self._on_fork_finished(frame, began)
 
         try:
             work = functools.partial(self._take_checkpoint, 0, path, self._save_timers(), forked=True)
@@ -335,6 +328,26 @@ class Checkpointer:
             return False
         self._pace.begin(began)
         return True
+
+    def _on_fork_finished(self, frame: list[Any], began: float) -> None:
+        if not _costs(frame):
+            self._pace = CheckpointPace()  # the next one need not wait
+        kind, _number, payload, *details = frame
+        if not isinstance(payload, list):
+            self._forks = self._loop.time() - began >= _FORK_FROM
+            self._pace.end(self._loop.time())
+        if kind == "saved":
+            _handled, _next_serial, skipped = details
+            self._unsaved.saved_by_child(dict(skipped))
+        self._write(frame)
+
+    def _on_fork_stalled(self) -> None:
+        self._forks = False
+        self._fork_stalled = True
+        self._pace = CheckpointPace()  # waiting for the child is not a checkpoint cost
+        reason = "its forked child stalled or died; the sandbox now takes checkpoints without forking"
+        self._write(["not_saved", 0, reason])
+        self.save_soon()
 
     def _state_needs_segments(self) -> bool:
         """Return whether the application has a large `DurableDict`, whose changes only this process can track."""

@@ -70,7 +70,9 @@ class LifecycleHooks:
                 for _ in range(2):  # a cancelled task may start new work as it unwinds
                     await _cancel(_started_by_hook())
                 collect_discarded()
-        old, survivors = (background_work.on_loop(cls), set(threads(cls))) if reloaded else ({}, set())
+        old = background_work.on_loop(cls) if reloaded else {}
+        survivors = set(threads(cls)) if reloaded else set()
+
         self._context.run(_in_hook.set, True)
         try:
             if hasattr(cls, START_HOOK):
@@ -78,6 +80,7 @@ class LifecycleHooks:
         finally:
             with suppress(RuntimeError):  # after a timeout, the actor's thread is still inside the context
                 self._context.run(_in_hook.set, False)
+
         # Work that a method had started and the hook has now restarted must not run twice.
         again = {name for work, name in background_work.on_loop(cls).items() if work not in old}
         await _cancel(work for work, name in old.items() if name in again)
@@ -95,7 +98,13 @@ def _started_by_hook() -> list[Any]:
 
 
 async def _cancel(work: Iterable[Any]) -> None:
-    if tasks := [one for one in work if one.cancel()]:  # a timer returns None
+    """Cancel tasks and timers, and wait for the tasks."""
+    tasks = []
+    for one in work:
+        is_running_task = one.cancel()  # a timer returns None
+        if is_running_task:
+            tasks.append(one)
+    if tasks:
         await asyncio.wait(tasks, timeout=_CANCEL_TIMEOUT)
 
 

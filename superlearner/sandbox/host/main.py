@@ -100,12 +100,18 @@ from superlearner.sandbox.state_files import read_snapshot
 _CLOSE_TIMEOUT = 5.0
 #: Seconds for which events are batched during the start.
 _START_BATCH = 0.01
+#: Linux's limit on the name of a process, in bytes.
+_MAX_TITLE = 15
 
 
 def main(sock: socket.socket) -> int:
     """Run a host over its socket; return the exit code."""
-    # The C stack would push the application's last lines out of the retained output.
-    faulthandler.enable(**({"c_stack": False} if sys.version_info >= (3, 14) else {}))
+    if sys.version_info >= (3, 14):
+        faulthandler.enable(
+            c_stack=False
+        )  # it would push the application's last lines out of the retained output
+    else:
+        faulthandler.enable()
     sys.argv = ["sandbox"]
     # The inherited streams still refer to the fork server's files.
     sys.stdout, sys.stderr = (open(fd, "w", buffering=1, errors="replace", closefd=False) for fd in (1, 2))  # noqa: SIM115
@@ -139,7 +145,7 @@ async def _serve(sock: socket.socket) -> int:
 
 def _configure(title: str, limits: Mapping[str, Any]) -> None:
     """Configure this spare host for one sandbox."""
-    prctl(PR_SET_NAME, title.encode()[:15])
+    prctl(PR_SET_NAME, title.encode()[:_MAX_TITLE])
     resources = Resources(**limits)
     add_explainer(functools.partial(name_in, limits=resources))
     apply_limits(resources)
@@ -317,11 +323,13 @@ class Host:
             case ["own"] if self._started and self._expected is not None:
                 expected = self._expected
                 self._expected = None
-                if isinstance(actor := actor_of(self._kernel), ActorServer):
+                actor = actor_of(self._kernel)
+                if isinstance(actor, ActorServer):
                     actor.activate(expected, lambda pending: self.write(["stop_hook", pending]))
                     actor.timers.pause(False)
             case ["pause_timers", paused] if self._expected is None:
-                if isinstance(actor := actor_of(self._kernel), ActorServer):
+                actor = actor_of(self._kernel)
+                if isinstance(actor, ActorServer):
                     actor.timers.pause(paused)
             case ["stop", reason, timeout]:
                 self._spawn(self._stop(reason, timeout))
@@ -336,7 +344,8 @@ class Host:
                 self._load(application)
             case ["start", config]:
                 if self._configure is _configure:  # simulated hosts share their OS process
-                    held_actors.sandbox, held_actors.cluster_id = config["sandbox"], config.get("cluster")
+                    held_actors.sandbox = config["sandbox"]
+                    held_actors.cluster_id = config.get("cluster")
                     dask_clients.opener = config.get("dask_client")
                 self._spawn(self._start(config))
 
@@ -433,10 +442,13 @@ class Host:
         kernel.on_change = self._trees.schedule
         kernel.on_dropped = report_dropped
         kernel.save_then = self._checkpointer.save_then
-        if isinstance(actor := actor_of(kernel), ActorServer):
+
+        actor = actor_of(kernel)
+        if isinstance(actor, ActorServer):
             actor.timers.report = self._report_timer
             actor.timers.deaths = config["timer_deaths"]
             self._checkpointer.watch_timers(actor.timers)
+
         write_durable = self.write
         if config["durable"]:
             self._checkpointed = CheckpointedResponses(self._loop, self.write, self._checkpointer.save_soon)
@@ -444,6 +456,7 @@ class Host:
             kernel.on_reset = report_reset
             kernel.save_then = self._checkpointed.save_then
             once_calls.all_confirmed = self._checkpointed.all_confirmed
+
         self._commands = CommandRunner(self._rt, once_calls.memory, encoder, self.write, write_durable)
         self._calls = CallDispatcher(
             kernel,

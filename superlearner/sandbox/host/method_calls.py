@@ -38,7 +38,8 @@ def stepped(coroutine: Coroutine[Any, Any, Any], context: contextvars.Context) -
         except StopIteration as stop:
             return stop.value
         try:
-            step, value = coroutine.send, (yield awaited)
+            value = yield awaited
+            step = coroutine.send
         except BaseException as error:
             step = coroutine.throw
             value = error
@@ -102,6 +103,7 @@ def invoke(state: Any, name: str, arguments: Payload, begins: Callable[[], objec
     if type(arguments) is TimerCall:  # type: ignore[comparison-overlap]
         rest = arguments.run(state)
         return ("value", b"") if rest is None else _awaited(rest)
+
     (args, kwargs), conflicts = loads_comparing(arguments, "the arguments")
     if "distributed" in sys.modules and PICKLED_FUTURE in arguments:
         dask_clients.adopt_futures((args, kwargs))
@@ -113,14 +115,17 @@ def invoke(state: Any, name: str, arguments: Payload, begins: Callable[[], objec
         outcome = _call(state, name, args, kwargs)
     except BaseException as error:
         outcome = failure(error, state)
-    return (*outcome, conflicts) if type(outcome) is tuple else _with_conflicts(outcome, state, conflicts)
+    if type(outcome) is tuple:
+        return *outcome, conflicts
+    return _with_conflicts(outcome, state, conflicts)
 
 
 async def _with_conflicts(outcome: Awaitable[Any], state: Any, conflicts: list[Conflict]) -> Any:
     try:
-        return *await outcome, conflicts
+        result = await outcome
     except Raised as error:
-        return *failure(error, state), conflicts
+        result = failure(error, state)
+    return *result, conflicts
 
 
 def _call(state: Any, name: str, args: Any, kwargs: Any) -> Any:

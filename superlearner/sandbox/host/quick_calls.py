@@ -57,9 +57,12 @@ class QuickCalls:
         """Run a request in the actor's thread, and record whether its method was quick."""
         began = perf_counter()
         result = self._invoke(request)
-        if (method := self._method_of(request)) is not None:
-            quick = type(result) is tuple and perf_counter() - began < _QUICK
-            (self._quick.add if quick else self._quick.discard)(method)
+        method = self._method_of(request)
+        if method is not None:
+            if type(result) is tuple and perf_counter() - began < _QUICK:
+                self._quick.add(method)
+            else:
+                self._quick.discard(method)
         return result
 
     def take(self, request: Any, sender: Sender) -> Any:
@@ -117,7 +120,8 @@ class QuickCalls:
             if self._stop and index:
                 self._started = index
                 return
-            self._results.append(result := self.timed(request))
+            result = self.timed(request)
+            self._results.append(result)
             if type(result) is not tuple:
                 return
 

@@ -26,7 +26,8 @@ class ReadOnlyCalls:
         if type(sender) in (OnceSender, DeferredSender):
             self.stored_after = self._process.handled
         method = getattr(request, "method", None)
-        if is_read_only(getattr(type(state), method or getattr(request, "attribute", ""), None)):
+        name = method or getattr(request, "attribute", "")
+        if is_read_only(getattr(type(state), name, None)):
             self._process.kernel.in_place.skip_message(counted=method is None)
             if type(sender) is OnceSender:
                 sender.read_only = True

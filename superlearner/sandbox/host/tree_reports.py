@@ -36,7 +36,8 @@ class TreeReports:
         self._loop = asyncio.get_running_loop()
         self._reported: Tree = {}
         #: The remaining budget in seconds, and when it was computed.
-        self._budget, self._budget_at = BURST, self._loop.time()
+        self._budget = BURST
+        self._budget_at = self._loop.time()
         self._timer: asyncio.TimerHandle | None = None
         #: The pending report of states; None if none can have changed since the last one.
         self.state_timer: asyncio.TimerHandle | None = None
@@ -83,7 +84,11 @@ class TreeReports:
             self.schedule()
             return None
         now: Tree = rows_of(self._get_tree()) if self._count() <= MAX_PROCESSES else {}
-        found = changes(self._reported, now) if now else TreeRows(complete=True) if self._reported else None
+        found = None
+        if now:
+            found = changes(self._reported, now)
+        elif self._reported:
+            found = TreeRows(complete=True)  # clears the reported tree
         if found is not None:
             self._reported = after(self._reported, found)
             self._in_use = not now or any(row.handled for row in now.values())

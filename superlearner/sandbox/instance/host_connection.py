@@ -150,7 +150,8 @@ class HostConnection:
             process = await fork_server.host()
         connection = cls(spec, process, services, requests, owner)
         try:
-            connection._segments, manifest = dict(segments), b"".join(segments)
+            manifest = b"".join(segments)
+            connection._segments = dict(segments)
             connection._manifest = manifest, tuple(segments.values())
             restored = (pack(["segment", id, getattr(one, "path", one)]) for id, one in segments.items())
             order = b"".join([load, *restored, pack(["start", {**config, "manifest": manifest}])])

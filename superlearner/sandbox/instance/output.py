@@ -26,8 +26,12 @@ BURST = 2**20
 PAUSE = 0.05
 #: Maximum bytes read after the host has exited; a pipe holds less.
 _REST = 2**20
-#: Maximum bytes of a traced sandbox's output that are reported in a second; each report counts as a further 100.
+#: Maximum bytes of a traced sandbox's output that are reported in a second, and what each report adds to the count.
 REPORTED = 256 * 1024
+_REPORT_OVERHEAD = 100
+#: Maximum characters of the line that explains an exit.
+_MAX_LINE = 500
+_READ_SIZE = 2**16
 
 
 class Output(asyncio.Protocol):
@@ -61,8 +65,8 @@ class Output(asyncio.Protocol):
 
     @property
     def last_line(self) -> str:
-        """The line that best explains the host's exit, truncated to 500 characters."""
-        return last_words(self.tail.decode(errors="replace"))[:500]
+        """The line that best explains the host's exit, truncated."""
+        return last_words(self.tail.decode(errors="replace"))[:_MAX_LINE]
 
     def copy_to(self, write: Callable[[bytes], None]) -> None:
         """Pass the output so far and all further output to `write`, and empty bytes at the end."""
@@ -106,7 +110,7 @@ class Output(asyncio.Protocol):
             left = _REST
             # A non-blocking pipe raises when it is empty.
             with contextlib.suppress(BlockingIOError):
-                while left > 0 and (data := os.read(self._pipe, 65536)):
+                while left > 0 and (data := os.read(self._pipe, _READ_SIZE)):
                     left -= len(data)
                     self._keep(data)
         transport.close()
@@ -130,13 +134,14 @@ class OutputReporter:
         """Buffer output; each iteration of the event loop produces one report."""
         if self._log is not None:
             self._log(data)
-        if int(now := unix_time()) != self._second:
+        now = unix_time()
+        if int(now) != self._second:
             self._second = int(now)
             self._left = REPORTED
         if not data or self._left < 0:
             return
         if not self._pieces:
-            self._left = max(0, self._left - 100)
+            self._left = max(0, self._left - _REPORT_OVERHEAD)
             self._loop.call_soon(self._flush, now)
         self._pieces.append(self._decode(data[: self._left]))
         self._left -= len(data)

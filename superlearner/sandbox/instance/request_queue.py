@@ -176,7 +176,8 @@ class RequestQueue:
         if verb == "calls":
             self._request_batch(frame, respond)
         elif epoch != self._epoch or self._closed is not None:
-            self.turned_away += epoch == self._epoch
+            if epoch == self._epoch:
+                self.turned_away += 1
             self._refuse(frame, respond, self._stale_refusal(frame, self._closed or "another epoch"))
         elif self._host is not None:
             self._send(self._host, frame, respond, self._clock())
@@ -239,7 +240,8 @@ class RequestQueue:
         call_id, respond, _, came = found
         if came:
             self.answered += 1
-            self.errors += status == ERROR
+            if status == ERROR:
+                self.errors += 1
             self.latency.add(self._clock() - came)
         if self._idle is not None and not self._inflight:
             self._idle.set()

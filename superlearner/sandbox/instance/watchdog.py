@@ -14,6 +14,8 @@ from superlearner.sandbox.spawn.limits import broken_limit, name_disk
 TICK = 1.0
 #: Minimum number of consecutive unanswered pings after which a host counts as unresponsive.
 MISSED_PINGS = 5
+#: The pause after measuring the disk usage, as a multiple of the time that took.
+_DISK_PAUSE_FACTOR = 10
 
 
 class Watchdog:
@@ -118,4 +120,5 @@ class Watchdog:
         began = self._loop.time()
         if await self._process.disk_usage(limit) > limit:
             self._kill_now(name_disk(self._spec.resources))
-        self._later("disk", max(TICK, 10 * (self._loop.time() - began)), self._check_disk)
+        took = self._loop.time() - began
+        self._later("disk", max(TICK, _DISK_PAUSE_FACTOR * took), self._check_disk)

@@ -165,7 +165,9 @@ def _within_budget(fd: int, size: int) -> bool:
     """Return whether the shared blobs, of which `fd` is the newest, leave enough descriptors to the application."""
     limit = os.sysconf("SC_OPEN_MAX")
     # A new descriptor has the lowest free number, so all below it are in use.
-    return fd < limit * 7 // 8 and len(_shared) <= limit // (2 if size >= _HUGE else 4)
+    nearly_exhausted = fd >= limit * 7 // 8
+    max_blobs = limit // 2 if size >= _HUGE else limit // 4
+    return not nearly_exhausted and len(_shared) <= max_blobs
 
 
 def _allocate(size: int) -> mmap.mmap:

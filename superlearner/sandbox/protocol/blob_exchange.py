@@ -104,7 +104,8 @@ class BlobReceiver:
     def next_frame(self) -> bytes | None:
         """Return the next waiting frame, if its blobs are `ready`."""
         while self.waiting and all(self.waiting[0] is not blob for blob, _ in self._incomplete.values()):
-            if isinstance(first := self.waiting.popleft(), bytes):
+            first = self.waiting.popleft()
+            if isinstance(first, bytes):
                 return first
             self.ready.append(first)
         return None

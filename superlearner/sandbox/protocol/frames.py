@@ -36,6 +36,7 @@ _BUFFER = 2**16
 #: Number of frames after which the stream is flushed before the end of the iteration.
 _TOGETHER = 64
 _LENGTH = struct.Struct(">I")
+_HEADER_SIZE = _LENGTH.size
 #: The first bytes of msgpack's dicts of two and three items.
 _DICTS = (b"\x82", b"\x83")
 #: Size in bytes from which copying costs more than a second write.
@@ -150,7 +151,7 @@ class FrameStream(asyncio.BufferedProtocol):
         self._buffer = bytearray(_BUFFER)
         self._start = 0
         self._end = 0
-        self._needed = 4
+        self._needed = _HEADER_SIZE
         self._outgoing: list[Any] = []
         self._turn = Turn(self.flush)
         self._error: Exception | None = None
@@ -302,19 +303,19 @@ class FrameStream(asyncio.BufferedProtocol):
         end = self._end
         view = memoryview(self._buffer)
         try:
-            while end - start >= 4:
+            while end - start >= _HEADER_SIZE:
                 size = _LENGTH.unpack_from(view, start)[0]
                 if size > self.limit:
                     raise FrameError(
                         f"Received a message of {size:,} bytes, which exceeds the limit of {self.limit:,}."
                     )
-                stop = start + 4 + size
+                stop = start + _HEADER_SIZE + size
                 if stop > end:
-                    self._needed = 4 + size
+                    self._needed = _HEADER_SIZE + size
                     break
                 self._start = stop
-                self._needed = 4
-                self._handle(view[start + 4 : stop])
+                self._needed = _HEADER_SIZE
+                self._handle(view[start + _HEADER_SIZE : stop])
                 start = stop
         finally:
             view.release()

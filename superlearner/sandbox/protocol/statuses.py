@@ -47,7 +47,8 @@ def stale_epoch(why: str, *instance: str | int) -> list[Any]:
 def process_died(reason: Any, target: Any, *, bystander: bool, error: bytes | None = None) -> list[Any]:
     """The host died while the request was in flight; `error` is the pickled error with which it had responded."""
     last = BYSTANDER if bystander else error
-    return ["process_died", False, reason, target, *([] if last is None else [last])]
+    refusal = ["process_died", False, reason, target]
+    return refusal if last is None else [*refusal, last]
 
 
 def no_connection(reason: str) -> list[Any]:

@@ -387,7 +387,7 @@ class ForkServer:
         if answer is None or answer.done():
             return
         if kind == "not_forked":
-            answer.set_exception(StartFailed(value, "the host"))
+            answer.set_exception(StartFailed(value, "the sandbox's process"))
         elif kind in ("forked", "clean"):
             answer.set_result(value)
 

@@ -44,6 +44,8 @@ THREAD_STACK = 2**20
 _PAGE = mmap.PAGESIZE
 #: Seconds that the kernel has to enforce the CPU time limit of the host itself.
 _CPU_GRACE = 0.5
+#: Seconds by which the CPU time reported for a process may fall short of the limit that has killed it.
+_CPU_TOLERANCE = 0.05
 
 
 @immutable
@@ -91,7 +93,8 @@ def _lower(kind: int, soft: int, hard: int | None = None) -> None:
 def data_size() -> int:
     """Return the private writable memory of this process, as counted by ``RLIMIT_DATA``."""
     with open("/proc/self/statm", "rb") as file:  # noqa: PTH123 - pathlib is slower, and this is on the start path
-        return int(file.read().split()[5]) * _PAGE
+        _size, _resident, _shared, _text, _library, data, *_ = file.read().split()
+    return int(data) * _PAGE
 
 
 # -- Exit reasons --------------------------------------------------------------------------------------
@@ -117,7 +120,7 @@ def name_exit(status: ExitStatus, limits: Resources) -> str:
     if code >= 0:
         return f"exit code {code}"
     cpu_time = limits.cpu_time
-    used_up = cpu_time is not None and status.cpu_time >= math.ceil(cpu_time) - 0.05
+    used_up = cpu_time is not None and status.cpu_time >= math.ceil(cpu_time) - _CPU_TOLERANCE
     if -code == SIGXCPU or (-code == SIGKILL and used_up):
         return f"CPU time limit {cpu_time:g} s" if cpu_time is not None else "killed (SIGXCPU)"
     try:

@@ -15,6 +15,18 @@ _TICKS = os.sysconf("SC_CLK_TCK") if hasattr(os, "sysconf") else 100
 _FULL = PAGE // 2
 #: Maximum number of processes and threads counted: a fork bomb must not keep its node busy.
 MOST_COUNTED = 2000
+#: Indexes of the fields of ``/proc/PID/stat`` that follow the name; see proc(5).
+_STATE = 0
+_MINOR_FAULTS = 7
+_MAJOR_FAULTS = 9
+_USER_TIME = 11
+_SYSTEM_TIME = 12
+_CPU_TIMES = slice(11, 15)
+_THREADS = 17
+_RSS = 21
+#: In bytes: the least that a file counts as, and the unit of ``st_blocks``.
+_MIN_FILE_SIZE = 4096
+_BLOCK_SIZE = 512
 
 
 @immutable
@@ -48,12 +60,12 @@ def usage(pid: int) -> Usage:
         current = waiting.pop()
         with contextlib.suppress(OSError):
             fields = _stat(current)
-            memory += int(fields[21]) * PAGE
+            memory += int(fields[_RSS]) * PAGE
             # User and system time, of the process and of the children that it has reaped.
-            ticks += sum(map(int, fields[11:15]))
-            if fields[0] == b"Z":
+            ticks += sum(map(int, fields[_CPU_TIMES]))
+            if fields[_STATE] == b"Z":
                 continue  # a zombie, usually a detached program
-            threads = [current] if fields[17] == b"1" else _threads(current)
+            threads = [current] if fields[_THREADS] == b"1" else _threads(current)
             processes += len(threads)
             found.append(current)
             for thread in threads:
@@ -85,9 +97,9 @@ def work(pid: int) -> Counters:
         fields = _stat(pid)
     except FileNotFoundError:
         raise ProcessLookupError from None
-    ticks = int(fields[11]) + int(fields[12])
-    faults = int(fields[7]) + int(fields[9])
-    return Counters(ticks / _TICKS, faults, int(fields[21]) * PAGE)
+    ticks = int(fields[_USER_TIME]) + int(fields[_SYSTEM_TIME])
+    faults = int(fields[_MINOR_FAULTS]) + int(fields[_MAJOR_FAULTS])
+    return Counters(ticks / _TICKS, faults, int(fields[_RSS]) * PAGE)
 
 
 def own_memory(pid: int) -> int:
@@ -133,7 +145,7 @@ def disk_usage(directory: str, most: int) -> int:
         with contextlib.suppress(OSError), os.scandir(waiting.pop()) as entries:
             for entry in entries:
                 with contextlib.suppress(OSError):
-                    total += max(4096, entry.stat(follow_symlinks=False).st_blocks * 512)
+                    total += max(_MIN_FILE_SIZE, entry.stat(follow_symlinks=False).st_blocks * _BLOCK_SIZE)
                     if entry.is_dir(follow_symlinks=False):
                         waiting.append(entry.path)
     return total
