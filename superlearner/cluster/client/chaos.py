@@ -93,13 +93,38 @@ class Chaos(HasMode[Mode]):
 
     @awaitable_if_async
     def kill_process(self, target: str, reason: Any = "kill") -> None:
-        """Kill one process, named ``"sandbox/process"``; its supervisor restarts it according to its spec."""
+        """Kill one process, named ``"sandbox/process"``; its supervisor restarts it according to its spec.
+
+        Parameters
+        ----------
+        target
+            The sandbox's id and the process's registered name, joined by a slash.
+        reason
+            The reason of the exit signal; ``"kill"`` cannot be trapped.
+
+        Examples
+        --------
+        >>> cluster.chaos.kill_process("shop/counter")                          # doctest: +SKIP
+        """
         sandbox, process = split_target(target)
         return SandboxHandle(self._session, sandbox).kill(process, reason)
 
     @awaitable_if_async
     def kill_sandbox(self, id: str) -> int:
-        """Kill the OS process of a sandbox with SIGKILL and return its pid; its node restarts it."""
+        """Kill the OS process of a sandbox with SIGKILL and return its pid; its node restarts it.
+
+        Parameters
+        ----------
+        id
+            The id of a sandbox, or the name of an actor.
+
+        Examples
+        --------
+        >>> counter = cluster.actor(Counter, 41, name="counter", durable=True)  # doctest: +SKIP
+        >>> pid = cluster.chaos.kill_sandbox("counter")                         # doctest: +SKIP
+        >>> counter.increment().result()                                        # doctest: +SKIP
+        42
+        """
         return self._ask("signal_sandbox", sandbox=id, number=int(SIGKILL))
 
     @awaitable_if_async
@@ -108,6 +133,18 @@ class Chaos(HasMode[Mode]):
 
         Everything on the node dies with it, and the control plane restarts the sandboxes elsewhere. If a cut link
         hides the loss from the control plane, this returns without waiting for it.
+
+        Parameters
+        ----------
+        node
+            The name of a node, as listed by `Cluster.nodes`.
+
+        Examples
+        --------
+        >>> counter = cluster.actor(Counter, 41, name="counter", durable=True)  # doctest: +SKIP
+        >>> pid = cluster.chaos.kill_node(cluster.whereis("counter").node)      # doctest: +SKIP
+        >>> counter.increment().result()                                        # doctest: +SKIP
+        42
         """
         return self._ask("signal_node", node=node, number=int(SIGKILL))
 
@@ -147,6 +184,21 @@ class Chaos(HasMode[Mode]):
 
         The scheduler is in the group that names ``"scheduler"``, otherwise in the first largest one; clients
         are in the scheduler's group. Unlisted nodes form one more group.
+
+        Parameters
+        ----------
+        groups
+            Lists of node names; a single name stands for a group of one.
+
+        Returns
+        -------
+        Fault
+            The partition lasts until it is reverted, or its ``with`` block ends.
+
+        Examples
+        --------
+        >>> with cluster.chaos.partition([["alpha"], ["beta", "gamma"]]):       # doctest: +SKIP
+        ...     cluster.sleep(2)
         """
         try:
             sides = [[side] if isinstance(side, str) else list(side) for side in groups]

@@ -378,10 +378,22 @@ class Manager(HasMode[Mode]):
             ``group=None``, ``on_unresponsive="report"`` (or ``"restart"``), ``unresponsive_after=5.0``,
             ``workers=None``, ``worker_resources=None``, ``env=None``: see `superlearner.core.spec.SandboxSpec`.
 
+        Returns
+        -------
+        Sandbox
+            A handle that stays valid when the sandbox restarts or migrates.
+
         Raises
         ------
         InvalidSpec, SandboxExists, UnknownNode, NoPlacement, StartFailed
             Nothing was created.
+
+        Examples
+        --------
+        >>> app = sl.supervisor([sl.child(Counter, name="counter")])            # doctest: +SKIP
+        >>> shop = cluster.create_sandbox("shop", app, node="alpha")            # doctest: +SKIP
+        >>> shop.call("counter", "increment")                                   # doctest: +SKIP
+        1
         """
         validate_id(id, "sandbox id")
         application = validation.serialized_application(to_send(app))
@@ -389,7 +401,17 @@ class Manager(HasMode[Mode]):
 
     @awaitable_if_async
     def destroy_sandbox(self, id: str) -> None:
-        """Stop a sandbox permanently and delete its checkpoints; return once cleanup is complete."""
+        """Stop a sandbox permanently and delete its checkpoints; return once cleanup is complete.
+
+        Parameters
+        ----------
+        id
+            The id of a sandbox, or the name of an actor.
+
+        Examples
+        --------
+        >>> cluster.destroy_sandbox("shop")                                     # doctest: +SKIP
+        """
         return self._session.ask("destroy", sandbox=id)
 
     @awaitable_if_async
@@ -412,7 +434,20 @@ class Manager(HasMode[Mode]):
         idempotent: bool = False,
         request_id: str | None = None,
     ) -> Any:
-        """Call a process named ``"sandbox/process"``: `Sandbox.call`."""
+        """Call a process named ``"sandbox/process"``: `Sandbox.call`.
+
+        Parameters
+        ----------
+        target
+            The sandbox's id and the process's registered name, joined by a slash.
+        request, timeout, idempotent, request_id
+            As for `Sandbox.call`.
+
+        Examples
+        --------
+        >>> cluster.call("shop/counter", "increment")                           # doctest: +SKIP
+        1
+        """
         sandbox, process = split_target(target)
         return self.sandbox(sandbox).call(
             process, request, timeout, idempotent=idempotent, request_id=request_id
@@ -436,12 +471,6 @@ class Manager(HasMode[Mode]):
         running. If its OS process or its node dies, it recovers from its last checkpoint without running ``__init__``
         again.
 
-        >>> counter = cluster.actor(Counter, 41, name="counter")           # doctest: +SKIP
-        >>> counter.increment().result()                                   # doctest: +SKIP
-        42
-        >>> cluster.actor("counter").n                                     # doctest: +SKIP
-        42
-
         Parameters
         ----------
         what
@@ -463,8 +492,13 @@ class Manager(HasMode[Mode]):
             Whether to return the actor called `name` if there is one, ignoring the other arguments.
         **options
             The options of `create_sandbox`, such as ``resources=`` and ``node=``. ``__init__`` may take
-            ``start_timeout`` seconds, 300 by default. As in Dask, ``workers=`` also takes addresses and hosts,
+            ``start_timeout`` seconds, 300 by default. As in Dask, ``workers=`` also takes addresses and host names,
             ``allow_other_workers=True`` makes it a preference, and ``resources={"GPU": 1}`` reserves worker resources.
+
+        Returns
+        -------
+        Actor
+            A proxy: method calls return futures, and attribute reads return values.
 
         Raises
         ------
@@ -474,6 +508,14 @@ class Manager(HasMode[Mode]):
             ``__init__`` timed out; nothing was created.
         NoSandbox, NoProcess
             There is no actor with that name.
+
+        Examples
+        --------
+        >>> counter = cluster.actor(Counter, 41, name="counter", durable=True)  # doctest: +SKIP
+        >>> counter.increment().result()                                        # doctest: +SKIP
+        42
+        >>> cluster.actor("counter").n                                          # doctest: +SKIP
+        42
         """
         if isinstance(what, str) and not args and not keywords:
             return self._session.run(self._find_actor(what))

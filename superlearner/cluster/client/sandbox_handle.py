@@ -146,6 +146,15 @@ class SandboxHandle(HasMode[Mode]):
             The request or reply cannot be serialised, or exceeds the setting ``superlearner.message-limit``.
         InvalidSpec
             The target is not a process address, or the timeout is not valid; nothing was sent.
+
+        Examples
+        --------
+        >>> shop.call("counter", "increment")                                   # doctest: +SKIP
+        1
+        >>> shop.call("counter", "increment", request_id="order-17")            # doctest: +SKIP
+        2
+        >>> shop.call("counter", "increment", request_id="order-17")            # doctest: +SKIP
+        2
         """
         limit = setting.get("call-timeout") if timeout is None else seconds(timeout)
         if request_id is None:
@@ -161,7 +170,19 @@ class SandboxHandle(HasMode[Mode]):
 
     @awaitable_if_async
     def cast(self, target: Any, message: Any) -> None:
-        """Send a message to a process's ``handle_cast``; no reply, and no error if there is no such process."""
+        """Send a message to a process's ``handle_cast``; no reply, and no error if there is no such process.
+
+        Parameters
+        ----------
+        target
+            A registered name, or a pid.
+        message
+            The argument of its ``handle_cast``.
+
+        Examples
+        --------
+        >>> shop.cast("counter", "reset")                                       # doctest: +SKIP
+        """
         return self._session.run(self._post("cast", process_address(target), message))
 
     @awaitable_if_async
@@ -297,6 +318,23 @@ class SandboxHandle(HasMode[Mode]):
 
         Processes missing from the new version are stopped, with an alert if they had a state; `roll_back` restarts them
         with their states.
+
+        Parameters
+        ----------
+        new_app
+            A supervisor spec, a behaviour class or an import path, as for `create_sandbox`; or an actor's class.
+
+        Raises
+        ------
+        ReloadFailed
+            The new version was refused; the old one keeps serving.
+
+        Examples
+        --------
+        >>> counter = cluster.actor(Counter, 41, name="counter")                # doctest: +SKIP
+        >>> cluster.sandbox("counter").reload(CounterWithReset)                 # doctest: +SKIP
+        >>> counter.n                                                           # doctest: +SKIP
+        41
         """
         return self._session.run_prepared(self._prepare_reload(new_app), lambda found: self._reload(*found))
 
@@ -448,7 +486,30 @@ class SandboxHandle(HasMode[Mode]):
 
     @awaitable_if_async
     def migrate(self, node: str = "auto") -> Migration:
-        """Migrate the sandbox with its state to another node; on failure it keeps running on its current node."""
+        """Migrate the sandbox with its state to another node; on failure it keeps running on its current node.
+
+        Calls wait during the migration; handles and proxies stay valid.
+
+        Parameters
+        ----------
+        node
+            The name of the target node, or ``"auto"`` to choose one by the sandbox's placement strategy.
+
+        Returns
+        -------
+        Migration
+            Its ``source`` and ``target``, and the seconds for which callers had to ``pause``.
+
+        Raises
+        ------
+        MoveFailed, NoPlacement, UnknownNode
+            The sandbox was not migrated.
+
+        Examples
+        --------
+        >>> shop.migrate("beta").target                                         # doctest: +SKIP
+        'beta'
+        """
         return self._session.ask("move", sandbox=self.id, node=node)
 
     @awaitable_if_async
