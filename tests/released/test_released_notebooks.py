@@ -43,7 +43,7 @@ def outdated_notebooks():
     for release in RELEASES:
         for path in sorted(release.glob("notebooks/*.ipynb")):
             if has_changed(path):
-                yield case(path, sample="0.1.0-06_memory_that_survives")
+                yield case(path, sample="0.1.0+0cc3d61-06_memory_that_survives")
 
 
 def outdated_solutions():

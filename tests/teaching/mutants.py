@@ -96,12 +96,14 @@ def mutants(source: str) -> dict[str, str]:
 
     lines = solved(re.sub(r"(?ms)^ *### BEGIN SOLUTION.*?### END SOLUTION", marked, source)).splitlines()
     tree = ast.parse("\n".join(line.removesuffix(f"  {_WRITTEN}") for line in lines))
-    found, seen = {}, Counter()
+    original = ast.unparse(tree)
+    found = {}
+    seen = Counter()
     for node in ast.walk(tree):
         if hasattr(node, "lineno") and lines[node.lineno - 1].endswith(_WRITTEN):
             for change in changes(node):
                 mutant = ast.unparse(copy.deepcopy(tree, {id(node): change}))
-                name = _difference(ast.unparse(tree), mutant)
+                name = _difference(original, mutant)
                 if mutant not in found.values():
                     seen[name] += 1
                     found[name if seen[name] == 1 else f"{name} ({seen[name]})"] = mutant
@@ -123,9 +125,8 @@ def _common(one: list[str], other: list[str]) -> int:
 
 def mutants_of(lesson: Lesson) -> dict[str, dict[str, str]]:
     """Return the mutants of each exercise."""
-    return {
-        cell.exercise: mutants(cell.source) for cell in lesson.cells() if cell.exercise in exercises(lesson)
-    }
+    known = exercises(lesson)
+    return {cell.exercise: mutants(cell.source) for cell in lesson.cells() if cell.exercise in known}
 
 
 def equivalent(lesson: Lesson) -> dict[str, dict[str, str]]:

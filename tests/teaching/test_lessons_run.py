@@ -9,12 +9,13 @@ from pathlib import Path
 
 import nbformat
 import pytest
+from judge_solution import exercises
 from lesson_kit import cells_of, to_try, verdicts
 from nbclient import NotebookClient
 
 from superlearner.cluster.local.launch import start_daemon, stop_daemon
 from superlearner.cluster.wire.names import node_names
-from superlearner.teaching.authoring.selftest import cases, complaints
+from superlearner.teaching.authoring.selftest import complaints
 from superlearner.teaching.lesson import find_lessons
 
 ROOT = Path(__file__).parents[2]
@@ -23,7 +24,9 @@ CELL_TIMEOUT = 60
 #: Those that ask something. The other notebooks are the same for a learner and solved.
 COURSE = [lesson for lesson in LESSONS if lesson.questions()]
 #: Those whose exercises need a cluster: `test_lesson_self_checks` has the others.
-ON_A_CLUSTER = [lesson for lesson in COURSE if any(case.exercise.needs_cluster for case in cases(lesson))]
+ON_A_CLUSTER = [
+    lesson for lesson in COURSE if any(exercise.needs_cluster for exercise in exercises(lesson).values())
+]
 
 
 @pytest.fixture(scope="module")

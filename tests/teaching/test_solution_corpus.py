@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+from functools import cache
 
 import pytest
 from failure_standard import assert_explains_itself
@@ -25,7 +26,24 @@ from superlearner.teaching.lesson import find_lessons
 
 COURSE = {lesson.name: lesson for lesson in find_lessons(LESSONS)}
 FILES = corpus()
-MUTANTS = {name: mutants_of(lesson) for name, lesson in COURSE.items()}
+
+
+@cache
+def mutants_in(lesson):
+    return mutants_of(COURSE[lesson])
+
+
+def pytest_generate_tests(metafunc):
+    """List the mutants only if they may be run, because that takes seconds."""
+    if "mutant" in metafunc.fixturenames:
+        lessons = () if "not full" in metafunc.config.option.markexpr else COURSE
+        cases = [
+            pytest.param(lesson, id, name, id=f"{lesson}-{id}-{number}")
+            for lesson in lessons
+            for id, cells in mutants_in(lesson).items()
+            for number, name in enumerate(cells)
+        ]
+        metafunc.parametrize(("lesson", "id", "mutant"), cases)
 
 
 def test_each_file_names_an_exercise_and_a_verdict():
@@ -67,26 +85,18 @@ def test_only_the_solution_blocks_of_a_cell_are_mutated():
     }
 
 
-@pytest.mark.parametrize("lesson", MUTANTS)
+@pytest.mark.parametrize("lesson", COURSE)
 def test_each_equivalent_mutant_exists_and_has_a_reason(lesson):
     for id, listed in equivalent(COURSE[lesson]).items():
-        assert listed.keys() <= MUTANTS[lesson][id].keys()
+        assert listed.keys() <= mutants_in(lesson)[id].keys()
         assert all(listed.values())
 
 
 @pytest.mark.full
-@pytest.mark.parametrize(
-    ("lesson", "id", "name"),
-    [
-        pytest.param(lesson, id, name, id=f"{lesson}-{id}-{number}")
-        for lesson, by_exercise in MUTANTS.items()
-        for id, cells in by_exercise.items()
-        for number, name in enumerate(cells)
-    ],
-)
-def test_a_mutant_fails_unless_it_is_listed_as_equivalent(lesson, id, name):
-    verdict, listed = verdict_on(COURSE[lesson], id, MUTANTS[lesson][id][name]), equivalent(COURSE[lesson])
-    assert (verdict.outcome == "passed") == (name in listed.get(id, {})), verdict
+def test_a_mutant_fails_unless_it_is_listed_as_equivalent(lesson, id, mutant):
+    verdict = verdict_on(COURSE[lesson], id, mutants_in(lesson)[id][mutant])
+    listed = equivalent(COURSE[lesson]).get(id, {})
+    assert (verdict.outcome == "passed") == (mutant in listed), verdict
 
 
 def test_the_record_of_lesson_10_names_only_epochs_that_its_notes_carry():
