@@ -129,6 +129,36 @@ def test_writes_stay_small(cluster, cell, caplog, kind, field):
     assert "DurableDict" not in caplog.text + sandbox.logs()
 
 
+@pytest.mark.parametrize("kind", ["actor", "server"])
+def test_a_crash_before_the_next_periodic_checkpoint_does_not_undo_it(cluster, cell, kind):
+    source = """
+import pydantic, superlearner as sl
+class Line(pydantic.BaseModel):
+    {0}
+class Cart:
+    def __init__(self): self.line = Line()
+    def look(self): return self.line.model_dump(), Line().model_dump()
+class Server(sl.otp.GenServer):
+    def init(self): return Cart()
+    def handle_call(self, request, sender, cart): return sl.otp.Reply(cart.look(), cart)
+"""
+    notebook = cell(source.format("fee: int = 1"))
+    policy = sl.Checkpoint(every=600)
+    if kind == "actor":
+        cluster.actor(notebook.Cart, name="cart", checkpoint=policy).look().result()
+    else:
+        cluster.create_sandbox("cart", notebook.Server, checkpoint=policy)
+    sandbox = cluster.sandbox("cart")
+    sandbox.checkpoint()
+
+    cell(source.format("fee: int = 2; size: int = 3"))
+    sandbox.reload(notebook.Cart if kind == "actor" else notebook.Server)
+    cluster.chaos.kill_sandbox("cart")
+
+    seen = cluster.actor("cart").look().result() if kind == "actor" else sandbox.call("Server", "look")
+    assert seen == ({"fee": 1, "size": 3}, {"fee": 2, "size": 3})
+
+
 def test_a_reload_updates_a_model_that_only_messages_have_brought(cluster, cell):
     source = """
 import pydantic

@@ -423,7 +423,7 @@ _NOT_A_MESSAGE = object()
 
 def without_stamp(entry: Entry) -> Entry:
     """Return the kind and payload of an entry that may have been sent while tracing; it does not count as received."""
-    return entry[1].entry if entry[0] == TRACED else entry  # type: ignore[no-any-return]
+    return entry[1].entry if entry[0] == TRACED else entry
 
 
 async def _awaiting(awaitable: Any) -> Any:

@@ -234,7 +234,7 @@ def _attrs_default(attribute: Any, obj: Any) -> Any:
     converter = attribute.converter
     if converter is None:
         return value
-    if not isinstance(converter, getattr(attr, "Converter", ())):
+    if type(converter) is not getattr(attr, "Converter", None):
         return converter(value)
     arguments = [value]
     if converter.takes_self:

@@ -222,6 +222,15 @@ class Checkpointer:
             self._save(0)
         then()
 
+    def save_reloaded(self) -> None:
+        """Take a checkpoint after a reload, as an earlier one would restore the old classes and unconverted states.
+
+        A durable response brings its own, and a policy without automatic checkpoints is respected.
+        """
+        automatic = self._config["every"] is not None or self._config["messages"] is not None
+        if automatic and not self._config["durable"]:
+            self.save_soon()
+
     def _save_settled(self, number: int, deadline: float) -> None:
         if self._falling or (self._loop.time() < deadline and self._has_work()):
             # There is no event for an empty mailbox.

@@ -48,12 +48,14 @@ class CommandRunner:
         encoder: ResponseEncoder,
         write: Write,
         write_durable: Write,
+        on_reloaded: Callable[[], None],
     ) -> None:
         self._requests = requests
         self._rt = runtime
         self._encoder = encoder
         self._write = write
         self._write_durable = write_durable
+        self._on_reloaded = on_reloaded
 
     async def run(self, number: int, verb: str, payload: bytes) -> None:
         """Run a command and send its response."""
@@ -84,6 +86,7 @@ class CommandRunner:
             finally:
                 collect_discarded()
         check_background(self._rt.kernel, before, "reloaded")
+        self._on_reloaded()
 
     def _blocking_calls(self, target: str) -> str:
         server = getattr(self._rt.kernel.find(target), "server", None)

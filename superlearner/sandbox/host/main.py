@@ -457,7 +457,9 @@ class Host:
             kernel.save_then = self._checkpointed.save_then
             once_calls.all_confirmed = self._checkpointed.all_confirmed
 
-        self._commands = CommandRunner(self._rt, once_calls.memory, encoder, self.write, write_durable)
+        self._commands = CommandRunner(
+            self._rt, once_calls.memory, encoder, self.write, write_durable, self._checkpointer.save_reloaded
+        )
         self._calls = CallDispatcher(
             kernel,
             once_calls,
