@@ -2,7 +2,7 @@
 
 `VirtualCluster` runs your code on a simulated cluster with the same methods as a real one, and `explore` injects a
 fault at every step of that code. `Network` simulates a protocol alone, and `explore` searches its schedules.
-`simulate` tests a model of the control plane under random fault schedules.
+`simulate` tests a fast model of the control plane, `SimulatedCluster`, under random fault schedules.
 `superlearner.testing.nemesis.runner` injects real faults into a real local cluster.
 
 >>> from superlearner.testing import simulate
@@ -15,6 +15,7 @@ from __future__ import annotations
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
+from superlearner.core.checking.linearizability import Register
 from superlearner.core.fault_kinds import Step
 from superlearner.testing.model.cluster import Parts, SimulatedCluster
 from superlearner.testing.model.invariants import Violation
@@ -34,6 +35,7 @@ __all__ = [
     "Exploration",
     "Network",
     "Parts",
+    "Register",
     "Report",
     "Schedule",
     "SimulatedCluster",

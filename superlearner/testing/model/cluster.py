@@ -48,7 +48,11 @@ class Parts:
 
 
 class SimulatedCluster:
-    """One run of a `schedule`; `parts` replaces parts of the real system.
+    """The fast model of a cluster, which `simulate` runs to test superlearner's own control plane.
+
+    It runs none of your code. The manual's "simulated cluster", which does, is `VirtualCluster`.
+
+    An instance is one run of a `schedule`; `parts` replaces parts of the real system.
 
     >>> from superlearner.testing.model.schedule import Schedule, Step
     >>> create = Step(1.0, "create", ("ann", "shop", "auto", "permanent", 2))
