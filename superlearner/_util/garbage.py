@@ -11,13 +11,14 @@ from contextlib import contextmanager
 @contextmanager
 def gc_paused() -> Iterator[None]:
     """Postpone collections until the block ends."""
-    enabled = gc.isenabled()
-    gc.disable()
+    if not gc.isenabled():  # disabling it again could undo another thread's `gc.enable`
+        yield
+        return
     try:
+        gc.disable()
         yield
     finally:
-        if enabled:
-            gc.enable()
+        gc.enable()
 
 
 @gc_paused()

@@ -24,6 +24,7 @@ from superlearner.testing.network.timeline import Timeline
 from superlearner.testing.network.variables import text_of
 from superlearner.testing.network.violations import name_of
 from superlearner.testing.network.world import World
+from superlearner.testing.virtual.patches import exclusive
 
 Script = tuple[NetworkStep, ...]
 #: The most steps that shrinking may execute.
@@ -293,5 +294,5 @@ def _signature(world: World) -> object:
 @contextmanager
 def _playing(world: World) -> Iterator[None]:
     """Play a run without collections: they would promote its objects, and so cause full collections."""
-    with world.active(), closing(world), gc_paused():
+    with exclusive, world.active(), closing(world), gc_paused():
         yield

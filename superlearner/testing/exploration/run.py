@@ -25,6 +25,7 @@ from superlearner.testing.virtual.cluster import Simulation, VirtualCluster, Vir
 from superlearner.testing.virtual.environment import SimulatedEnvironment, entered
 from superlearner.testing.virtual.host_loop import FREE_READINGS, POLL_TIME
 from superlearner.testing.virtual.interrupts import between_steps
+from superlearner.testing.virtual.patches import exclusive
 from superlearner.testing.virtual.runaway_handlers import LIMIT, NeverEnds, handlers, time_limit
 from superlearner.testing.virtual.world import World
 
@@ -85,7 +86,7 @@ def play(
     The garbage collector waits for the end of the run: it can destroy unnamed actors, so its timing would matter.
     Raises `CannotSimulate` even if the scenario has caught the error behind it.
     """
-    with gc_paused():
+    with exclusive, gc_paused():
         return contextvars.copy_context().run(_play, scenario, plan, selected, recorder)
 
 

@@ -25,6 +25,7 @@ from superlearner._util.code_parts import closure_cells
 from superlearner._util.user_code import is_user_file
 from superlearner.errors import NotSerializable
 from superlearner.testing.virtual.environment import stand_in
+from superlearner.testing.virtual.patches import exclusive
 
 if TYPE_CHECKING:
     from superlearner.testing.network.spec import Network
@@ -109,7 +110,10 @@ Globals = dict[_Variable, Any]
 
 
 class ProcessGlobals:
-    """Finds the variables outside a member's state that its code can change, and swaps them while it runs."""
+    """Finds the variables outside a member's state that its code can change, and swaps them while it runs.
+
+    All threads share these variables, so the caller holds `exclusive` from `enter` to `leave`.
+    """
 
     def __init__(self, network: Network) -> None:
         self._roots = [*network.classes.values(), *network.clients.values()]
@@ -117,16 +121,18 @@ class ProcessGlobals:
         self._constant: Globals = {}
         self._mutable: Globals = {}
         self._classes: dict[type, dict[str, Any]] = {}
-        for root in self._roots:
-            self._visit(root)
-        self._initial = Frozen(list(self._mutable.values()))
-        self.refresh()
+        with exclusive:
+            for root in self._roots:
+                self._visit(root)
+            self._initial = Frozen(list(self._mutable.values()))
+            self.refresh()
 
     def refresh(self) -> None:
         """Note the attributes that the classes have now, outside of all members."""
-        self._classes = {cls: dict(vars(cls)) for cls in self._classes}
-        self._attributes = [vars(cls).values() for cls in self._classes]
-        self._snapshot = [*itertools.chain(*self._attributes)]
+        with exclusive:
+            self._classes = {cls: dict(vars(cls)) for cls in self._classes}
+            self._attributes = [vars(cls).values() for cls in self._classes]
+            self._snapshot = [*itertools.chain(*self._attributes)]
 
     def fresh(self) -> Globals:
         """Return the values with which a member starts."""

@@ -50,7 +50,9 @@ _TIMER_DELAY = 1e-6
 #: A step that runs more callbacks than this is an endless loop, and so are this many immediate timers in a row.
 _MAX_CALLBACKS = 100_000
 _MAX_SPINS = 200
+#: A timer of fewer seconds counts as immediate.
 _IMMEDIATE = 1e-4
+_BUSY = "keeps running without waiting for a message or a timer"
 
 
 class Halt(BaseException):
@@ -207,24 +209,22 @@ class Instance(_Loop):
         except BaseException as error:
             self.world.crashed(self.member.name, error)
         finally:
-            if count >= _MAX_CALLBACKS:
+            if count >= _MAX_CALLBACKS and sys.getprofile() == self._halt_in_user_code:
                 sys.setprofile(None)
             own.leave(self.globals)
             _set_running_loop(None)
             current.environment = None
 
     def _stop_busy_loop(self, count: int) -> None:
-        """Fail the run at the next line of the user's that calls something."""
-
-        def on_call(frame: FrameType, event: str, _argument: Any) -> None:
-            if event == "call" and frame.f_back and is_user_file(frame.f_back.f_code.co_filename):
-                self.halt("endless_loop", what)
-
-        what = "keeps running without waiting for a message or a timer"
-        if count == _MAX_CALLBACKS:
-            sys.setprofile(on_call)
+        """Fail the run at the next line of the user's that calls something; without a line if a profiler is active."""
+        if count == _MAX_CALLBACKS and sys.getprofile() is None:
+            sys.setprofile(self._halt_in_user_code)
         elif count > 2 * _MAX_CALLBACKS:
-            self.halt("endless_loop", what)
+            self.halt("endless_loop", _BUSY)
+
+    def _halt_in_user_code(self, frame: FrameType, event: str, _argument: Any) -> None:
+        if event == "call" and frame.f_back and is_user_file(frame.f_back.f_code.co_filename):
+            self.halt("endless_loop", _BUSY)
 
     def halt(self, name: str, what: str) -> NoReturn:
         """Fail the run at the line of the user's code that is running."""

@@ -17,6 +17,7 @@ from superlearner.testing.network.message import Message
 from superlearner.testing.network.recorder import TraceRecorder, message_key, operations_in, truncated
 from superlearner.testing.network.spec import Network
 from superlearner.testing.network.world import World
+from superlearner.testing.virtual.patches import exclusive
 from superlearner.testing.virtual.runaway_handlers import handlers
 
 _abandoned: list[World] = []
@@ -311,7 +312,15 @@ def _keeping_last(steps: Sequence[NetworkStep]) -> list[NetworkStep]:
 
 
 def _close(world: World) -> None:
-    """Stop the members of an abandoned run; later, if the garbage collector has interrupted another run's step."""
+    """Stop the members of an abandoned run; later, if a step is running in this thread or another.
+
+    The garbage collector may call this anywhere, so it must not wait for a lock.
+    """
     _abandoned.append(world)
-    while _abandoned and not handlers.began:
-        _abandoned.pop().close()
+    if handlers.began or not exclusive.acquire(blocking=False):
+        return
+    try:
+        while _abandoned:
+            _abandoned.pop().close()
+    finally:
+        exclusive.release()

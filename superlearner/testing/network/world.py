@@ -26,6 +26,7 @@ from superlearner.testing.network.variables import text_of
 from superlearner.testing.virtual.environment import current, installed
 from superlearner.testing.virtual.event_loop import outside_loops
 from superlearner.testing.virtual.interrupts import between_steps
+from superlearner.testing.virtual.patches import exclusive
 from superlearner.testing.virtual.runaway_handlers import NeverEnds, handlers, time_limit
 
 if TYPE_CHECKING:
@@ -140,7 +141,7 @@ class World:
         if instance is None or instance.server.status != "running":
             raise NoProcess(member)
         if self._turns is None:
-            with self.active():
+            with exclusive, self.active():
                 return instance.ask(request)
         try:
             return instance.ask(request)
@@ -198,10 +199,11 @@ class World:
 
     def close(self) -> None:
         """Stop all members."""
-        self.globals.refresh()
-        for member in self.members.values():
-            if member.instance is not None:
-                member.instance.stop()
+        with exclusive:
+            self.globals.refresh()
+            for member in self.members.values():
+                if member.instance is not None:
+                    member.instance.stop()
 
     @property
     def script(self) -> tuple[NetworkStep, ...]:
@@ -298,15 +300,16 @@ class World:
             self.live = False
         if self.recorder is not None:
             self.recorder.begin_step(self, step)
-        self._turns.append(wall_clock())
-        try:
-            ACTIONS[step.kind](self, step)
-            if self.violation is None:
-                violations.check(self, self._turns)
-        finally:
-            self._turns.pop()
-            if self.recorder is not None:
-                self.recorder.end_step(self)
+        with exclusive:  # waiting for another thread's step does not count towards the time limit
+            self._turns.append(wall_clock())
+            try:
+                ACTIONS[step.kind](self, step)
+                if self.violation is None:
+                    violations.check(self, self._turns)
+            finally:
+                self._turns.pop()
+                if self.recorder is not None:
+                    self.recorder.end_step(self)
 
     # -- What members do
 

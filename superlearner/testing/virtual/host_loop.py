@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import io
+import threading
 from collections.abc import Callable
 from contextvars import Context
 from time import monotonic as wall_clock
@@ -27,6 +28,8 @@ Ts = TypeVarTuple("Ts")
 #: Code that reads the clock this often without waiting is polling it: each further reading takes `POLL_TIME` seconds.
 FREE_READINGS = 1000
 POLL_TIME = 0.0001
+#: Held while a host's own variables are in `os.environ`, which all threads share.
+_environ_lock = threading.RLock()
 
 
 class HostLoop(VirtualLoop):
@@ -134,7 +137,7 @@ class HostLoop(VirtualLoop):
         self._readings = 0
         try:
             if self.variables:
-                with variables_set(self.variables):
+                with _environ_lock, variables_set(self.variables):
                     VirtualLoop._run_calls(self)  # noqa: SLF001
             else:
                 VirtualLoop._run_calls(self)  # noqa: SLF001

@@ -9,15 +9,18 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
 from types import FrameType
 from typing import Any
 
+from superlearner.testing.virtual.patches import Attribute, SignalHandler, hook
 from superlearner.testing.virtual.runaway_handlers import busy_for
 
 #: Seconds after which a handler is suspected of never returning.
 _LONG = 1.0
 #: The name of the function that runs a notebook's cells.
 _RUNS_CELLS = "run_code"
+_SIGINT = SignalHandler(signal.SIGINT)
 #: The sleep tasks of cells in a browser.
 _asleep: list[asyncio.Task[None]] = []
 
@@ -37,36 +40,37 @@ def between_steps() -> Iterator[Callable[[], None]]:
     ...     print("This one is not.")
     This step is played to its end.
     """
-    before = signal.getsignal(signal.SIGINT)
-    elsewhere = threading.current_thread() is not threading.main_thread()
-    if elsewhere or not callable(before):
+    if threading.current_thread() is not threading.main_thread() or not callable(_SIGINT.get()):
         yield lambda: None
         return
-    held: list[tuple[int, FrameType | None]] = []
+    held: list[Callable[[], object]] = []
+    interrupted = False
 
-    def interrupted(number: int, frame: FrameType | None) -> None:
-        held.append((number, frame))
-        signal.signal(signal.SIGINT, before)
+    def on_interrupt(original: Callable[..., object], number: int, frame: FrameType | None) -> None:
+        nonlocal interrupted
+        if interrupted:
+            original(number, frame)
+            return
+        interrupted = True
+        held.append(partial(original, number, frame))
         if busy_for() > _LONG:
-            before(number, frame)  # stops the handler; the held one stops the program after this step
+            original(number, frame)  # stops the handler; the held one stops the program after this step
 
     def let_through() -> None:
         if held:
-            before(*held.pop())
+            deliver = held.pop()
+            deliver()
 
-    signal.signal(signal.SIGINT, interrupted)
-    try:
+    with hook(_SIGINT, on_interrupt):
         yield let_through
-    finally:
-        signal.signal(signal.SIGINT, before)
     let_through()
 
 
 def interrupt_cells() -> None:
-    """In a browser, make an interrupt stop only the running cell, even while it sleeps."""
-    if sys.platform == "emscripten" and time.sleep is not _sleep:
+    """In a browser, make an interrupt stop only the running cell from now on, even while it sleeps."""
+    if sys.platform == "emscripten" and not _INTERRUPTIBLE_SLEEP.applied:
         signal.signal(signal.SIGINT, _interrupted)
-        time.sleep = _sleep
+        _INTERRUPTIBLE_SLEEP.apply()
 
 
 def _interrupted(_number: int, frame: FrameType | None) -> None:
@@ -80,7 +84,7 @@ def _interrupted(_number: int, frame: FrameType | None) -> None:
         frame = frame.f_back
 
 
-def _sleep(seconds: float, wait: Callable[[float], Any] = time.sleep) -> None:
+def _sleep(wait: Callable[[float], Any], seconds: float) -> None:
     import pyodide_js
     from pyodide.ffi import can_run_sync, run_sync
 
@@ -95,3 +99,6 @@ def _sleep(seconds: float, wait: Callable[[float], Any] = time.sleep) -> None:
         raise KeyboardInterrupt from None
     finally:
         _asleep.pop()
+
+
+_INTERRUPTIBLE_SLEEP = hook(Attribute(time, "sleep"), _sleep)

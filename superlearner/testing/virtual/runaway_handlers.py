@@ -16,6 +16,7 @@ from types import CodeType, FrameType
 from typing import Any
 
 from superlearner._util.user_code import is_user_file
+from superlearner.testing.virtual.patches import Attribute, SignalHandler, hook
 
 #: Seconds that a handler may take. Waiting does not count: time is simulated.
 LIMIT = 10.0
@@ -24,6 +25,7 @@ _monitoring: Any = getattr(sys, "monitoring", None)
 _TOOL = 4
 #: Seconds between two checks.
 _INTERVAL = 0.2
+_UNRAISABLE_HOOK = Attribute(sys, "unraisablehook")
 
 
 class _Handlers(threading.local):
@@ -89,22 +91,20 @@ def _check_on_signals(
 ) -> None:
     number = signal.SIGALRM if real_time else signal.SIGVTALRM
     timer = signal.ITIMER_REAL if real_time else signal.ITIMER_VIRTUAL
-    outer = signal.getsignal(number)
-    (delay, interval) = signal.getitimer(timer)
+    delay, interval = signal.getitimer(timer)
 
-    def on_signal(_number: int, frame: FrameType | None) -> None:
+    def on_signal(outer: Any, _number: int, frame: FrameType | None) -> None:
         check(frame)
         if real_time and interval and callable(outer):  # the limit of an enclosing block
             outer(number, frame)
 
-    def on_unraisable(ignored: Any, report: Callable[[Any], object] = sys.unraisablehook) -> None:
+    def on_unraisable(report: Callable[[Any], object], ignored: Any) -> None:
         # If a finalizer has swallowed the stop, the next check repeats it.
         if not isinstance(ignored.exc_value, NeverEnds):
             report(ignored)
 
-    stack.callback(setattr, sys, "unraisablehook", sys.unraisablehook)
-    sys.unraisablehook = on_unraisable
-    stack.callback(signal.signal, number, signal.signal(number, on_signal))
+    stack.enter_context(hook(_UNRAISABLE_HOOK, on_unraisable))
+    stack.enter_context(hook(SignalHandler(number), on_signal))
     stack.callback(signal.setitimer, timer, delay, interval)
     signal.setitimer(timer, _INTERVAL, _INTERVAL)
 

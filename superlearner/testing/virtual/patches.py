@@ -1,0 +1,152 @@
+"""Temporary replacements of what a whole process shares: functions, streams, hooks and signal handlers.
+
+Other libraries patch the same things, possibly while a simulation runs. Two rules keep both sides working:
+
+- A patch restores the original only if its own stand-in is still in place, so a library's wrapper stays.
+- A stand-in passes through to what it replaced when it was created, for good. If the value has changed since, the
+  patch creates another stand-in, so none can end up calling a wrapper of itself.
+"""
+
+from __future__ import annotations
+
+import _signal  # type: ignore[import-not-found]
+import pkgutil
+import threading
+from collections.abc import Callable
+from functools import partial
+from typing import Any, Protocol
+
+#: Held while a simulation changes something that cannot differ between threads: the program's globals, during a step
+#: of a `Network`, and the garbage collector, during a run of a search.
+exclusive = threading.RLock()
+
+
+class Place(Protocol):
+    """Where a replaceable value is kept."""
+
+    def get(self) -> Any:
+        """Return the value; None if there is nothing to replace."""
+
+    def set(self, value: Any, /) -> None:
+        """Replace the value."""
+
+
+class Attribute:
+    """An attribute of a module or class."""
+
+    def __init__(self, owner: Any, name: str) -> None:
+        self.name = name
+        prefix = f"{owner.__module__}:{owner.__name__}." if isinstance(owner, type) else f"{owner.__name__}:"
+        #: Its name for `pkgutil.resolve_name`.
+        self.path = prefix + name
+        self.get = partial(vars(owner).get, name)
+        self.set = partial(setattr, owner, name)
+
+
+class Entry:
+    """An entry of a dict. While it is absent, its value is `default`."""
+
+    def __init__(self, table: dict[Any, Any], key: Any, default: Any) -> None:
+        self._table = table
+        self._key = key
+        self._default = default
+        self.get = partial(table.get, key, default)
+
+    def set(self, value: Any) -> None:
+        """Replace the value."""
+        if value is self._default:
+            del self._table[self._key]
+        else:
+            self._table[self._key] = value
+
+
+class SignalHandler:
+    """The handler of a signal; only the main thread can set it."""
+
+    def __init__(self, number: int) -> None:
+        # The functions of `signal` try to convert each handler to an enum, which takes twenty times as long.
+        self.get = partial(_signal.getsignal, number)
+        self.set = partial(_signal.signal, number)
+
+
+class StandIn:
+    """What a patch puts in the place of `original`."""
+
+    __slots__ = ("_patch", "original")
+    _patch: Patch
+    original: Any
+
+    def __init__(self, patch: Patch, original: Any) -> None:
+        object.__setattr__(self, "_patch", patch)
+        object.__setattr__(self, "original", original)
+
+
+class FunctionStandIn(StandIn):
+    """Stands in for a function. Subclasses decide when to call ``_replacement``."""
+
+    def __init__(self, replacement: Callable[..., Any], patch: Patch, original: Any) -> None:
+        super().__init__(patch, original)
+        # A library may have marked its wrapper, so as not to wrap the function twice.
+        vars(self).update(getattr(original, "__dict__", ()))
+        self._replacement = replacement
+        if isinstance(patch.place, Attribute):
+            self.__name__ = self.__qualname__ = patch.place.name
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        assert isinstance(self._patch.place, Attribute)
+        return pkgutil.resolve_name, (self._patch.place.path,)
+
+
+class _Hook(FunctionStandIn):
+    def __call__(self, /, *args: Any) -> Any:
+        if self._patch.applied:
+            return self._replacement(self.original, *args)
+        return self.original(*args) if callable(self.original) else None  # a signal's may be SIG_DFL
+
+
+class Patch:
+    """Replaces the value in a `place` by ``create(patch, original)``, from `apply` to `restore`, or in a block."""
+
+    def __init__(self, place: Place, create: Callable[[Patch, Any], StandIn]) -> None:
+        self.place = place
+        self._create = create
+        self.applied = False
+        #: The newest stand-in. It is kept after use, also because `print` holds no reference to its stream.
+        self.stand_in = create(self, place.get())
+
+    def apply(self) -> None:
+        """Put a stand-in in place, unless one is there already."""
+        self.applied = True
+        found = self.place.get()
+        if found is None or (isinstance(found, StandIn) and found._patch is self):  # noqa: SLF001
+            return
+        if found is not self.stand_in.original:
+            self.stand_in = self._create(self, found)
+        self.place.set(self.stand_in)
+
+    def restore(self) -> None:
+        """Put the original back, unless something else has replaced or wrapped the stand-in."""
+        found = self.place.get()
+        if isinstance(found, StandIn) and found._patch is self:  # noqa: SLF001
+            self.place.set(found.original)
+        self.applied = False
+
+    def __enter__(self) -> None:
+        self.apply()
+
+    def __exit__(self, *_: object) -> None:
+        self.restore()
+
+
+def hook(place: Place, replacement: Callable[..., Any]) -> Patch:
+    """Return a patch of a function that calls ``replacement(original, *args)`` instead, while it is applied.
+
+    >>> import math
+    >>> with hook(Attribute(math, "sqrt"), lambda original, x: -original(x)):
+    ...     kept = math.sqrt
+    ...     kept(4)
+    -2.0
+    >>> kept(4), math.sqrt(4)
+    (2.0, 2.0)
+    """
+    return Patch(place, partial(_Hook, replacement))
