@@ -8,6 +8,8 @@ from superlearner.core.checking.operations import Operation
 from superlearner.errors import CallTimeout, NoConnection, NoProcess, ProcessDied
 from superlearner.otp import GenServer, Reply
 from superlearner.otp.lowlevel import is_async
+from superlearner.otp.messages import one_line
+from superlearner.testing.network.variables import text_of
 
 
 class ClientServer(GenServer):
@@ -35,3 +37,8 @@ def operation(client: str, method: str, *arguments: Any, **fields: Any) -> Opera
     """Return a client's request as an operation whose outcome is still unknown."""
     argument = arguments if len(arguments) > 1 else next(iter(arguments), None)
     return Operation(client, method, argument, outcome="unknown", **fields)
+
+
+def result_text(value: Any, error: BaseException | None) -> str:
+    """Describe how an operation has ended, for a recording."""
+    return one_line(error) if error else text_of(value)

@@ -34,15 +34,9 @@ from superlearner.otp import GenServer, NoReply, Reply, child
 from superlearner.otp.lowlevel import Kernel, OnDown, Pid, SandboxAddress, Sender, current
 from superlearner.otp.messages import find_error, one_line
 from superlearner.sandbox.pickling.payload import dumps, loads
-from superlearner.testing.network.clients import operation
-from superlearner.testing.network.member_kernel import (
-    add_server,
-    deliver,
-    exit_error,
-    refuse_request_id,
-    task_error,
-)
-from superlearner.testing.network.recorder import CUT, MAX_EFFECTS, MAX_TEXT
+from superlearner.testing.network.clients import operation, result_text
+from superlearner.testing.network.member_kernel import MemberGateway, exit_error, task_error, unknown_member
+from superlearner.testing.network.recorder import MAX_TEXT, within_limit
 from superlearner.testing.network.step_log import TICK, LogWriter, Position, read_log
 from superlearner.testing.network.variables import text_of, timer_text, variables_of
 
@@ -148,7 +142,7 @@ class MemberHost(GenServer):
                 self._member.folder.parent.rmdir()
 
 
-class DeployedMember:
+class DeployedMember(MemberGateway[TracedMessage]):
     """One start of a member or client. It is also its kernel's `Gateway`.
 
     Parameters
@@ -206,7 +200,7 @@ class DeployedMember:
             self.status = "ended"
             return StartFailed(f"its disk is missing from node {self._outer.node}", self._name)
         self.status, self._number, self._ids, self._log = "running", number, ids, LogWriter(self.folder)
-        self._kernel = kernel = Kernel(
+        self.kernel = kernel = Kernel(
             self._loop,
             node=self._outer.node,
             sandbox=self._name,
@@ -217,7 +211,8 @@ class DeployedMember:
         )
         kernel.aliases = {name: SandboxAddress(name, name) for name in ids}
         spec = child(*(disk if argument is ... else argument for argument in self._arguments))
-        self._server = server = add_server(kernel, self._name, spec, partial(self.log, "error"))
+        self.add_server(self._name, spec, partial(self.log, "error"))
+        server = self.server
         kernel.watch(server.pid, self._on_exit)
         self._observe()
         self._begin_step("restart" if number else "start", after)
@@ -235,7 +230,7 @@ class DeployedMember:
         self._end_step()
         running = self.status == "running"
         self.status = "ended"
-        for process in list(self._kernel.processes.values()) if running else ():
+        for process in list(self.kernel.processes.values()) if running else ():
             process.die("noconnection")
 
     def remove(self) -> None:
@@ -244,14 +239,13 @@ class DeployedMember:
 
     def find(self, target: Any) -> Pid | None:
         """Serve a peer's `whereis`."""
-        process = self._kernel.addresses.get(target) if self.status == "running" else None
-        return process.pid if process else None
+        return super().find(target) if self.status == "running" else None
 
     def await_exit(self, target: Any) -> asyncio.Future[Any]:
         """Serve a peer's `watch`."""
         exited = self._loop.create_future()
         if self.find(target):
-            self._kernel.watch(target, lambda *pid_and_reason: exited.set_result(pid_and_reason))
+            self.kernel.watch(target, lambda *pid_and_reason: exited.set_result(pid_and_reason))
         else:
             exited.set_result((None, "noproc" if self.status == "running" else "noconnection"))
         return exited
@@ -272,16 +266,16 @@ class DeployedMember:
         is_operation = self._is_client and sender is not None and isinstance(value, tuple) and value
         self.log("request", operation(self._name, *value).call if is_operation else text_of(value))
         if sender is None:
-            getattr(self._kernel, verb)(self._name, value)
+            getattr(self.kernel, verb)(self._name, value)
         else:
-            reply = self._kernel.post_call(self._name, value, sender.pid)
+            reply = self.kernel.post_call(self._name, value, sender.pid)
             reply.add_done_callback(partial(self._return, sender))
         await self._settle()
 
     def _return(self, sender: Sender, reply: asyncio.Future[Any]) -> None:
         if reply.exception() is None:
             value, error = reply.result() if self._is_client else (reply.result(), None)
-            self.log("return", one_line(error) if error else text_of(value))
+            self.log("return", result_text(value, error))
         _pass_on(sender, reply)
 
     async def receive(self, envelope: _Envelope) -> None:
@@ -294,36 +288,27 @@ class DeployedMember:
         self._begin_step("deliver", envelope.sent_at, message)
         caller = None
         if message.kind == "reply" or envelope.caller is not None:
-            caller = Sender(envelope.caller or self._kernel.outside, self._calls.get(message.related))
-        on_reply = partial(self._reply, message)
-        deliver(self._kernel, message.kind, envelope.process, envelope.value, caller, on_reply)
+            caller = Sender(envelope.caller or self.kernel.outside, self._calls.get(message.related))
+        self.deliver(message, envelope.process, envelope.value, caller)
         await self._settle()
-
-    def _reply(self, call: TracedMessage, reply: asyncio.Future[Any]) -> None:
-        error = reply.exception()
-        if error is not None and self._server.dead:
-            return
-        value = reply.result() if error is None else one_line(error)
-        try:
-            self._send("reply", SandboxAddress(call.source, error), value, related=call.id)
-        except SuperlearnerError as unsent:
-            self._server.die(unsent)
 
     # -- The gateway
 
-    def post(self, verb: Literal["cast", "send"], to: SandboxAddress, message: Any) -> None:
-        """See `Gateway`."""
-        self._send(verb, to, message)
+    def send_request(
+        self, to: SandboxAddress, kind: Literal["cast", "send", "call"], value: Any, caller: Sender | None
+    ) -> None:
+        """See `MemberGateway`."""
+        id = self._send(kind, to, value, None if caller is None else caller.pid)
+        if caller is not None and caller.future is not None:
+            self._calls[id] = caller.future
+            caller.future.add_done_callback(lambda _: self._calls.pop(id))
 
-    def call(
-        self, to: SandboxAddress, request: Any, caller: Pid, timeout: float | None, request_id: str | None
-    ) -> asyncio.Future[Any]:
-        """See `Gateway`."""
-        refuse_request_id(request_id)
-        id = self._send("call", to, request, caller)
-        reply = self._calls[id] = self._loop.create_future()
-        reply.add_done_callback(lambda _: self._calls.pop(id))
-        return reply
+    def send_reply(self, to: SandboxAddress, value: Any, call: TracedMessage) -> None:
+        """See `MemberGateway`."""
+        try:
+            self._send("reply", to, value, related=call.id)
+        except SuperlearnerError as unsent:
+            self.server.die(unsent)
 
     def watch(self, to: SandboxAddress, on_down: OnDown) -> Callable[[], None]:
         """See `Gateway`."""
@@ -351,7 +336,7 @@ class DeployedMember:
         id = f"{self._name}.{self._number}.{next(self._numbers)}"
         message = TracedMessage(id, self._name, to.sandbox, kind, text_of(value), related)
         if to.sandbox not in self._ids:
-            self.log("error", f"There is no member {to.sandbox!r} for {message.text}.")
+            self.log("error", unknown_member(to.sandbox, message.text))
         elif self.status == "running":
             self.log("send", astuple(message))
             envelope = _Envelope(message, self._time, value, to.target, caller)
@@ -362,14 +347,14 @@ class DeployedMember:
 
     def log(self, *fields: Any) -> None:
         """Log an effect of the current step."""
-        if self.status == "running":
-            if not self._turns:
-                self._begin_step("wait")
-            self._turns, self._effects = _TURNS, self._effects + 1
-            if self._effects <= MAX_EFFECTS or fields[0] in ("error", "return"):
-                self._log.write(*fields)
-            elif self._effects == MAX_EFFECTS + 1:
-                self._log.write("print", CUT)
+        if self.status != "running":
+            return
+        if not self._turns:
+            self._begin_step("wait")
+        self._turns = _TURNS
+        for line in within_limit(fields, self._effects, always=("error", "return")):
+            self._log.write(*line)
+        self._effects += 1
 
     def _begin_step(self, kind: StepKind, after: float = 0.0, message: TracedMessage | None = None) -> None:
         self._end_step()
@@ -388,7 +373,7 @@ class DeployedMember:
     def _end_step(self) -> None:
         if self._turns:
             self._print("\n" if self._printed else "")
-            self._log.write("variables", None if self._server.dead else variables_of(self._server))
+            self._log.write("variables", None if self.server.dead else variables_of(self.server))
             self._turns = 0
 
     async def _settle(self) -> None:

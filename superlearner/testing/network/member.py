@@ -29,9 +29,9 @@ from superlearner.otp.lowlevel import (
     Sender,
     is_async,
 )
-from superlearner.otp.messages import Reply, one_line
+from superlearner.otp.messages import Reply
 from superlearner.testing.network.isolation import Frozen, Shared
-from superlearner.testing.network.member_kernel import add_server, deliver, refuse_request_id, task_error
+from superlearner.testing.network.member_kernel import MemberGateway, task_error
 from superlearner.testing.network.message import Message
 from superlearner.testing.network.variables import text_of
 from superlearner.testing.virtual.environment import Environment, SimulatedEnvironment, current
@@ -153,8 +153,8 @@ class _Loop(VirtualLoop):
         return self.silent
 
 
-class Instance(_Loop):
-    """One start of a member. It is also its kernel's `Gateway`."""
+class Instance(_Loop, MemberGateway[Message]):
+    """One start of a simulated member: its event loop, and its kernel's `Gateway`."""
 
     def __init__(self, member: Member) -> None:
         super().__init__(member)
@@ -170,7 +170,7 @@ class Instance(_Loop):
         self.kernel.aliases = world.addresses
         behaviour, *arguments = world.network.start(member.name, member.disk)
         spec = ChildSpec(id=member.name, start=behaviour, args=tuple(arguments))
-        self.server = add_server(self.kernel, member.name, spec, partial(world.note, member.name, "error"))
+        self.add_server(member.name, spec, partial(world.note, member.name, "error"))
         #: How many timers in a row have set an immediate one, and whether the one that is firing has.
         self._spins = 0
         self._spun = False
@@ -342,33 +342,18 @@ class Instance(_Loop):
         """Take a peer's message. A reply to an earlier start is ignored."""
         caller = message.caller
         if message.kind != "reply" or (caller and caller.future and caller.future.get_loop() is self):
-            deliver(
-                self.kernel,
-                message.kind,
-                message.process,
-                message.value,
-                caller,
-                partial(self._reply, message),
-            )
+            self.deliver(message, message.process, message.value, caller)
 
-    def _reply(self, call: Message, reply: asyncio.Future[Any]) -> None:
+    def send_request(
+        self, to: SandboxAddress, kind: Literal["cast", "send", "call"], value: Any, caller: Sender | None
+    ) -> None:
+        """See `MemberGateway`."""
+        self.world.send(self, to, kind, value, caller)
+
+    def send_reply(self, to: SandboxAddress, value: Any, call: Message) -> None:
+        """See `MemberGateway`."""
         if not self.server.dead:
-            error = reply.exception()
-            value = reply.result() if error is None else one_line(error)
-            self.world.send(self, SandboxAddress(call.source, error), "reply", value, call.caller, call)
-
-    def post(self, verb: Literal["cast", "send"], to: SandboxAddress, message: Any) -> None:
-        """See `Gateway`."""
-        self.world.send(self, to, verb, message)
-
-    def call(
-        self, to: SandboxAddress, request: Any, caller: Pid, timeout: float | None, request_id: str | None
-    ) -> asyncio.Future[Any]:
-        """See `Gateway`."""
-        refuse_request_id(request_id)
-        future: asyncio.Future[Any] = self.create_future()
-        self.world.send(self, to, "call", request, Sender(caller, future))
-        return future
+            self.world.send(self, to, "reply", value, call.caller, call)
 
     def watch(self, to: SandboxAddress, on_down: OnDown) -> Callable[[], None]:
         """See `Gateway`. The exit notification arrives as a timer, since it is never lost."""
@@ -398,6 +383,5 @@ class Instance(_Loop):
         """See `Gateway`."""
         other = self.world.instance_of(to.sandbox)
         future = self.create_future()
-        process = other and other.kernel.addresses.get(to.target)
-        future.set_result(process.pid if process else None)
+        future.set_result(None if other is None else other.find(to.target))
         return future

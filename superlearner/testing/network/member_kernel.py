@@ -1,61 +1,117 @@
-"""How a member's `otp` kernel is set up and given messages, in the simulator and in a deployment alike."""
+"""How a member's `otp` kernel is set up and exchanges messages, in the simulator and in a deployment alike."""
 
 from __future__ import annotations
 
 import asyncio
+from abc import ABC, abstractmethod
 from collections.abc import Callable
-from typing import Any
+from functools import partial
+from typing import Any, Generic, Literal, Protocol, TypeVar
 
 from superlearner.core.history import Event
 from superlearner.core.supervision.restart import is_normal
 from superlearner.errors import NoProcess, SuperlearnerError, Unsupported
-from superlearner.otp.lowlevel import Kernel, Sender, ServerProcess
+from superlearner.otp.lowlevel import Kernel, Pid, SandboxAddress, Sender, ServerProcess
 from superlearner.otp.messages import find_error, normalize_reason, one_line
 
 
-def add_server(kernel: Kernel, name: str, spec: Any, on_error: Callable[[str], object]) -> ServerProcess:
-    """Register a member's server, without starting it. `on_error` gets the tracebacks of its other processes."""
-    server = ServerProcess(kernel, spec, parent=kernel.outside, path=None)
+class _Header(Protocol):
+    @property
+    def source(self) -> str: ...
 
-    def on_event(event: Event) -> None:
-        if event.kind == "process_exited" and event.pid != server.pid and "traceback" in event.detail:
-            on_error(event.detail["traceback"])
-
-    kernel.add(server, name)
-    kernel.on_event = on_event
-    kernel.warned_classes.add(server.behaviour)  # nothing restores a state here, so `self` may hold data
-    return server
+    @property
+    def kind(self) -> str: ...
 
 
-def deliver(
-    kernel: Kernel,
-    kind: str,
-    process: Any,
-    value: Any,
-    caller: Sender | None,
-    on_reply: Callable[[Any], None],
-) -> None:
-    """Pass a message to `process`, which for a reply is its exception or None. `on_reply` gets a call's future."""
-    if caller is None:
-        getattr(kernel, kind)(process, value)
-    elif kind == "reply":
-        caller.answer(value) if process is None else caller.fail(process)
-    else:
+#: The type that describes a message in transit.
+Header = TypeVar("Header", bound=_Header)
+
+
+class MemberGateway(ABC, Generic[Header]):
+    """One start of a member, as its kernel's `Gateway`. A subclass carries the messages between members."""
+
+    kernel: Kernel
+    server: ServerProcess
+
+    def add_server(self, name: str, spec: Any, on_error: Callable[[str], object]) -> None:
+        """Register the member's server, without starting it. `on_error` gets its other processes' tracebacks."""
+        kernel = self.kernel
+        server = self.server = ServerProcess(kernel, spec, parent=kernel.outside, path=None)
+
+        def on_event(event: Event) -> None:
+            if event.kind == "process_exited" and event.pid != server.pid and "traceback" in event.detail:
+                on_error(event.detail["traceback"])
+
+        kernel.add(server, name)
+        kernel.on_event = on_event
+        kernel.warned_classes.add(server.behaviour)  # nothing restores a state here, so `self` may hold data
+
+    def find(self, target: Any) -> Pid | None:
+        """Return the pid of a process of this member, for a peer's `whereis`."""
+        process = self.kernel.addresses.get(target)
+        return process.pid if process else None
+
+    # -- Outgoing messages
+
+    @abstractmethod
+    def send_request(
+        self, to: SandboxAddress, kind: Literal["cast", "send", "call"], value: Any, caller: Sender | None
+    ) -> None:
+        """Send a message to a peer; a call has a `caller`."""
+
+    @abstractmethod
+    def send_reply(self, to: SandboxAddress, value: Any, call: Header) -> None:
+        """Send the reply to a peer's call. The target of `to` is the call's exception, or None."""
+
+    def post(self, verb: Literal["cast", "send"], to: SandboxAddress, message: Any) -> None:
+        """See `Gateway`."""
+        self.send_request(to, verb, message, None)
+
+    def call(
+        self, to: SandboxAddress, request: Any, caller: Pid, timeout: float | None, request_id: str | None
+    ) -> asyncio.Future[Any]:
+        """See `Gateway`."""
+        if request_id is not None:
+            raise Unsupported(
+                "A Network does not deduplicate calls; nothing was sent. Put the id into the request, and remember it "
+                "in the server's state."
+            )
+        reply: asyncio.Future[Any] = self.kernel.loop.create_future()
+        self.send_request(to, "call", request, Sender(caller, reply))
+        return reply
+
+    # -- Incoming messages
+
+    def deliver(self, message: Header, target: Any, value: Any, caller: Sender | None) -> None:
+        """Pass a peer's message to the process `target`. For a reply, `target` is its exception or None."""
+        if caller is None:
+            getattr(self.kernel, message.kind)(target, value)
+        elif message.kind != "reply":
+            self._serve(message, target, value, caller)
+        elif target is None:
+            caller.answer(value)
+        else:
+            caller.fail(target)
+
+    def _serve(self, call: Header, target: Any, request: Any, caller: Sender) -> None:
         try:
-            reply = kernel.post_call(process, value, caller.pid)
+            reply = self.kernel.post_call(target, request, caller.pid)
         except NoProcess as error:
-            reply = kernel.loop.create_future()
+            reply = self.kernel.loop.create_future()
             reply.set_exception(error)
-        reply.add_done_callback(on_reply)
+        reply.add_done_callback(partial(self._reply, call))
+
+    def _reply(self, call: Header, reply: asyncio.Future[Any]) -> None:
+        error = reply.exception()
+        if error is None:
+            self.send_reply(SandboxAddress(call.source, None), reply.result(), call)
+        elif not self.server.dead:  # a member that is down is silent
+            self.send_reply(SandboxAddress(call.source, error), one_line(error), call)
 
 
-def refuse_request_id(request_id: str | None) -> None:
-    """Raise `Unsupported` if a call has a request id."""
-    if request_id is not None:
-        raise Unsupported(
-            "A Network does not deduplicate calls; nothing was sent. Put the id into the request, and remember it "
-            "in the server's state."
-        )
+def unknown_member(name: str, message: str) -> str:
+    """Describe a message to a name that no member has."""
+    return f"There is no member {name!r} for {message}."
 
 
 def exit_error(reason: Any) -> BaseException | None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Collection, Iterator
 from dataclasses import replace
 from math import inf
 from typing import TYPE_CHECKING, Any
@@ -23,9 +24,20 @@ if TYPE_CHECKING:
     from superlearner.testing.network.world import World
 
 #: The most effects of one step, and the most characters of one.
-MAX_EFFECTS = 200
+_MAX_EFFECTS = 200
 MAX_TEXT = 2000
-CUT = "(further output of this step is cut)"
+_CUT = "(further output of this step is cut)"
+
+
+def within_limit(effect: tuple[Any, ...], earlier: int, always: Collection[str]) -> Iterator[tuple[Any, ...]]:
+    """Yield what to record for an effect, ``(kind, *details)``, that follows `earlier` others in its step.
+
+    Beyond the limit, only the kinds in `always` are recorded, after a remark that the rest is cut.
+    """
+    if earlier == _MAX_EFFECTS:
+        yield "print", _CUT
+    if earlier < _MAX_EFFECTS or effect[0] in always:
+        yield effect
 
 
 def message_key(id: MessageId) -> str:
@@ -111,20 +123,12 @@ class TraceRecorder:
         if self._frame is None:
             return
         effects = self._frame.effects
-        last = effects[-1] if effects else None
-        if (
-            kind == "print"
-            and last
-            and (last.member, last.kind) == (member, kind)
-            and not last.text.endswith("\n")
-        ):
+        if kind == "print" and effects and _is_unfinished_line(effects[-1], member):
             text = effects.pop().text + text  # `print` writes a line in pieces
         if len(text) > MAX_TEXT:
             text = f"{text[:MAX_TEXT]}… (cut)\n"
-        if len(effects) == MAX_EFFECTS:
-            effects.append(Effect(member, "print", f"{CUT}\n"))
-        if len(effects) < MAX_EFFECTS or kind == "return":
-            effects.append(Effect(member, kind, text))
+        for fields in within_limit((kind, text), len(effects), always=("return",)):
+            effects.append(Effect(member, *fields))
 
     def timer(self, member: str, callback: Any, args: tuple[Any, ...]) -> None:
         """Record a timer, with its message if it has one."""
@@ -147,6 +151,11 @@ class TraceRecorder:
         """Record the loss of a message."""
         if self._frame is not None:
             self._frame.lost.append(message_key(message.id))
+
+
+def _is_unfinished_line(effect: Effect, member: str) -> bool:
+    is_own_print = effect.kind == "print" and effect.member == member and effect.text != _CUT
+    return is_own_print and not effect.text.endswith("\n")
 
 
 def truncated(trace: ProtocolTrace, steps: int) -> ProtocolTrace:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from superlearner.core.checking.network_steps import NetworkStep
 from superlearner.core.checking.protocol_trace import StepKind
 from superlearner.otp.messages import one_line
-from superlearner.testing.network.clients import operation
+from superlearner.testing.network.clients import operation, result_text
 from superlearner.testing.network.isolation import Frozen
 from superlearner.testing.network.member import Instance, Member
 from superlearner.testing.network.member_kernel import exit_error
@@ -140,7 +140,7 @@ def _end_operation(world: World, client: str, reply: asyncio.Future[Any]) -> Non
         ended = {"completed": _instant(world), "outcome": "ok", "value": value}
         world.returned = replace(world.history[index], **({"reason": one_line(error)} if error else ended))
         world.history[index] = world.returned
-        world.note(client, "return", one_line(error) if error else text_of(value))
+        world.note(client, "return", result_text(value, error))
 
 
 def _instant(world: World) -> float:

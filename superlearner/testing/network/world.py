@@ -19,6 +19,7 @@ from superlearner.testing.failure import Failure
 from superlearner.testing.network import violations
 from superlearner.testing.network.isolation import Frozen, ProcessGlobals
 from superlearner.testing.network.member import Halt, Instance, Member
+from superlearner.testing.network.member_kernel import unknown_member
 from superlearner.testing.network.message import Message
 from superlearner.testing.network.spec import Network, Property
 from superlearner.testing.network.steps import ACTIONS, applies
@@ -333,7 +334,7 @@ class World:
         if len(recent) == recent.maxlen and recent[-1] - recent[0] < 1:
             instance.halt("flood", f"sent more than {self.network.max_rate:,} messages within a second")
         if target not in self.members:
-            self.note(member.name, "error", f"There is no member {target!r} for {text_of(value)}.")
+            self.note(member.name, "error", unknown_member(target, text_of(value)))
             return
         position = self._positions[target] = self._positions.get(target, -1) + 1
         self.messages_sent += 1
