@@ -24,7 +24,9 @@ class ClientServer(GenServer):
         method, *arguments = request
         try:
             result = getattr(state, method)(*arguments)
-            return Reply((await result if is_async(result) else result, None), state)
+            if is_async(result):
+                result = await result
+            return Reply((result, None), state)
         except (CallTimeout, NoConnection, NoProcess, ProcessDied, TimeoutError) as error:
             return Reply((None, error), state)
 
@@ -35,7 +37,13 @@ class ClientServer(GenServer):
 
 def operation(client: str, method: str, *arguments: Any, **fields: Any) -> Operation:
     """Return a client's request as an operation whose outcome is still unknown."""
-    argument = arguments if len(arguments) > 1 else next(iter(arguments), None)
+    match arguments:
+        case ():
+            argument = None
+        case (only,):
+            argument = only
+        case _:
+            argument = arguments
     return Operation(client, method, argument, outcome="unknown", **fields)
 
 

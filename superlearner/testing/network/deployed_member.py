@@ -42,6 +42,14 @@ from superlearner.testing.network.variables import text_of, timer_text, variable
 
 #: A step lasts for this many iterations of the event loop: enough for a reply to pass through nested tasks.
 _TURNS = 12
+#: The next message waits at most this many iterations for a step to end.
+_MAX_SETTLE_TURNS = 3 * _TURNS
+#: The most messages that are kept for a member that has not started yet.
+_MAX_EARLY_MESSAGES = 10_000
+#: Each start has this many serial numbers for its pids.
+_SERIALS_PER_START = 10**6
+#: The innermost frames of the user's code that are logged with an exception.
+_LOGGED_FRAMES = 5
 #: Seconds without a poll after which a deployment's files may be deleted.
 _ABANDONED_AFTER = 7 * 24 * 3600
 
@@ -120,12 +128,16 @@ class MemberHost(GenServer):
         if asyncio.isfuture(result):
             result.add_done_callback(partial(_pass_on, sender))
             return NoReply(None)
-        return Reply(await result if asyncio.iscoroutine(result) else result, None)
+        if asyncio.iscoroutine(result):
+            result = await result
+        return Reply(result, None)
 
     async def handle_cast(self, message: Any, state: None) -> Any:
         """Pass a message of a peer, or a cast from outside, on to the member."""
-        member = self._member
-        await (member.receive(message) if isinstance(message, _Envelope) else member.request("cast", message))
+        if isinstance(message, _Envelope):
+            await self._member.receive(message)
+        else:
+            await self._member.request("cast", message)
         return NoReply(None)
 
     async def handle_info(self, message: Any, state: None) -> Any:
@@ -158,20 +170,31 @@ class DeployedMember(MemberGateway[TracedMessage]):
         self._arguments = arguments
         self._is_client = is_client
         self._real = not Path(folder).is_absolute()
-        self.folder = (state_dir() if self._real else Path()) / folder / name
+        self.folder = state_dir() / folder / name if self._real else Path(folder) / name
         self.status: Literal["idle", "running", "ended"] = "idle"
+
+        #: The sandbox's own kernel, which runs `MemberHost`.
         self._outer = current.get().kernel
         self._loop = self._outer.loop
+        #: Identifies this OS process, so that a `start` that was meant for an earlier one is ignored.
         self._token = uuid.uuid4().hex
         #: Messages of peers that have started earlier; None after the first start.
-        self._early: deque[_Envelope] | None = None if self.folder.exists() else deque(maxlen=10_000)
+        self._early: deque[_Envelope] | None = (
+            None if self.folder.exists() else deque(maxlen=_MAX_EARLY_MESSAGES)
+        )
+        #: The futures of its calls that await a reply, by the id of the message.
         self._calls: dict[str, asyncio.Future[Any]] = {}
-        self._numbers = itertools.count()
+        self._message_numbers = itertools.count()
+
         #: The client's time minus the loop's, as of the quickest poll.
         self._offset = -math.inf
+        #: When the current step began, in the client's time.
         self._time = 0.0
-        #: Iterations of the event loop until the current step ends, and how many effects it has had.
-        self._turns = self._effects = 0
+        #: Iterations of the event loop until the current step ends; 0 between steps.
+        self._turns = 0
+        #: How many effects the current step has had.
+        self._effects = 0
+        #: The start of a line whose end has not been printed yet.
         self._printed = ""
 
     # -- Commands
@@ -185,53 +208,70 @@ class DeployedMember(MemberGateway[TracedMessage]):
         return self.status, self._token, logs
 
     async def start(self, token: str, number: int, after: float, ids: Mapping[str, str]) -> Any:
-        """Run ``init``; return the exception that has prevented the start, if any."""
+        """Run ``init``; return the exception that has prevented the start, if any.
+
+        `number` counts the earlier starts, `after` is a time that this one must follow, and `ids` has the sandbox of
+        each member.
+        """
         if token != self._token or self.status != "idle":
             return None
-        disk = FileDisk(self.folder / "disk", sync=self._real)
         if number == 0:
-            self.folder.parent.mkdir(0o700, parents=True, exist_ok=True)
-            self.folder.mkdir(0o700, exist_ok=True)
-            if self._real:
-                for parent in self.folder.parents[:3]:
-                    sync_folder(parent)
-                _remove_abandoned(self.folder.parents[1])
+            self._create_folder()
         elif not self.folder.exists():
             self.status = "ended"
             return StartFailed(f"its disk is missing from node {self._outer.node}", self._name)
-        self.status, self._number, self._ids, self._log = "running", number, ids, LogWriter(self.folder)
-        self.kernel = kernel = Kernel(
-            self._loop,
-            node=self._outer.node,
-            sandbox=self._name,
-            epoch=number + 1,
-            first_serial=number * 10**6 + 1,
-            log=EventLog(),
-            gateway=self,
-        )
-        kernel.aliases = {name: SandboxAddress(name, name) for name in ids}
-        spec = child(*(disk if argument is ... else argument for argument in self._arguments))
-        self.add_server(self._name, spec, partial(self.log, "error"))
-        server = self.server
-        kernel.watch(server.pid, self._on_exit)
+
+        self._log = LogWriter(self.folder)
+        self.status = "running"
+        self._number = number
+        self._ids = ids
+        self._create_server()
         self._observe()
+
         self._begin_step("restart" if number else "start", after)
-        server.context.run(server._init)  # noqa: SLF001
+        self.server.context.run(self.server._init)  # noqa: SLF001
         await self._settle()
-        failed = find_error(server.reason) if server.dead else None
+        error = find_error(self.server.reason) if self.server.dead else None
+
         early = self._early
         self._early = None
         for envelope in early or ():
             await self.receive(envelope)
-        return failed and StartFailed(one_line(failed), self._name)
+        return None if error is None else StartFailed(one_line(error), self._name)
+
+    def _create_folder(self) -> None:
+        deployment = self.folder.parent
+        deployment.mkdir(0o700, parents=True, exist_ok=True)
+        self.folder.mkdir(0o700, exist_ok=True)
+        if self._real:
+            for parent in (deployment, deployment.parent, deployment.parent.parent):
+                sync_folder(parent)
+            _remove_abandoned(deployment.parent)
+
+    def _create_server(self) -> None:
+        self.kernel = Kernel(
+            self._loop,
+            node=self._outer.node,
+            sandbox=self._name,
+            epoch=self._number + 1,
+            first_serial=self._number * _SERIALS_PER_START + 1,
+            log=EventLog(),
+            gateway=self,
+        )
+        self.kernel.aliases = {name: SandboxAddress(name, name) for name in self._ids}
+        disk = FileDisk(self.folder / "disk", sync=self._real)
+        arguments = [disk if argument is ... else argument for argument in self._arguments]
+        self.add_server(self._name, child(*arguments), partial(self.log, "error"))
+        self.kernel.watch(self.server.pid, self._on_exit)
 
     def stop(self) -> None:
-        """End the member without running any of the user's code that could have an effect."""
+        """Stop the member without running any of the user's code that could have an effect."""
         self._end_step()
-        running = self.status == "running"
+        was_running = self.status == "running"
         self.status = "ended"
-        for process in list(self.kernel.processes.values()) if running else ():
-            process.die("noconnection")
+        if was_running:
+            for process in list(self.kernel.processes.values()):
+                process.die("noconnection")
 
     def remove(self) -> None:
         """Delete the files of all members on this machine, including those of a node that is down."""
@@ -321,6 +361,8 @@ class DeployedMember(MemberGateway[TracedMessage]):
         return self._ask("find", to, None)
 
     def _ask(self, method: str, to: SandboxAddress, otherwise: Any) -> asyncio.Future[Any]:
+        """Run a command on a peer; the result is `otherwise` if the peer is unknown or unreachable."""
+
         async def ask() -> Any:
             with suppress(SuperlearnerError, KeyError):
                 host = f"{self._ids[to.sandbox]}/{to.sandbox}"
@@ -333,7 +375,7 @@ class DeployedMember(MemberGateway[TracedMessage]):
     def _send(
         self, kind: Any, to: SandboxAddress, value: Any, caller: Pid | None = None, related: str = ""
     ) -> str:
-        id = f"{self._name}.{self._number}.{next(self._numbers)}"
+        id = f"{self._name}.{self._number}.{next(self._message_numbers)}"
         message = TracedMessage(id, self._name, to.sandbox, kind, text_of(value), related)
         if to.sandbox not in self._ids:
             self.log("error", unknown_member(to.sandbox, message.text))
@@ -360,25 +402,30 @@ class DeployedMember(MemberGateway[TracedMessage]):
         self._end_step()
         self._time = max(self._loop.time() + self._offset, self._time + TICK, after + TICK)
         self._log.write("step", self._number, kind, self._time, message and astuple(message), after)
-        self._turns, self._effects, self._step = _TURNS, 0, object()
+        self._turns = _TURNS
+        self._effects = 0
+        self._step = object()
         self._loop.call_soon(self._count_turn, self._step, context=Context())
 
     def _count_turn(self, step: object) -> None:
-        if step is self._step and self._turns > 1:
+        if step is not self._step:  # another step has begun
+            return
+        if self._turns > 1:
             self._turns -= 1
             self._loop.call_soon(self._count_turn, step)
-        elif step is self._step:
+        else:
             self._end_step()
 
     def _end_step(self) -> None:
         if self._turns:
-            self._print("\n" if self._printed else "")
+            if self._printed:
+                self._print("\n")
             self._log.write("variables", None if self.server.dead else variables_of(self.server))
             self._turns = 0
 
     async def _settle(self) -> None:
         """Let the member finish its step before it gets the next message; a busy one does not hold that up."""
-        for _ in range(3 * _TURNS):
+        for _ in range(_MAX_SETTLE_TURNS):
             if self._turns:
                 await asyncio.sleep(0)
 
@@ -391,7 +438,7 @@ class DeployedMember(MemberGateway[TracedMessage]):
     def _log_error(self, error: BaseException, *, fatal: bool) -> None:
         codes = [(frame.f_code, line) for frame, line in traceback.walk_tb(error.__traceback__)]
         stack = [(code.co_qualname, line) for code, line in codes if is_user_file(code.co_filename)]
-        self.log("error", stack[-5:], one_line(error), fatal)
+        self.log("error", stack[-_LOGGED_FRAMES:], one_line(error), fatal)
 
     def _on_exit(self, _pid: Pid | None, reason: Any) -> None:
         if (error := exit_error(reason)) is not None:
@@ -422,10 +469,10 @@ class DeployedMember(MemberGateway[TracedMessage]):
 
         loop.call_at = set_timer
         loop.create_task = start_task
-        for stream in (sys.stdout, sys.stderr):
+        # In a simulated sandbox both streams are the same.
+        streams = (sys.stdout, sys.stderr) if self._real else (sys.stdout,)
+        for stream in streams:
             stream.write = partial(write, stream.write)  # type: ignore[method-assign]
-            if not self._real:  # both streams are the same
-                break
 
     def _fire(self, callback: Any, args: tuple[Any, ...]) -> None:
         if self.status == "running":
@@ -454,4 +501,7 @@ def _running_member(context: Context | None = None) -> DeployedMember | None:
 
 def _pass_on(sender: Sender, reply: asyncio.Future[Any]) -> None:
     error = reply.exception()
-    sender.answer(reply.result()) if error is None else sender.fail(error)
+    if error is None:
+        sender.answer(reply.result())
+    else:
+        sender.fail(error)

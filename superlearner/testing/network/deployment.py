@@ -44,8 +44,9 @@ if TYPE_CHECKING:
 
 logger = logging.getLogger(__name__)
 
-#: Seconds between two readings of a member's log, for one reading, and for a member to start.
+#: Seconds between two readings of a member's log.
 _POLL_INTERVAL = 0.2
+#: Seconds that one reading may take, and that a member may take to start.
 _POLL_TIMEOUT = 1.0
 _START_TIMEOUT = 30.0
 #: Nothing is checkpointed, and a sandbox is restarted however often it is killed; it then waits for a command.
@@ -69,6 +70,11 @@ class _Member:
     starts: int = 0
     token: str = ""
     destroyed: bool = False
+
+    @property
+    def last_start(self) -> int:
+        """The number of its last start, counted from 0."""
+        return self.starts - 1
 
 
 class Deployment:
@@ -96,22 +102,31 @@ class Deployment:
         #: The links that each active fault cuts, and a frame for each change of the groups that these leave.
         self._cuts: dict[str, tuple[Link, ...]] = {}
         self._partitions: list[Frame] = []
+
         names = [*network.classes, *network.clients]
         nodes = cluster.nodes()
         ids = {name: validate_id(f"{prefix}{name}", "sandbox id") for name in names}
         if create is None:
             _refuse_clashes(ids.values(), cluster)
+
         self._nodes = [node.name for node in nodes]
         self._scratch = None if cluster.real else tempfile.TemporaryDirectory(prefix="superlearner-")
         self._id = secrets.token_hex(8)
-        folder = f"{self._scratch.name if self._scratch else 'deployments'}/{self._id}"
+        root = "deployments" if self._scratch is None else self._scratch.name
+        folder = f"{root}/{self._id}"
         self._began = cluster.time()
         self._unsubscribe: Callable[[], None] = lambda: None
-        create = create or (lambda app, name, **options: cluster.create_sandbox(ids[name], app, **options))
+
+        def create_sandbox(app: Any, name: str, **options: Any) -> Sandbox[Any]:
+            return cluster.create_sandbox(ids[name], app, **options)
+
+        create = create or create_sandbox
+        running_nodes = [node.name for node in nodes if node.status == "up"]
         try:
-            for name, node in _placement(names, [node.name for node in nodes if node.status == "up"]).items():
-                arguments = name, network.start(name, ...), folder, name in network.clients
-                app = child(MemberHost, *arguments, id=name, name=name, recover=True)
+            for name, node in _placement(names, running_nodes).items():
+                is_client = name in network.clients
+                arguments = network.start(name, ...)
+                app = child(MemberHost, name, arguments, folder, is_client, id=name, name=name, recover=True)
                 sandbox = create(app, name, node=node, workers=[node], **_OPTIONS)
                 log = MemberLog(name, network.clients.get(name) or network.classes[name])
                 self._members[name] = _Member(name, node, sandbox, log)
@@ -156,8 +171,10 @@ class Deployment:
         async def keep_asking(client: _Member) -> None:
             while serving:
                 request = draw(chance, next(numbers))
-                with suppress(SuperlearnerError, TimeoutError):  # the history has it
-                    await self._request(client, request if isinstance(request, tuple) else (request,), inf)
+                if not isinstance(request, tuple):
+                    request = (request,)
+                with suppress(SuperlearnerError, TimeoutError):  # the history records the error
+                    await self._request(client, request, inf)
                 await asyncio.sleep(pause)
 
         async def start() -> None:
@@ -167,8 +184,10 @@ class Deployment:
         async def finish() -> None:
             await asyncio.wait(tasks, timeout=self._network.deadline)
             for task in tasks:
-                if not task.cancel():
-                    task.result()
+                if task.done():
+                    task.result()  # raises an error of the workload
+                else:
+                    task.cancel()
 
         self._cluster.run(start())
         try:
@@ -236,7 +255,8 @@ class Deployment:
     def _member(self, name: str, among: Iterable[str] | None = None, what: str = "member") -> _Member:
         if self._closed:
             raise InvalidSpec("This deployment is closed; nothing was done. Deploy the network again.")
-        if name not in (names := list(self._members if among is None else among)):
+        names = list(self._members if among is None else among)
+        if name not in names:
             known = ", ".join(names) or "none"
             raise InvalidSpec(f"There is no {what} {name!r}; nothing was done. The {what}s are: {known}.")
         if self._members[name].destroyed:
@@ -273,7 +293,7 @@ class Deployment:
         return value
 
     async def _for_all(self, work: Callable[[_Member], Coroutine[Any, Any, Any]]) -> None:
-        """Run something for all members concurrently, and pass over those that cannot be reached."""
+        """Run something for all members concurrently, skipping those that cannot be reached."""
 
         async def attempt(member: _Member) -> None:
             with suppress(SuperlearnerError):
@@ -282,11 +302,12 @@ class Deployment:
         await asyncio.gather(*(attempt(member) for member in self._members.values() if not member.destroyed))
 
     async def _start(self) -> None:
-        self._began, self._unsubscribe = self._cluster.time(), self._cluster.subscribe(self._on_event)
+        self._began = self._cluster.time()
+        self._unsubscribe = self._cluster.subscribe(self._on_event)
         for fault in await self._awaited.chaos.faults():
-            self._on_event(
-                Event("fault_injected", detail={"fault": fault.kind, "id": fault.id, **fault.detail})
-            )
+            detail = {"fault": fault.kind, "id": fault.id, **fault.detail}
+            self._on_event(Event("fault_injected", detail=detail))
+
         members = self._members.values()
         for error in await asyncio.gather(*map(self._restart, members), return_exceptions=True):
             if error is not None:
@@ -309,10 +330,12 @@ class Deployment:
                 continue
 
     async def _poll(self, member: _Member, owners: Iterable[_Member]) -> tuple[str, str]:
+        """Have a member read the logs of `owners`; return its status and the token of its OS process."""
         positions = {owner.name: owner.log.position for owner in owners}
         starts = member.starts
         asked_at = self.time
         status, token, logs = await self._command(member, "poll", asked_at, positions)
+
         for name, pieces in logs.items():
             log = self._members[name].log
             crashed = log.crash
@@ -320,20 +343,25 @@ class Deployment:
                 log.add(*piece)
             if log.crash and not crashed and self._tasks:
                 logger.warning("superlearner: %s has crashed, and stays down:\n%s", name, log.crash)
-        if token != member.token and starts == member.starts:
-            self._note_killed(member)
-        elif token == member.token and member.log.killed.get(member.starts - 1, asked_at) < asked_at:
-            del member.log.killed[member.starts - 1]  # a late event was about its predecessor
+
+        killed = member.log.killed
+        if token != member.token:
+            if starts == member.starts:  # otherwise the reply is older than the last start
+                self._note_killed(member)
+        elif killed.get(member.last_start, inf) < asked_at:
+            del killed[member.last_start]  # it is alive, so a late event was about its predecessor
         return status, token
 
     async def _start_member(self, member: _Member, token: str) -> None:
-        # A start whose reply was lost is repeated under the same number.
-        member.starts += token != member.token
-        member.token, log = token, member.log
+        if token != member.token:  # a start whose reply was lost is repeated under the same number
+            member.starts += 1
+            member.token = token
+
+        log = member.log
         after = max(self.time, *log.last_steps[-1:], *log.killed.values(), 0.0) + TICK
         ids = {name: other.sandbox.id for name, other in self._members.items()}
         error = await self._command(
-            member, "start", token, member.starts - 1, after, ids, timeout=_START_TIMEOUT
+            member, "start", token, member.last_start, after, ids, timeout=_START_TIMEOUT
         )
         if error is not None:
             await self._poll(member, [member])
@@ -349,7 +377,7 @@ class Deployment:
     async def _restart(self, member: _Member) -> None:
         member.wanted = False
         deadline = self.time + _START_TIMEOUT
-        if member.starts and member.starts - 1 not in member.log.killed:
+        if member.starts and member.last_start not in member.log.killed:
             await self._kill(member)
         while True:
             try:
@@ -377,7 +405,7 @@ class Deployment:
 
     def _note_killed(self, member: _Member) -> None:
         if member.starts:
-            member.log.killed.setdefault(member.starts - 1, self.time)
+            member.log.killed.setdefault(member.last_start, self.time)
 
     def _on_event(self, event: Event) -> None:
         detail = event.detail
@@ -386,6 +414,7 @@ class Deployment:
             for member in self._members.values():
                 if event.sandbox == member.sandbox.id or (not event.sandbox and event.node == member.node):
                     self._note_killed(member)
+
         match event.kind:
             case "fault_injected" if detail.get("fault") in ("partition", "cut"):
                 with suppress(SuperlearnerError):  # it names a node that has joined since
@@ -402,11 +431,16 @@ class Deployment:
         """Add a frame if the cut links now split the members into different groups."""
         cut = {frozenset(link) for links in self._cuts.values() for link in links}
         members = self._members.values()
-        reached = [tuple(b.name for b in members if {a.node, b.node} not in cut) for a in members]
-        groups = tuple(dict.fromkeys(reached))
-        if sum(map(len, groups)) > len(members) or len(groups) == 1:
+
+        def reached_by(member: _Member) -> tuple[str, ...]:
+            return tuple(other.name for other in members if {member.node, other.node} not in cut)
+
+        groups = tuple(dict.fromkeys(map(reached_by, members)))
+        overlap = sum(map(len, groups)) > len(members)
+        if overlap or len(groups) == 1:  # not a partition
             groups = ()
-        if groups != (self._partitions[-1].groups if self._partitions else ()):
+        previous = self._partitions[-1].groups if self._partitions else ()
+        if groups != previous:
             self._partitions.append(Frame("partition" if groups else "heal", self.time, groups=groups))
 
     async def _read_trace(self) -> ProtocolTrace:
@@ -431,8 +465,9 @@ class Deployment:
 
 
 def _refuse_clashes(ids: Iterable[str], cluster: Manager[Any]) -> None:
-    for taken in sorted({sandbox.id for sandbox in cluster.sandboxes()}.intersection(ids)):
-        error = SandboxExists(taken)
+    taken = {sandbox.id for sandbox in cluster.sandboxes()}.intersection(ids)
+    if taken:
+        error = SandboxExists(min(taken))
         error.advice = (
             'Close the earlier deployment, or pass a prefix, as in deploy(cluster, prefix="second-").'
         )
@@ -450,6 +485,9 @@ def _placement(names: list[str], nodes: list[str]) -> dict[str, str]:
     load = Counter(name for name in names if name in nodes)
     places = {}
     for name in names:
-        places[name] = name if name in nodes else min(nodes, key=load.__getitem__)
-        load[places[name]] += name not in nodes
+        if name in nodes:
+            places[name] = name
+        else:
+            places[name] = min(nodes, key=lambda node: load[node])
+            load[places[name]] += 1
     return places

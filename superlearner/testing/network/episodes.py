@@ -10,7 +10,10 @@ wrong guess makes the search less efficient, and never changes a verdict.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+from itertools import chain
 from math import inf
+from typing import NamedTuple
 
 from superlearner.testing.network.message import Message
 from superlearner.testing.network.scheduler import ChangeRates, Scheduler
@@ -18,12 +21,81 @@ from superlearner.testing.network.world import World
 
 #: The faults without which episodes are impossible.
 NEEDED = frozenset({"delay_message", "clock_jump"})
-#: How many old messages arrive together, and how often one member's timer fires in a row.
+
+
+class _Sizes(NamedTuple):
+    """The weights of the possible sizes of an audience."""
+
+    nobody: float
+    minority: float
+    bare_majority: float
+    everybody: float
+
+
+#: Mostly a bare majority.
+QUORUM = _Sizes(0.3, 0.7, 8, 1)
+
+# -- What each run draws once; see `superlearner.testing.network.scheduler`
+
+#: The probability that a broadcast gets a new audience, and the sizes of such audiences, which are mostly too small.
+_CHURN = (0.4, 0.8)
+_CHURN_SIZES = (_Sizes(3, 3, 4, 0), _Sizes(5, 2, 2, 0), _Sizes(2, 5, 2, 0.5))
+#: The probability that a message arrives twice.
+_DUPLICATION = (0, 0, 0, 0, 0.2)
+#: The probability that a challenger has seen the previous challenger's message.
+_INFORMED = (0.3, 0.95, 0.95)
+#: The probability that two challengers race.
+_RACING = (0, 0.4, 0.9)
+_RACING_WITH_WORKLOAD = (0, 0, 0.5)
+#: The possible numbers of requests in one episode.
+_BURSTS = ((1,), (1, 2), (1, 3))
+#: The number of members whose timers fire first. With few of them, the same member is often in charge again.
+_RIVALS = (2, 3)
+#: The weights of the stimuli.
+_REQUEST_WEIGHT = (2, 4)
+_HEARTBEAT_WEIGHT = (1, 2)
+_CHALLENGE_WEIGHT = (2, 4)
+_RESUME_WEIGHT = (0, 0, 1.5)
+_ECHO_WEIGHT = (0, 0, 2)
+
+# -- Probabilities within a run
+
+#: Without a hub, the next episode is a challenge.
+_CHALLENGE_WITHOUT_HUB = 0.8
+#: A new hub gets replies from its last time in charge; its first episode is a request.
+_STALE_REPLIES = 0.7
+_REQUEST_TO_NEW_HUB = 0.6
+#: Heartbeats reach an audience of the run's small sizes.
+_WEAK_HEARTBEATS = 0.3
+#: An audience consists of those that have gone longest without a message.
+NEGLECTED = 0.6
+#: In a race: it has a polling round; it has power failures; one of those hits a given write; the voters restart.
+_RACE_POLLS = 0.3
+_RACE_WITH_POWER_FAILURES = 0.3
+_RACE_POWER_FAILURE = 0.7
+_RACE_RESTARTS = 0.6
+#: Old messages go to the hub; for another member, they are all those of one step.
+_ECHO_TO_HUB = 0.7
+_ECHO_WHOLE_STEP = 0.5
+#: The senders stay in the audience, and so get their replies.
+_HEARS_REPLIES = 0.93
+
+# -- Amounts
+
+#: How many old messages arrive together.
 _ECHOES = 6
-_REPEATS = 5
-#: Weights of the sizes of an audience: nobody, a minority, a bare majority, and everybody.
-_Sizes = tuple[float, float, float, float]
-QUORUM: _Sizes = (0.3, 0.7, 8, 1)
+#: The possible numbers of heartbeats in a row, and of restarts in a row.
+_HEARTBEATS = (1, 5)
+_RESTARTS = (1, 1, 2)
+#: In latencies: the possible pauses before a timer, and the time of a delivery.
+_TIMER_GAPS = (0, 30)
+_DELIVERY_TIME = 0.1
+#: The rate of the exponential distribution of how far back in the backlog a resumed message is.
+_RESUME_RATE = 0.2
+#: The end of the queue from which an episode delivers; None for anywhere.
+_BREADTH_FIRST = 0
+_DEPTH_FIRST = -1
+_ORDERS = (_BREADTH_FIRST, _DEPTH_FIRST, None)
 
 
 class Episodes(Scheduler):
@@ -32,24 +104,24 @@ class Episodes(Scheduler):
     def __init__(self, world: World, rates: ChangeRates, faults: frozenset[str]) -> None:
         super().__init__(world, rates, faults)
         rng = self.rng
-        has_load = self.network.workload is not None
-        #: The probabilities that a broadcast gets a new audience, that a message arrives twice, that a challenger has
-        #: seen the previous challenger's message, and that two challengers race.
-        self.churn = rng.choice((0.4, 0.8))
-        self._duplication = self.pick("duplicate_message", 0, 0, 0, 0, 0.2)
-        self._informed = rng.choice((0.3, 0.95, 0.95))
-        self._racing = rng.choice((0, 0, 0.5) if has_load else (0, 0.4, 0.9))
-        self._sizes: _Sizes = rng.choice(((3, 3, 4, 0), (5, 2, 2, 0), (2, 5, 2, 0.5)))
-        self._bursts = rng.choice(((1,), (1, 2), (1, 3)))
+        has_workload = self.network.workload is not None
+        self.churn = rng.choice(_CHURN)
+        self._duplication = self.pick("duplicate_message", _DUPLICATION)
+        self._informed = rng.choice(_INFORMED)
+        self._racing = rng.choice(_RACING_WITH_WORKLOAD if has_workload else _RACING)
+        self._sizes = rng.choice(_CHURN_SIZES)
+        self._bursts = rng.choice(_BURSTS)
+        request_weight = rng.choice(_REQUEST_WEIGHT)
+        #: The methods that begin an episode, with their weights.
         self.stimuli = {
-            self.make_requests: rng.choice((2, 4)) * has_load,
-            self._heartbeats: rng.choice((1, 2)),
-            self._challenge: rng.choice((2, 4)),
-            self._resume: rng.choice((0, 0, 1.5)),
-            self._echo: rng.choice((0, 0, 2)),
+            self.make_requests: request_weight if has_workload else 0,
+            self._heartbeats: rng.choice(_HEARTBEAT_WEIGHT),
+            self._challenge: rng.choice(_CHALLENGE_WEIGHT),
+            self._resume: rng.choice(_RESUME_WEIGHT),
+            self._echo: rng.choice(_ECHO_WEIGHT),
         }
-        #: Those whose timers fire first. With few of them, the same member is often in charge again.
-        self._rivals = rng.sample(self.members, min(len(self.members), rng.choice((2, 3))))
+        self._rivals = rng.sample(self.members, min(len(self.members), rng.choice(_RIVALS)))
+
         self._hub: str | None = None
         self._hub_is_new = False
         #: The latest hub, and where its messages begin in `_addressed`; for earlier hubs, also where they end.
@@ -58,6 +130,8 @@ class Episodes(Scheduler):
         #: Those that have failed to take over from the hub, and the last message of a challenger to each member.
         self._failed: set[str] = set()
         self._challenges: dict[str, Message] = {}
+
+        #: Those to which messages are delivered now; the others' go to the backlog.
         self.audience: set[str] = set()
         #: Whether the next broadcast stays in flight.
         self.holding = False
@@ -77,24 +151,34 @@ class Episodes(Scheduler):
 
     def proceed(self) -> bool:
         """Play one episode."""
-        rng = self.rng
         if self._queue:  # from `init`
             self.gather(self._sizes, self._queue[0].source)
             self.deliver()
-        is_new = self._hub_is_new
+
+        hub_is_new = self._hub_is_new
         self._hub_is_new = False
-        # Deliver replies from its last time in charge.
-        if is_new and self._hub in self._tenures and rng.random() < 0.7:
-            old = self._addressed[self._hub][slice(*self._tenures[self._hub])]
-            self.audience = {self._hub}
-            self.deliver([*{message.payload.data: message for message in old}.values()][-_ECHOES:])
-        if self._hub is None and rng.random() < 0.8 and any(map(self._has_timer, self.members)):
+        if hub_is_new and self._hub in self._tenures and self.chance(_STALE_REPLIES):
+            self._deliver_stale_replies(self._hub)
+
+        if (
+            self._hub is None
+            and self.chance(_CHALLENGE_WITHOUT_HUB)
+            and any(map(self._has_timer, self.members))
+        ):
             self._challenge()
-        elif is_new and self.network.workload is not None and rng.random() < 0.6:
+        elif hub_is_new and self.network.workload is not None and self.chance(_REQUEST_TO_NEW_HUB):
             self.make_requests()
         else:
-            rng.choices(list(self.stimuli), list(self.stimuli.values()))[0]()
+            [stimulus] = self.rng.choices(list(self.stimuli), list(self.stimuli.values()))
+            stimulus()
         return True
+
+    def _deliver_stale_replies(self, hub: str) -> None:
+        """Deliver the last distinct messages that the hub was sent during its previous time in charge."""
+        begin, end = self._tenures[hub]
+        distinct = {message.payload.data: message for message in self._addressed[hub][begin:end]}
+        self.audience = {hub}
+        self.deliver(list(distinct.values())[-_ECHOES:])
 
     # -- Stimuli
 
@@ -102,7 +186,7 @@ class Episodes(Scheduler):
         """Cast a few requests to the hub."""
         rng = self.rng
         name = self._hub or rng.choice(self.members)
-        if rng.random() < self.churn:
+        if self.chance(self.churn):
             self.gather(self._sizes, name)
         for _ in range(rng.choice(self._bursts)):
             if not self.request(name) or not self.after_step(name):
@@ -111,83 +195,100 @@ class Episodes(Scheduler):
         self.deliver()
 
     def _heartbeats(self) -> None:
-        """Fire the hub's timer again and again, for as long as that gets it anywhere."""
-        if (name := self._hub) is not None:
-            self.gather(self._sizes if self.rng.random() < 0.3 else QUORUM, name)
-            self.has_changed(name)
-            for _ in range(self.rng.choice((1, _REPEATS))):
-                self.time_out(name)
-                if not self.has_changed(name):
-                    return
+        """Fire the hub's timer repeatedly, for as long as that changes its state."""
+        name = self._hub
+        if name is None:
+            return
+        self.gather(self._sizes if self.chance(_WEAK_HEARTBEATS) else QUORUM, name)
+        self.has_changed(name)  # only later changes count
+        for _ in range(self.rng.choice(_HEARTBEATS)):
+            self.time_out(name)
+            if not self.has_changed(name):
+                return
 
     def _challenge(self) -> None:
-        """Fire the timer of a member other than the hub, and pass over one that has just failed to take over."""
-        rng = self.rng
+        """Fire the timer of a member other than the hub, preferably one that has not just failed to take over."""
         able = [name for name in self.members if name != self._hub and self._has_timer(name)]
-        if len(able) > 1 and rng.random() < self._racing:
-            self._race(rng.sample(able, 2))
-        elif able:
-            fresh = [name for name in able if name not in self._failed]
-            name = rng.choice([one for one in fresh if one in self._rivals] or fresh or able)
-            self._inform(name)
-            for neglected in (rng.random() < 0.6, False):
-                served = dict(self._served)
-                self.gather(QUORUM, name, neglected=neglected)
-                self.time_out(name, challenges=True)
-                if self._hub == name:
-                    return
-                self._served = served
-            self._failed = {name} if len(self._failed) > self.minority else {name, *self._failed}
+        if not able:
+            return
+        if len(able) > 1 and self.chance(self._racing):
+            self._race(self.rng.sample(able, 2))
+            return
+
+        fresh = [name for name in able if name not in self._failed]
+        fresh_rivals = [name for name in fresh if name in self._rivals]
+        name = self.rng.choice(fresh_rivals or fresh or able)
+        self._inform(name)
+
+        # It gets two attempts, the second with an ordinary audience.
+        for neglected in (self.chance(NEGLECTED), False):
+            served = dict(self._served)
+            self.gather(QUORUM, name, neglected=neglected)
+            self.time_out(name, challenges=True)
+            if self._hub == name:
+                return
+            self._served = served
+
+        if len(self._failed) > self.minority:
+            self._failed.clear()
+        self._failed.add(name)
 
     def _race(self, rivals: list[str]) -> None:
         """Let two members time out together, and their broadcasts reach two majorities in turn."""
         world = self.world
-        rng = self.rng
         first, second = rivals
         # A protocol may poll its members before the round that counts.
-        self.holding = rng.random() < 0.3
-        held = []
+        self.holding = self.chance(_RACE_POLLS)
         for name in rivals:
             self._inform(name)
+        broadcasts = {}
         for name in rivals:
             self.audience = {name}
             if self.holding:
                 self.gather(QUORUM, name)
             self.time_out(name, challenges=True)
-            held.append(self.take_backlog(name))
+            broadcasts[name] = self.take_backlog(name)
         self.holding = False
+
+        # The voters of the first rival may lose their votes, during the write or after it.
         began = len(world.steps)
         usual = world.power_fails
-        if "restart" in self.faults and rng.random() < 0.3:
-            world.power_fails = lambda: world.steps[-1].member != first and rng.random() < 0.7
+        if "restart" in self.faults and self.chance(_RACE_WITH_POWER_FAILURES):
+            world.power_fails = lambda: world.steps[-1].member != first and self.chance(_RACE_POWER_FAILURE)
         self.gather(QUORUM, first, without=second)
-        self.deliver(held[0])
+        self.deliver(broadcasts[first])
         world.power_fails = usual
-        if "restart" in self.faults and rng.random() < 0.6:
-            for name in [one for one in self.members if self._served[one] > began]:
+        if "restart" in self.faults and self.chance(_RACE_RESTARTS):
+            voters = [name for name in self.members if self._served[name] > began]
+            for name in voters:
                 self._restart(name)
-        self.gather(QUORUM, second, neglected=rng.random() < 0.6)
-        self.deliver(held[1])
+
+        self.gather(QUORUM, second, neglected=self.chance(NEGLECTED))
+        self.deliver(broadcasts[second])
 
     def _resume(self) -> None:
         """Deliver what a recent step has left in flight."""
-        if backlog := self._backlog:
-            late = backlog[-1 - min(int(self.rng.expovariate(0.2)), len(backlog) - 1)]
-            self._backlog = [one for one in backlog if one.id[0] != late.id[0]]
-            self.gather(QUORUM, late.source, late.target)
-            self.deliver([one for one in backlog if one.id[0] == late.id[0]])
+        backlog = self._backlog
+        if not backlog:
+            return
+        age = min(int(self.rng.expovariate(_RESUME_RATE)), len(backlog) - 1)
+        late = backlog[-1 - age]
+        self._backlog = [one for one in backlog if one.sent_in != late.sent_in]
+        self.gather(QUORUM, late.source, late.target)
+        self.deliver([one for one in backlog if one.sent_in == late.sent_in])
 
     def _echo(self) -> None:
         """Deliver old messages, which may have arrived before: some to one member, or all that one step has sent."""
         rng = self.rng
-        name = self._hub if self._hub and rng.random() < 0.7 else rng.choice(list(self._addressed))
+        name = self._hub if self._hub and self.chance(_ECHO_TO_HUB) else rng.choice(list(self._addressed))
         old = self._addressed[name]
-        self.audience = {name}
-        if old and name != self._hub and rng.random() < 0.5:
-            step = rng.choice(old).id[0]
+        if old and name != self._hub and self.chance(_ECHO_WHOLE_STEP):
+            step = rng.choice(old).sent_in
+            everything = chain.from_iterable(self._addressed.values())
             self.audience = set(self.members)
-            self.deliver([one for sent in self._addressed.values() for one in sent if one.id[0] == step])
+            self.deliver([one for one in everything if one.sent_in == step])
         else:
+            self.audience = {name}
             self.deliver(rng.sample(old, min(len(old), _ECHOES)))
 
     # -- The parts of an episode
@@ -197,14 +298,15 @@ class Episodes(Scheduler):
 
     def _inform(self, name: str) -> None:
         """Deliver the last challenger's message, without which a member may be too far behind to get a response."""
-        if self.rng.random() < self._informed and (news := self._challenges.pop(name, None)):
+        if self.chance(self._informed) and name in self._challenges:
+            news = self._challenges.pop(name)
             self.audience = {name}
             self.deliver([] if news.deliveries else [news])
 
     def time_out(self, name: str, *, challenges: bool = False) -> None:
         """Fire a member's timers until it sends something."""
         world = self.world
-        gap = self.rng.choice((0, 30)) * self.network.latency
+        gap = self.rng.choice(_TIMER_GAPS) * self.network.latency
         if not self.done and world.choose("timer", name, "message", world.time + gap):
             if challenges:
                 self._challenges |= {message.target: message for message in world.sent}
@@ -214,36 +316,44 @@ class Episodes(Scheduler):
     def take_backlog(self, source: str) -> list[Message]:
         """Remove from the backlog what a member has sent last."""
         own = [message for message in self._backlog if message.source == source]
-        last = max((message.id[0] for message in own), default=None)
-        self._backlog = [message for message in self._backlog if message.id[0] != last]
-        return [message for message in own if message.id[0] == last]
+        last = max((message.sent_in for message in own), default=None)
+        self._backlog = [message for message in self._backlog if message.sent_in != last]
+        return [message for message in own if message.sent_in == last]
 
     def gather(self, sizes: _Sizes, *present: str, neglected: bool = False, without: str = "") -> None:
-        """Draw an audience; if `neglected`, of those that have gone longest without a message."""
-        rng = self.rng
-        count = len(self.members)
-        others = [name for name in self.members if name not in present]
-        size = rng.choices((0, self.minority, self.majority, count), sizes)[0]
-        rng.shuffle(others)
-        others.sort(key=lambda name: (name == without, neglected and self._served[name]))
-        self.audience = {*present, *others[: max(0, size - count + len(others))]}
+        """Draw an audience that includes `present`, and includes `without` only if it must.
 
-    def deliver(self, messages: list[Message] | None = None) -> None:
-        """Deliver the queue breadth first, as a real network would, or depth first, or in any order."""
+        If `neglected`, it prefers those that have gone longest without a message.
+        """
+        [size] = self.rng.choices((0, self.minority, self.majority, len(self.members)), sizes)
+        others = [name for name in self.members if name not in present]
+        self.rng.shuffle(others)
+        if neglected:
+            others.sort(key=lambda name: self._served[name])
+        others.sort(key=lambda name: name == without)
+
+        members_present = len(self.members) - len(others)
+        missing = max(0, size - members_present)
+        self.audience = {*present, *others[:missing]}
+
+    def deliver(self, messages: Iterable[Message] = ()) -> None:
+        """Add messages to the queue, and deliver it breadth first as a real network would, depth first, or randomly."""
         world = self.world
         rng = self.rng
         queue = self._queue
-        queue += messages or ()
-        order = rng.choice((0, -1, None))
-        hears_replies = rng.random() < 0.93
+        queue.extend(messages)
+        order = rng.choice(_ORDERS)
+        hears_replies = self.chance(_HEARS_REPLIES)
+        delay = _DELIVERY_TIME * self.network.latency
+
         while queue and not self.done:
             message = queue.pop(rng.randrange(len(queue)) if order is None else order)
             name = message.target
             if name not in self.audience or world.instance_of(name) is None:
                 self._backlog.append(message)
-            elif world.choose("deliver", name, message.id, world.time + 0.1 * self.network.latency):
+            elif world.choose("deliver", name, message.id, world.time + delay):
                 self._served[name] = len(world.steps)
-                if rng.random() < self._duplication:
+                if self.chance(self._duplication):
                     queue.append(message)
                 if self.is_broadcast():
                     self._broadcast_by(name)
@@ -252,35 +362,43 @@ class Episodes(Scheduler):
                 self.after_step(name)
 
     def _broadcast_by(self, name: str) -> None:
+        """Make a member that has answered a message with a broadcast the hub, and decide whom that reaches."""
         if name not in self.clients:
-            if self._tenure is not None and (last := self._tenure[0]) != name:
-                self._tenures[last] = self._tenure[1], len(self._addressed[last])
-            self._tenure = name, len(self._addressed[name])
-            self._hub = name
-            self._hub_is_new = True
-            self._failed = set()
+            self._begin_tenure(name)
         if self.holding:
             self.audience = {name}
-        elif self.rng.random() < self.churn:
+        elif self.chance(self.churn):
             self.gather(self._sizes, name)
+
+    def _begin_tenure(self, name: str) -> None:
+        if self._tenure is not None:
+            previous, began = self._tenure
+            if previous != name:
+                self._tenures[previous] = began, len(self._addressed[previous])
+        self._tenure = name, len(self._addressed[name])
+        self._hub = name
+        self._hub_is_new = True
+        self._failed.clear()
 
     def after_step(self, name: str) -> bool:
         """Queue what a member has sent, and perhaps crash it; return whether the step had an effect."""
         world = self.world
-        step = self.world.steps[-1]
+        step = world.steps[-1]
         had_effect = world.had_effect
         self.sent(self.new_messages())
+
         if step.kind == "request" and not had_effect and not self.has_changed(name):
-            self._hub = None
+            self._hub = None  # it has ignored the request, so it is not in charge
         elif step.failing_write or (had_effect and self.crashes(name)):
             if self.stays_down():
                 world.choose("kill", name)
             elif "restart" in self.faults:
                 self._restart(name)
-            self._hub = None if name == self._hub else self._hub
+            if name == self._hub:
+                self._hub = None
         return had_effect
 
     def _restart(self, name: str) -> None:
-        for _ in range(self.rng.choice((1, 1, 2))):
+        for _ in range(self.rng.choice(_RESTARTS)):
             if self.world.choose("restart", name):
                 self.sent(self.new_messages())

@@ -31,8 +31,9 @@ if TYPE_CHECKING:
     from superlearner.testing.network.spec import Network
 
 _ABSENT: Any = object()
-#: Beside these, whatever has items to set can change, such as a list or an array.
+#: Mutable types without ``__setitem__``.
 _MUTABLE = (set, itertools.count, random.Random)
+#: The objects that pickles refer to, by id. Each `Frozen` keeps its own alive.
 _shared: WeakValueDictionary[int, Any] = WeakValueDictionary()
 
 
@@ -53,7 +54,8 @@ class _Pickler(pickle.Pickler):
             self.shared.append(value)
             return _find_shared, (id(value),)
         if type(value) is itertools.count:  # Python no longer pickles it
-            return itertools.count, ast.literal_eval(f"{repr(value)[len('count') : -1]},)")
+            arguments = repr(value).removeprefix("count(").removesuffix(")")
+            return itertools.count, ast.literal_eval(f"({arguments},)")
         return NotImplemented
 
 
@@ -99,9 +101,14 @@ class _Variable:
         if before is value:
             return before
         if isinstance(holder, dict):
-            holder.pop(self._name) if value is _ABSENT else holder.update({self._name: value})
+            if value is _ABSENT:
+                del holder[self._name]
+            else:
+                holder[self._name] = value
+        elif value is _ABSENT:
+            delattr(holder, self._name)
         else:
-            delattr(holder, self._name) if value is _ABSENT else setattr(holder, self._name, value)
+            setattr(holder, self._name, value)
         return before
 
 
@@ -117,9 +124,13 @@ class ProcessGlobals:
 
     def __init__(self, network: Network) -> None:
         self._roots = [*network.classes.values(), *network.clients.values()]
-        self._seen: set[Any] = set()
+        #: The ids of the visited objects, and the holder's id and the name of each variable that is swapped.
+        self._visited: set[int] = set()
+        self._swapped: set[tuple[int, str]] = set()
+        #: The initial values that members can share, and those of which each start gets a copy.
         self._constant: Globals = {}
         self._mutable: Globals = {}
+        #: The user's classes, with the attributes that they have outside of all members.
         self._classes: dict[type, dict[str, Any]] = {}
         with exclusive:
             for root in self._roots:
@@ -131,6 +142,7 @@ class ProcessGlobals:
         """Note the attributes that the classes have now, outside of all members."""
         with exclusive:
             self._classes = {cls: dict(vars(cls)) for cls in self._classes}
+            # Live views and a copy of their contents, with which `leave` detects a change quickly.
             self._attributes = [vars(cls).values() for cls in self._classes]
             self._snapshot = [*itertools.chain(*self._attributes)]
 
@@ -145,12 +157,13 @@ class ProcessGlobals:
 
     def leave(self, own: Globals) -> None:
         """Undo `enter`, and take over the class attributes that the member has set for the first time."""
-        self.enter(own)
+        self.enter(own)  # swaps the values back
         try:
             if [*itertools.chain(*self._attributes)] == self._snapshot:  # compares by identity first
                 return
         except Exception:  # noqa: S110 - a new attribute that cannot be compared
             pass
+
         for cls, before in self._classes.items():
             for name in {*vars(cls), *before}:
                 outer = before.get(name, _ABSENT)
@@ -160,51 +173,66 @@ class ProcessGlobals:
         self.refresh()
 
     def _note(self, holder: Any, name: str, *, assigned: bool = False) -> None:
+        """Give each member its own value of a variable if it needs one, and visit the value."""
         variable = _Variable(holder, name)
         value = variable.get()
-        if (id(holder), name) not in self._seen:
+        key = (id(holder), name)
+        if key not in self._swapped:
             if _is_mutable(value):
                 self._mutable[variable] = value
+                self._swapped.add(key)
             elif assigned or stand_in(value) is not value:  # as after `from time import monotonic`
                 self._constant[variable] = stand_in(value)
-            if variable in self._mutable or variable in self._constant:
-                self._seen.add((id(holder), name))
+                self._swapped.add(key)
         self._visit(value)
 
     def _visit(self, value: Any) -> None:
-        if id(value) in self._seen:
+        """Find the variables of the user's code that is reachable from a value."""
+        if id(value) in self._visited:
             return
-        self._seen.add(id(value))
+        self._visited.add(id(value))
         match value:
             case type() if (value in self._roots or _is_own(value)) and not issubclass(value, enum.Enum):
-                self._classes[value] = {}
-                for name, attribute in list(vars(value).items()):
-                    self._visit(attribute) if name.startswith("__") else self._note(value, name)
-                for base in value.__bases__:
-                    self._visit(base)
+                self._visit_class(value)
             case FunctionType():
                 self._visit_function(value)
             case staticmethod() | classmethod():
                 self._visit(value.__func__)
-            case property() | partial():
-                self._visit(value.fget if isinstance(value, property) else value.func)
+            case property():
+                self._visit(value.fget)
+            case partial():
+                self._visit(value.func)
             case dict() | list() | tuple():
-                for item in filter(callable, value.values() if isinstance(value, dict) else value):
+                items = value.values() if isinstance(value, dict) else value
+                for item in filter(callable, items):
                     self._visit(item)
             case _ if not isinstance(value, type) and _is_own(type(value)):
                 self._visit(type(value))
+
+    def _visit_class(self, cls: type) -> None:
+        self._classes[cls] = {}
+        for name, attribute in list(vars(cls).items()):
+            if name.startswith("__"):
+                self._visit(attribute)
+            else:
+                self._note(cls, name)
+        for base in cls.__bases__:
+            self._visit(base)
 
     def _visit_function(self, function: FunctionType) -> None:
         if not is_user_file(function.__code__.co_filename):
             self._visit(getattr(function, "__wrapped__", None))
             return
+
         used = [(one.opname, one.argval) for one in _instructions(function.__code__)]
         for name, cell in closure_cells(function):
             self._note(cell, "cell_contents", assigned=("STORE_DEREF", name) in used)
         self._note(function, "__defaults__")
+
         for (operation, name), (_, following) in itertools.pairwise(used):
             if operation.endswith("_GLOBAL"):
                 self._note(function.__globals__, name, assigned=operation == "STORE_GLOBAL")
+                # In `settings.limit`, the following instruction names a global of another module.
                 module = function.__globals__.get(name)
                 if isinstance(module, ModuleType) and _is_own(module) and isinstance(following, str):
                     self._note(vars(module), following, assigned=True)

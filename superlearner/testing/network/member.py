@@ -47,8 +47,9 @@ Ts = TypeVarTuple("Ts")
 _BEGAN = 1_700_000_000.0
 #: Seconds by which timers are late; as in reality, they are never early.
 _TIMER_DELAY = 1e-6
-#: A step that runs more callbacks than this is an endless loop, and so are this many immediate timers in a row.
+#: A step that runs more callbacks than this is an endless loop.
 _MAX_CALLBACKS = 100_000
+#: More immediate timers in a row than this are a flood.
 _MAX_SPINS = 200
 #: A timer of fewer seconds counts as immediate.
 _IMMEDIATE = 1e-4
@@ -99,13 +100,16 @@ class Member:
         self.instance: Instance | None = None
         #: Whether its last start has exited normally.
         self.finished = False
-        self.starts = self.readings = 0
+        self.starts = 0
+        #: How often its code has read the clock since it was last called.
+        self.readings = 0
+        #: The serial number of its next pid, so that no start reuses one.
         self.next_serial = 1
         #: When it sent its latest messages, by its own clock.
         self.recent: deque[float] = deque(maxlen=world.network.max_rate + 1)
 
     def read(self) -> float:
-        """Return the time for the `time` module; a loop that polls it gets to its end."""
+        """Return the time for the `time` module; polling advances it, so that busy-waits terminate."""
         self.readings += 1
         if self.readings > FREE_READINGS:
             self.block(POLL_TIME)
@@ -122,14 +126,15 @@ class _Loop(VirtualLoop):
     def __init__(self, member: Member) -> None:
         super().__init__(SimulatedProcess(VirtualTime(), member.name, Clock()), _BEGAN)
         self.member = member
-        #: The environment of code that must have no effect.
+        #: The environment of code that must have no effect; its output is discarded.
         self.silent = SimulatedEnvironment(ForwardingStream(len), member, _BEGAN, "silent")
 
     def time(self) -> float:
         return self.member.world.time + self.member.offset
 
     def call_soon(self, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None) -> Any:
-        self._calls.append(call := _Call(callback, args, copy_context() if context is None else context))
+        call = _Call(callback, args, copy_context() if context is None else context)
+        self._calls.append(call)
         return call
 
     def call_at(
@@ -159,21 +164,25 @@ class Instance(_Loop, MemberGateway[Message]):
     def __init__(self, member: Member) -> None:
         super().__init__(member)
         self.world = world = member.world
-        member.starts = member.starts + 1
+        member.starts += 1
         member.finished = False
+
         output: Any = ForwardingStream(partial(world.printed, member.name))
         self.environment = SimulatedEnvironment(
             output, member, _BEGAN, f"{world.seed} {member.name} {member.starts}"
         )
         self.globals = world.globals.fresh()
+
         self.kernel = self.create_kernel(self)
         self.kernel.aliases = world.addresses
         behaviour, *arguments = world.network.start(member.name, member.disk)
         spec = ChildSpec(id=member.name, start=behaviour, args=tuple(arguments))
         self.add_server(member.name, spec, partial(world.note, member.name, "error"))
+
         #: How many timers in a row have set an immediate one, and whether the one that is firing has.
         self._spins = 0
         self._spun = False
+        #: The loop, process and sender with which `ask` calls the handler; reused while no call has left a trace.
         self._observer: tuple[_Loop, Process, Sender] | None = None
         #: The monitors that other members hold on processes here.
         self._watchers: dict[OnDown, None] = {}
@@ -185,18 +194,20 @@ class Instance(_Loop, MemberGateway[Message]):
         self.run(self.server.context.run, self.server._init)  # noqa: SLF001
         self.server.attribute_check = None
 
-    def run(self, action: Callable[..., object], *args: Any) -> None:
-        """Call a function as this member, and then all callbacks that become ready."""
+    def run(self, action: Callable[..., object] | None = None, *args: Any) -> None:
+        """Call a function as this member, if one is given, and then all callbacks that are or become ready."""
         calls = self._calls
         process = self.process
-        own = self.world.globals
+        process_globals = self.world.globals
         count = 0
         self.member.readings = 0
+
         current.environment = self.environment
         _set_running_loop(self)
-        own.enter(self.globals)
+        process_globals.enter(self.globals)
         try:
-            action(*args)
+            if action is not None:
+                action(*args)
             while calls and process.alive:
                 call = calls.popleft()
                 if call.callback is not None:
@@ -211,7 +222,7 @@ class Instance(_Loop, MemberGateway[Message]):
         finally:
             if count >= _MAX_CALLBACKS and sys.getprofile() == self._halt_in_user_code:
                 sys.setprofile(None)
-            own.leave(self.globals)
+            process_globals.leave(self.globals)
             _set_running_loop(None)
             current.environment = None
 
@@ -258,8 +269,8 @@ class Instance(_Loop, MemberGateway[Message]):
             self.world.recorder.timer(self.member.name, call.callback, call.args)
         self._calls.append(call)
         self._spun = False
-        self.run(int)
-        self._spins = (self._spins + 1) * self._spun
+        self.run()
+        self._spins = self._spins + 1 if self._spun else 0
 
     def call_at(
         self, when: float, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None
@@ -282,11 +293,13 @@ class Instance(_Loop, MemberGateway[Message]):
             self.world.background_error(self.member.name, error)
 
     def stop(self) -> None:
-        """End without running any of the user's code that could have an effect."""
-        self.member.instance, self.member.next_serial = None, self.kernel.next_serial
+        """Stop without running any of the user's code that could have an effect."""
+        self.member.instance = None
+        self.member.next_serial = self.kernel.next_serial
         for on_down in list(self._watchers):
             on_down(None, "noconnection")
-        self.process.alive = True
+
+        self.process.alive = True  # `power_off` may have cleared it, and then `die` would not close the tasks
         self.world.globals.enter(self.globals)
         try:
             self.process.die()
@@ -303,7 +316,9 @@ class Instance(_Loop, MemberGateway[Message]):
             process.pid = self.server.pid
             self._observer = loop, process, Sender(self.kernel.outside, loop.create_future())
         loop, process, sender = self._observer
-        self.member.readings, offset = 0, self.member.offset
+        offset = self.member.offset
+        self.member.readings = 0
+
         current.environment = self.silent
         _set_running_loop(loop)
         self.world.globals.enter(self.globals)
@@ -317,6 +332,7 @@ class Instance(_Loop, MemberGateway[Message]):
             if loop._calls or loop._timers or sender.answered:  # noqa: SLF001
                 self._observer = None
                 loop.process.die()
+
         if isinstance(result, Reply):
             return result.value
         assert sender.future is not None
@@ -324,6 +340,7 @@ class Instance(_Loop, MemberGateway[Message]):
         return sender.future.result()
 
     def _reply_to(self, request: Any, sender: Sender) -> Any:
+        """Return the handler's result; None if it waits for something."""
         result = self.server.server.handle_call(request, sender, self.server.state)
         if result.__class__ is Reply or not is_async(result):
             return result
@@ -341,7 +358,8 @@ class Instance(_Loop, MemberGateway[Message]):
     def receive(self, message: Message) -> None:
         """Take a peer's message. A reply to an earlier start is ignored."""
         caller = message.caller
-        if message.kind != "reply" or (caller and caller.future and caller.future.get_loop() is self):
+        is_own_call = caller and caller.future and caller.future.get_loop() is self
+        if message.kind != "reply" or is_own_call:
             self.deliver(message, message.process, message.value, caller)
 
     def send_request(
@@ -357,18 +375,20 @@ class Instance(_Loop, MemberGateway[Message]):
 
     def watch(self, to: SandboxAddress, on_down: OnDown) -> Callable[[], None]:
         """See `Gateway`. The exit notification arrives as a timer, since it is never lost."""
-        cancelled: list[bool] = []
+        other = self.world.instance_of(to.sandbox)
+        cancelled = False
+
+        def cancel() -> None:
+            nonlocal cancelled
+            cancelled = True
 
         def notify(pid: Pid | None, reason: Any) -> None:
             if other is not None:
                 other._watchers.pop(notify, None)  # noqa: SLF001
-            _Loop.call_at(
-                self,
-                self.time() + self.world.network.latency,
-                lambda: None if cancelled else on_down(pid, reason),
-            )
+            arrival = self.time() + self.world.network.latency
+            # Not `self.call_at`: the member did not set this timer, so it must not count towards a flood.
+            _Loop.call_at(self, arrival, lambda: None if cancelled else on_down(pid, reason))
 
-        other = self.world.instance_of(to.sandbox)
         if other is None:
             notify(None, "noconnection")
         else:
@@ -377,7 +397,7 @@ class Instance(_Loop, MemberGateway[Message]):
                 other._watchers[notify] = None  # noqa: SLF001
             except NoProcess:
                 notify(None, "noproc")
-        return partial(cancelled.append, True)
+        return cancel
 
     def whereis(self, to: SandboxAddress) -> asyncio.Future[Pid | None]:
         """See `Gateway`."""

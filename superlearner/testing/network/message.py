@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any, Literal
 
-from superlearner.core.checking.network_steps import MessageId
+from superlearner.core.checking.network_steps import MessageId, StepId
 from superlearner.otp.lowlevel import Sender
 from superlearner.testing.network.isolation import Frozen
 from superlearner.testing.network.variables import text_of
@@ -22,12 +22,18 @@ class Message:
     payload: Frozen
     #: When it arrives, if nothing interferes.
     due: float
-    #: The process that it is for, within the target; for a call and its reply, also the caller.
+    #: The process that it is for, within the target; for a reply, the call's exception or None.
     process: Any = None
+    #: The caller, for a call and for its reply.
     caller: Sender | None = None
     #: The call that it replies to, or the message that it duplicates.
     related: Message | None = None
     deliveries: int = 0
+
+    @property
+    def sent_in(self) -> StepId:
+        """The id of the step that sent it."""
+        return self.id[0]
 
     @property
     def value(self) -> Any:

@@ -56,13 +56,15 @@ class _Memo(dict[Any, Any]):
         self._written: dict[Any, int] = {}
 
     def __setitem__(self, key: Any, value: Any) -> None:
+        # Comparing arrays gives an array, which counts as a change.
         if key not in self or (super().__getitem__(key) != value) is not False:
             self._written[key] = len(self._steps)
         super().__setitem__(key, value)
 
     def __getitem__(self, key: Any) -> Any:
-        if self._written.get(key, 0) not in (0, len(self._steps)):
-            self._recorder.earlier = self._written[key]
+        written_in = self._written.get(key, 0)
+        if 0 < written_in < len(self._steps):
+            self._recorder.earlier = written_in
         return super().__getitem__(key)
 
     def get(self, key: Any, default: Any = None) -> Any:
@@ -75,7 +77,7 @@ class _Memo(dict[Any, Any]):
 
 
 class TraceRecorder:
-    """Adds a frame to a trace for each step. Steps that the trace already has are passed over."""
+    """Adds a frame to a trace for each step. Steps that the trace already has are skipped."""
 
     def __init__(self, trace: ProtocolTrace) -> None:
         self.trace = trace
@@ -83,7 +85,9 @@ class TraceRecorder:
         self.touched: set[str] = set()
         #: The step that wrote the entry of the memo that the running property read last.
         self.earlier: int | None = None
+        #: The frame of the current step; None if the step is skipped.
         self._frame: Frame | None = None
+        #: The clock offset of the member whose timer fires, before the step.
         self._offset = 0.0
 
     def memo(self, world: World) -> dict[Any, Any]:
@@ -95,13 +99,16 @@ class TraceRecorder:
         self.touched.clear()
         if len(world.steps) < len(self.trace.frames):
             return
-        about_message = step.kind in ("deliver", "drop", "duplicate")
-        self._frame = Frame(
-            step.kind, world.time, step.member, message_key(step.detail) if about_message else ""
-        )
-        self._frame.groups = step.detail if step.kind == "partition" else ()
-        self._offset = world.members[step.member].offset if step.kind == "timer" else 0.0
-        self.trace.frames.append(self._frame)
+
+        frame = Frame(step.kind, world.time, step.member)
+        if step.kind in ("deliver", "drop", "duplicate"):
+            frame.message = message_key(step.detail)
+        elif step.kind == "partition":
+            frame.groups = step.detail
+        elif step.kind == "timer":
+            self._offset = world.members[step.member].offset
+        self._frame = frame
+        self.trace.frames.append(frame)
 
     def end_step(self, world: World) -> None:
         """Complete a step's frame."""
@@ -167,10 +174,12 @@ def truncated(trace: ProtocolTrace, steps: int) -> ProtocolTrace:
 def operations_in(trace: ProtocolTrace) -> list[TracedOperation]:
     """Return the operations of the clients, from the requests and returns in the frames."""
     operations: list[TracedOperation] = []
+    # By client, the indexes of its unfinished operations.
     pending: dict[str, deque[int]] = {client: deque() for client in trace.clients}
     for index, frame in enumerate(trace.frames):
-        if (queue := pending.get(frame.member)) is None:
+        if frame.member not in pending:
             continue
+        queue = pending[frame.member]
         if frame.kind == "restart":
             queue.clear()
         for effect in frame.effects:

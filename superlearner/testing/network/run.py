@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import weakref
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from math import inf
 from typing import Any
 
@@ -20,6 +20,7 @@ from superlearner.testing.network.world import World
 from superlearner.testing.virtual.patches import exclusive
 from superlearner.testing.virtual.runaway_handlers import handlers
 
+#: The worlds of discarded runs whose members have yet to be stopped.
 _abandoned: list[World] = []
 
 
@@ -27,7 +28,47 @@ class NetworkRun:
     """A run of a `Network`, which is its seed and its steps. As the last line of a cell it shows the debugger.
 
     An action that does not apply raises `InvalidSpec`, and changes nothing. When a property is violated, the run
-    stops there and sets `violation`; go `back` to continue.
+    stops there and sets `violation`; go `back` to continue. Get a run from `Network.run`, or from the ``run`` of a
+    counterexample.
+
+    Examples
+    --------
+    The members of this protocol pass each new message on to their peers:
+
+    >>> from superlearner.otp import GenServer, Reply, cast
+    >>> class Relay(GenServer):
+    ...     def init(self, me, peers):
+    ...         self.peers = peers
+    ...         return []
+    ...     def handle_cast(self, news, seen):
+    ...         if news in seen:
+    ...             return seen
+    ...         for peer in self.peers:
+    ...             cast(peer, news)
+    ...         return [*seen, news]
+    ...     def handle_call(self, request, sender, seen):
+    ...         return Reply(len(seen), seen)
+    >>> run = Network(Relay, nodes=3).run()
+    >>> run.request("alpha", "hello")
+    >>> run.in_flight
+    [<cast alpha → beta: 'hello'>, <cast alpha → gamma: 'hello'>]
+
+    Deliver one message, and lose the other:
+
+    >>> to_beta, to_gamma = run.in_flight
+    >>> run.deliver(to_beta)
+    >>> run.drop(to_gamma)
+    >>> run.states
+    {'alpha': ['hello'], 'beta': ['hello'], 'gamma': []}
+
+    As time passes, beta's copy reaches gamma. In another branch, a partition prevents that:
+
+    >>> other = run.branch()
+    >>> other.partition([["gamma"]])
+    >>> other.sleep(1)
+    >>> run.sleep(1)
+    >>> run.ask("gamma"), other.ask("gamma")
+    (1, 0)
     """
 
     def __init__(self, network: Network, seed: int = 0, script: Iterable[NetworkStep] = ()) -> None:
@@ -36,7 +77,7 @@ class NetworkRun:
         self.network = network
         self.seed = seed
         self._note = ""
-        self._close: Any = int
+        self._close_world: Callable[[], object] | None = None
         self._restart((), None)
         with self._world.active():
             self._world.replay(script)
@@ -47,14 +88,16 @@ class NetworkRun:
     def _restart(self, steps: Sequence[NetworkStep], trace: ProtocolTrace | None) -> None:
         """Execute steps from the start. A coroutine cannot be copied, so this is the only way back."""
         world = World(self.network, self.seed, recorder=None if trace is None else TraceRecorder(trace))
-        close = weakref.finalize(self, _close, world)
+        close_world = weakref.finalize(self, _close, world)
         with world.active():
             world.begin()
             for step in steps:
                 world.execute(step)
-        self._close()
+
+        if self._close_world is not None:
+            self._close_world()
         self._world = world
-        self._close = close
+        self._close_world = close_world
 
     # -- Inspection
 
@@ -120,8 +163,10 @@ class NetworkRun:
 
     @property
     def requesters(self) -> list[str]:
-        """Those for which `request` can draw a request from the workload."""
-        return list(self.network.clients or self.network.classes) if self.network.workload else []
+        """The clients, or else the members, for which `request` can draw a request from the workload."""
+        if not self.network.workload:
+            return []
+        return list(self.network.clients or self.network.classes)
 
     @property
     def trace(self) -> ProtocolTrace:
@@ -130,34 +175,107 @@ class NetworkRun:
             self._restart(self.steps, ProtocolTrace(tuple(self.network.classes), tuple(self.network.clients)))
         assert self._world.recorder is not None
         trace = self._world.recorder.trace
-        trace.note, trace.operations = self._note, operations_in(trace)
+        trace.note = self._note
+        trace.operations = operations_in(trace)
         return trace
 
     def ask(self, member: str, request: Any = "status") -> Any:
-        """Return a member's reply to a call, without taking a step or having any effect."""
+        """Return a member's reply to a call, without taking a step or having any effect.
+
+        Parameters
+        ----------
+        member
+            The name of a running member.
+        request
+            What its ``handle_call`` gets. The handler must reply without waiting.
+
+        Examples
+        --------
+        >>> from superlearner.otp import GenServer, Reply
+        >>> class Echo(GenServer):
+        ...     def init(self):
+        ...         return {}
+        ...     def handle_call(self, request, sender, state):
+        ...         return Reply(request, state)
+        >>> Network(Echo).run().ask("alpha", "ping")
+        'ping'
+        """
         return self._world.ask(member, request)
 
     # -- Actions
 
     def deliver(self, message: Message | str) -> None:
-        """Deliver a message in flight. It is lost if its target is down."""
+        """Deliver a message in flight. It is lost if its target is down.
+
+        Parameters
+        ----------
+        message
+            One of `in_flight`, or its id in the `trace`.
+
+        Examples
+        --------
+        >>> from superlearner.otp import GenServer, cast
+        >>> class Greeter(GenServer):
+        ...     def init(self, me, peers):
+        ...         cast(peers[0], f"hello from {me}")
+        ...         return "nothing yet"
+        ...     def handle_cast(self, greeting, state):
+        ...         return greeting
+        >>> run = Network(Greeter, nodes=2).run()
+        >>> run.deliver(run.in_flight[0])
+        >>> run.states
+        {'alpha': 'nothing yet', 'beta': 'hello from alpha'}
+        """
         found = self._in_flight(message)
         self._act("deliver", found.target, found.id)
 
     def drop(self, message: Message | str) -> None:
-        """Lose a message in flight."""
+        """Lose a message in flight.
+
+        Parameters
+        ----------
+        message
+            One of `in_flight`, as in ``run.drop(run.in_flight[0])``, or its id in the `trace`.
+        """
         self._act("drop", detail=self._in_flight(message).id)
 
     def duplicate(self, message: Message | str) -> None:
-        """Put a copy of a message in flight; the original may have been delivered already."""
-        self._act("duplicate", detail=self._find(message, self._world.messages.values(), "in this run").id)
+        """Put a copy of a message in flight; the original may have been delivered already.
+
+        Parameters
+        ----------
+        message
+            Any message of this run, as in ``run.duplicate(run.in_flight[0])``, or its id in the `trace`.
+        """
+        original = self._find(message, self._world.messages.values(), "in this run")
+        self._act("duplicate", detail=original.id)
 
     def timeout(self, member: str) -> None:
         """Move a member's clock on to its next timer that has an effect, which fires.
 
         Where ``clock_jump`` is not among the faults, time passes for all members until its next timer has fired.
+
+        Parameters
+        ----------
+        member
+            The name of a running member or client that has a timer.
+
+        Examples
+        --------
+        >>> from superlearner.otp import GenServer, self_, send_after
+        >>> class Follower(GenServer):
+        ...     def init(self):
+        ...         send_after(self_(), "election", 5)
+        ...         return "follower"
+        ...     def handle_info(self, message, role):
+        ...         return "candidate"
+        >>> run = Network(Follower, nodes=2).run()
+        >>> run.timeout("beta")
+        >>> run.states
+        {'alpha': 'follower', 'beta': 'candidate'}
         """
-        if (due := self._world.next_timer_of(self._running(member))) == inf:
+        due = self._world.next_timer_of(self._running(member))
+        if due == inf:
             raise InvalidSpec(f"{member} has no timer; nothing was done.")
         if "clock_jump" in self.network.allowed:
             self._act("timer", member, "change")
@@ -167,28 +285,94 @@ class NetworkRun:
     def request(self, name: str, *request: Any) -> None:
         """Begin a client's operation, as in ``request("ann", "write", 25)``, or cast one message to a member.
 
-        Without a request, one is drawn from the workload.
+        Parameters
+        ----------
+        name
+            An idle client, or a running member.
+        *request
+            For a client, the name of a method and its arguments; for a member, one message. Without a request, one is
+            drawn from the workload.
+
+        Examples
+        --------
+        >>> from superlearner.otp import GenServer
+        >>> class Total(GenServer):
+        ...     def init(self):
+        ...         return 0
+        ...     def handle_cast(self, amount, total):
+        ...         return total + amount
+        >>> run = Network(Total, nodes=2).run()
+        >>> run.request("alpha", 25)
+        >>> run.states
+        {'alpha': 25, 'beta': 0}
         """
         client = self.network.clients.get(self._running(name))
         if name in self._world.pending:
             raise InvalidSpec(f"{name} is still waiting for its last operation; nothing was done.")
-        if not request and name not in self.requesters:
-            raise InvalidSpec(f"The Network has no workload for {name}; nothing was done. Pass the request.")
-        if request and not (hasattr(client, str(request[0])) if client else len(request) == 1):
-            wanted = "the name of a method and its arguments" if client else "one message"
+        if not request:
+            self._request_from_workload(name)
+            return
+
+        if client is None:
+            wanted = "one message"
+            is_valid = len(request) == 1
+        else:
+            wanted = "the name of a method and its arguments"
+            is_valid = hasattr(client, str(request[0]))
+        if not is_valid:
             raise InvalidSpec(f"A request to {name} is {wanted}, not {request!r:.60}; nothing was done.")
-        self._act("request", name, request or 1 + sum(step.kind == "request" for step in self._world.steps))
+        self._act("request", name, request)
+
+    def _request_from_workload(self, name: str) -> None:
+        if name not in self.requesters:
+            raise InvalidSpec(f"The Network has no workload for {name}; nothing was done. Pass the request.")
+        earlier = sum(step.kind == "request" for step in self._world.steps)
+        self._act("request", name, earlier + 1)
 
     def kill(self, member: str) -> None:
-        """Stop a member as a power failure would. Its messages stay in flight."""
+        """Stop a member as a power failure would. Its messages stay in flight.
+
+        Parameters
+        ----------
+        member
+            The name of a running member or client; see `restart` for an example.
+        """
         self._act("kill", self._running(member))
 
     def restart(self, member: str) -> None:
-        """Start a member again from ``init``, with only its disk; kill it first if it is running."""
+        """Start a member again from ``init``, with only its disk; kill it first if it is running.
+
+        Parameters
+        ----------
+        member
+            The name of a member or client.
+
+        Examples
+        --------
+        >>> from superlearner.otp import GenServer
+        >>> class CountsStarts(GenServer):
+        ...     def init(self, me, peers, disk):
+        ...         disk.save((disk.load() or 0) + 1)
+        ...         return disk.load()
+        >>> run = Network(CountsStarts, nodes=2, disk=True).run()
+        >>> run.kill("beta")
+        >>> run.states
+        {'alpha': 1}
+        >>> run.restart("beta")
+        >>> run.states
+        {'alpha': 1, 'beta': 2}
+        """
         self._act("restart", self._known(member))
 
     def partition(self, groups: Iterable[Iterable[str]]) -> None:
-        """Lose all messages between groups, also those in flight. Members that are not named form one more group."""
+        """Lose all messages between groups, including those in flight, until `heal`.
+
+        Parameters
+        ----------
+        groups
+            Lists of names, as in ``run.partition([["alpha"], ["beta", "gamma"]])``. The members and clients that are
+            not named form one more group.
+        """
         groups = list(groups)
         if any(isinstance(group, str) for group in groups):
             raise InvalidSpec(
@@ -196,14 +380,34 @@ class NetworkRun:
             )
         named = [tuple(map(self._known, group)) for group in groups]
         rest = tuple(name for name in self._world.members if not any(name in group for group in named))
-        self._act("partition", detail=tuple(filter(None, [*named, rest])))
+        self._act("partition", detail=tuple(group for group in (*named, rest) if group))
 
     def heal(self) -> None:
         """End the partition."""
         self._act("heal")
 
     def sleep(self, seconds: float) -> None:
-        """Let time pass: messages arrive and timers fire automatically, in time order."""
+        """Let time pass: messages arrive and timers fire automatically, in time order.
+
+        Parameters
+        ----------
+        seconds
+            The simulated duration.
+
+        Examples
+        --------
+        >>> from superlearner.otp import GenServer, self_, send_after
+        >>> class Ticker(GenServer):
+        ...     def init(self):
+        ...         return self.handle_info("tick", -1)
+        ...     def handle_info(self, message, ticks):
+        ...         send_after(self_(), "tick", 1)
+        ...         return ticks + 1
+        >>> run = Network(Ticker, nodes=1).run()
+        >>> run.sleep(3.5)
+        >>> run.states
+        {'alpha': 3}
+        """
         duration = in_seconds(seconds, "seconds", "nothing was done")
         if not 0 <= duration < inf:
             raise InvalidSpec(f"seconds={seconds!r} must be finite and not negative; nothing was done.")
@@ -214,7 +418,13 @@ class NetworkRun:
         self._act("stabilize")
 
     def back(self, steps: int = 1) -> None:
-        """Undo the last steps. The next action starts a branch."""
+        """Undo the last steps. The next action starts a branch.
+
+        Parameters
+        ----------
+        steps
+            How many of `steps` to undo. Each delivery and timer during a `sleep` is a step of its own.
+        """
         done = self._world.steps
         if type(steps) is not int or not 0 <= steps <= len(done):
             raise InvalidSpec(f"Cannot go back {steps!r} steps: the run has {len(done)}. Nothing was done.")
@@ -243,20 +453,27 @@ class NetworkRun:
         self._script = script or self._world.script
 
     def retry(self, network: Network | None = None) -> NetworkRun:
-        """Return a run of the same steps on another network; by default, on the newest definitions of the classes."""
+        """Return a run of the same steps on another network; those that no longer apply are `skipped`.
+
+        Parameters
+        ----------
+        network
+            By default, this run's network with the newest definitions of its classes, as after you have fixed them.
+        """
         other = NetworkRun(network or self.network.redefined(), self.seed, self.script)
         other._note = replay_note(other, len(self.script))
         return other
 
     def _act(self, kind: StepKind, member: str = "", detail: Any = None, at: float = 0.0) -> None:
         world = self._world
-        before = len(self._world.steps)
+        before = len(world.steps)
         if world.violation is not None:
             raise InvalidSpec(
                 f"The run has failed ({world.violation.message}); nothing was done. Go back first."
             )
         if (observer := current_observer.get()) is not None:
             observer.waiting()
+
         try:
             with world.active():
                 world.choose(kind, member, detail, at)
@@ -286,10 +503,8 @@ class NetworkRun:
         raise InvalidSpec(f"{message!r:.80} is not {where}; nothing was done. Choose one from run.in_flight.")
 
     def __repr__(self) -> str:
-        failed = (
-            f", failed: {self.violation.message}" if self.violation else f", {len(self.in_flight)} in flight"
-        )
-        return f"<NetworkRun at step {len(self._world.steps)}{failed}>"
+        status = f"failed: {self.violation.message}" if self.violation else f"{len(self.in_flight)} in flight"
+        return f"<NetworkRun at step {len(self._world.steps)}, {status}>"
 
     def _repr_mimebundle_(self, include: Any = None, exclude: Any = None) -> dict[str, Any]:
         from superlearner.views.protocol.display import displayed
@@ -301,14 +516,17 @@ def replay_note(run: NetworkRun | World, steps: int) -> str:
     """Describe the result of replaying `steps` steps."""
     skipped = f"{run.skipped} of its {steps} steps no longer applied, and were skipped."
     if run.violation is not None:
-        return f"The run still fails. {skipped if run.skipped else ''}".rstrip()
+        return f"The run still fails. {skipped}" if run.skipped else "The run still fails."
     return f"This run no longer fails. {skipped} Only a new search can tell whether other runs do."
 
 
 def _keeping_last(steps: Sequence[NetworkStep]) -> list[NetworkStep]:
     """Mark the automatic steps at the end as chosen: the step that they led up to is gone."""
-    chosen = max((index + 1 for index, step in enumerate(steps) if not step.automatic), default=0)
-    return [*steps[:chosen], *(step._replace(automatic=False) for step in steps[chosen:])]
+    end = len(steps)
+    while end > 0 and steps[end - 1].automatic:
+        end -= 1
+    trailing = [step._replace(automatic=False) for step in steps[end:]]
+    return [*steps[:end], *trailing]
 
 
 def _close(world: World) -> None:

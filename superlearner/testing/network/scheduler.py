@@ -3,6 +3,10 @@
 Each run draws its own mix of faults and load, as in swarm testing (Groce et al., 2012): a fault that is always present
 hides the bugs that need its absence. Faults favour the moment after a member's state has changed in an unusual way.
 There are two kinds of run, `superlearner.testing.network.timeline` and `superlearner.testing.network.episodes`.
+
+The probabilities in these modules were tuned on protocols with known mistakes. A tuple lists the values from which
+each run draws one, so a repeated value is more likely. A seed's run depends on the order of all draws, including
+those whose result is not used.
 """
 
 from __future__ import annotations
@@ -10,6 +14,8 @@ from __future__ import annotations
 import random
 from abc import ABC, abstractmethod
 from collections import Counter
+from collections.abc import Sequence
+from functools import partial
 from math import inf
 from operator import attrgetter
 from typing import Any
@@ -21,11 +27,28 @@ from superlearner.testing.network.world import World
 
 #: The steps of a run of up to five members, before its faults end.
 STEPS = 500
+_MEMBERS_PER_STEPS = 5
+#: A run gives up after this many attempts for each of its steps; an attempt may take no step.
+_ATTEMPTS_PER_STEP = 4
+#: With liveness properties, a run is shorter by one of these factors, to check them when less has been settled.
+_SHORTENINGS = (10, 5, 3, 2)
+_SHORTENINGS_WITH_CLIENTS = (3, 2, 1, 1)
+#: The probabilities that a member crashes after an unusual change, and that the power fails during a write.
+_CRASH = (0, 0, 0, 0, 0.1, 0.35)
+_POWER_FAILURE = (0, 0, 0, 0, 0, 0.1, 0.3)
+#: After any other step, a crash is less likely by this factor.
+_ORDINARY_CRASH = 0.02
+#: The probability that a crash is for good, where both ``kill`` and ``restart`` are allowed.
+_STAYS_DOWN = 0.2
+#: The probability that all members restart before the faults end.
+_BLACKOUT = 0.1
 #: A run without faults lasts at least this many latencies.
 _ROUNDS = 25
 #: A change is unusual if its variable has changed in fewer than this share of the steps.
 _UNUSUAL = 0.25
+#: The most variables whose changes are counted.
 _MAX_VARIABLES = 100
+#: Values of these types are compared directly, and others by their ``repr``.
 _PLAIN = frozenset({int, str, bool, type(None)})
 _ID = attrgetter("id")
 
@@ -42,6 +65,7 @@ class ChangeRates:
         self._steps += 1
         if before == after:
             return False
+
         changes = self._changes
         rarest = inf
         for name, value in after.items():
@@ -52,6 +76,7 @@ class ChangeRates:
 
 
 def _fingerprint(state: Any) -> dict[str, Any]:
+    """Return a comparable copy of a state's variables, without the floats, which are mostly times."""
     try:
         return {
             name: value if type(value) in _PLAIN else repr(value)
@@ -70,37 +95,41 @@ class Scheduler(ABC):
         self.network = world.network
         self.faults = faults
         self.rng = random.Random(f"{world.seed} schedule")
-        self.members, self.clients = list(self.network.classes), list(self.network.clients)
+        self.members = list(self.network.classes)
+        self.clients = list(self.network.clients)
         #: The most members that may be down or cut off while a majority is not.
         self.minority = (len(self.members) - 1) // 2
         self.majority = len(self.members) - self.minority
-        #: The probabilities that a member crashes after an unusual change, and during a write.
-        self._crash = self.pick("restart" if "restart" in faults else "kill", 0, 0, 0, 0, 0.1, 0.35)
-        power_failure = self.pick("restart", 0, 0, 0, 0, 0, 0.1, 0.3)
-        world.power_fails = (lambda: self.rng.random() < power_failure) if power_failure else None
-        self._rates = rates
-        self._states: dict[str, dict[str, Any]] = {}
         #: The number of the last request from the workload.
         self.requests = 0
-        # Short runs check liveness early, when less has been settled.
-        short = (
-            self.rng.choice((3, 2, 1, 1) if self.clients else (10, 5, 3, 2)) if self.network.eventually else 1
-        )
-        self._length = STEPS * max(1, len(self.members) // 5) // short
+        self._rates = rates
+        #: The last fingerprint of each member's state.
+        self._states: dict[str, dict[str, Any]] = {}
+
+        self._crash = self.pick("restart" if "restart" in faults else "kill", _CRASH)
+        power_failure = self.pick("restart", _POWER_FAILURE)
+        world.power_fails = partial(self.chance, power_failure) if power_failure else None
+
+        #: The number of steps after which the faults end.
+        self._length = STEPS * max(1, len(self.members) // _MEMBERS_PER_STEPS)
+        if self.network.eventually:
+            self._length //= self.rng.choice(_SHORTENINGS_WITH_CLIENTS if self.clients else _SHORTENINGS)
 
     def play(self) -> None:
         """Take steps with faults; then end the faults, if liveness is to be checked."""
         world = self.world
         world.begin()
         self.sent(self.new_messages())
-        for _ in range(4 * self._length):
+        for _ in range(_ATTEMPTS_PER_STEP * self._length):
             if self.done or not self.proceed():
                 break
-        world.power_fails = world.on_step = None
+
+        world.power_fails = None
+        world.on_step = None
         if not self.faults:  # messages that multiply need some rounds to become a flood
             world.choose("wait", at=_ROUNDS * self.network.latency)
         if self.network.eventually:
-            if "restart" in self.faults and self.rng.random() < 0.1:  # a blackout
+            if "restart" in self.faults and self.chance(_BLACKOUT):
                 for name in self.members:
                     world.choose("restart", name)
             world.choose("stabilize")
@@ -118,9 +147,14 @@ class Scheduler(ABC):
         """Whether the run has failed, or is long enough."""
         return self.world.violation is not None or len(self.world.steps) >= self._length
 
-    def pick(self, fault: str, *probabilities: float) -> float:
-        """Draw this run's probability of a fault."""
-        return self.rng.choice(probabilities) * (fault in self.faults)
+    def chance(self, probability: float) -> bool:
+        """Return True with this probability."""
+        return self.rng.random() < probability
+
+    def pick(self, fault: str, probabilities: Sequence[float]) -> float:
+        """Draw this run's probability of a fault; 0 if the run does not have that fault."""
+        probability = self.rng.choice(probabilities)
+        return probability if fault in self.faults else 0
 
     def new_messages(self) -> list[Message]:
         """Return what the last step sent; sorted, since the order of a set of peers differs between interpreters."""
@@ -144,16 +178,20 @@ class Scheduler(ABC):
         """Decide whether a member crashes after its step."""
         if not self._crash or name in self.network.clients:
             return False
-        return self.rng.random() < self._crash * (1 if self.has_changed(name) else 0.02)
+        return self.chance(self._crash if self.has_changed(name) else self._crash * _ORDINARY_CRASH)
 
     def request(self, name: str, at: float = 0.0) -> bool:
         """Make the workload's next request, if its target is ready for one."""
-        ready = self.world.is_idle(name)
-        self.requests += ready
-        return ready and self.world.choose("request", name, self.requests, at)
+        if not self.world.is_idle(name):
+            return False
+        self.requests += 1
+        return self.world.choose("request", name, self.requests, at)
 
     def stays_down(self) -> bool:
         """Decide whether a member that crashes now is killed for good, rather than restarted."""
+        if "kill" not in self.faults:
+            return False
+        if "restart" in self.faults and not self.chance(_STAYS_DOWN):
+            return False
         down = sum(self.world.instance_of(name) is None for name in self.members)
-        wanted = "kill" in self.faults and ("restart" not in self.faults or self.rng.random() < 0.2)
-        return wanted and down < self.minority
+        return down < self.minority

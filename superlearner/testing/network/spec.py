@@ -38,6 +38,52 @@ class Network:
     `run` lets you play the network, `superlearner.testing.explore` searches for a schedule that breaks a property, and
     `deploy` runs the same classes on a real cluster.
 
+    Parameters
+    ----------
+    members
+        A `GenServer` class, or a class for each member's name. Its ``init`` gets the member's name and a list of its
+        peers, unless it takes no arguments.
+    nodes
+        For one class: the number of members, or their names.
+    disk
+        Whether ``init`` also gets a disk, with ``save(value)`` and ``load()``, which survives restarts.
+    always
+        Safety properties, which are checked after every step.
+    eventually
+        Liveness properties, which must hold together within `deadline` seconds after the faults end.
+    deadline
+        Seconds that the liveness properties may take; 5 by default.
+    sometimes
+        Functions of the run that return true in situations that a search should reach; its report counts them.
+    clients
+        An ordinary class for each client's name. It gets that name and a list of the members, and its plain or async
+        methods are the operations, which are recorded in ``run.history``.
+    workload
+        ``workload(random, number)`` returns a request: ``(method, *arguments)`` for a client, or without clients a
+        message that is cast to a member. Each request has a higher number.
+    model
+        The history must be linearizable with respect to this model, such as `superlearner.testing.Register`.
+    faults
+        What a search may inject: ``lose_message``, ``duplicate_message``, ``delay_message`` (which reorders),
+        ``partition``, ``clock_jump`` (any timer may fire early), ``kill`` and ``restart``. By default all, except
+        ``kill`` with a disk and ``restart`` without.
+    latency
+        Seconds that a message takes unless it is delayed.
+    link
+        ``link(source, target, random, time)`` returns the seconds that a message takes on top of that; ``math.inf``
+        loses it.
+    max_rate
+        A member that sends more messages than this within a second floods the network, which fails the run.
+
+    Raises
+    ------
+    InvalidSpec
+        An argument is invalid; nothing was run.
+
+    Examples
+    --------
+    A property is a function that gets the run, and asserts something about it:
+
     >>> from superlearner.otp import cast
     >>> class Greeter(GenServer):
     ...     def init(self, me, peers):
@@ -53,41 +99,6 @@ class Network:
     >>> run.sleep(1)
     >>> run.violation.message
     'a greeting arrived twice'
-
-    Parameters
-    ----------
-    members
-        A `GenServer` class, or a class for each member's name. Its ``init`` gets the member's name and a list of its
-        peers, unless it takes no arguments.
-    nodes
-        For one class: the number of members, or their names.
-    disk
-        Whether ``init`` also gets a disk, with ``save(value)`` and ``load()``, which survives restarts.
-    always
-        Safety properties, which are checked after every step.
-    eventually
-        Liveness properties, which must hold together within `deadline` seconds after the faults end.
-    sometimes
-        Functions of the run that return true in situations that a search should reach; its report counts them.
-    clients
-        An ordinary class for each client's name. It gets that name and a list of the members, and its plain or async
-        methods are the operations, which are recorded in ``run.history``.
-    workload
-        ``workload(random, number)`` returns a request: ``(method, *arguments)`` for a client, or without clients a
-        message that is cast to a member. Each request has a higher number.
-    model
-        The history must be linearizable with respect to this model, such as `Register`.
-    faults
-        What a search may inject: ``lose_message``, ``duplicate_message``, ``delay_message`` (which reorders),
-        ``partition``, ``clock_jump`` (any timer may fire early), ``kill`` and ``restart``. By default all, except
-        ``kill`` with a disk and ``restart`` without.
-    latency
-        Seconds that a message takes unless it is delayed.
-    link
-        ``link(source, target, random, time)`` returns the seconds that a message takes on top of that; ``math.inf``
-        loses it.
-    max_rate
-        A member that sends more messages than this within a second floods the network, which fails the run.
     """
 
     members: type[GenServer] | Mapping[str, type[GenServer]]
@@ -111,20 +122,19 @@ class Network:
     allowed: frozenset[str] = field(init=False, repr=False)
 
     def __post_init__(self) -> None:
-        members = self.members
-        classes = (
-            dict(members) if isinstance(members, Mapping) else dict.fromkeys(_names(self.nodes), members)
-        )
-        checked = {
-            "classes": classes,
-            "allowed": select_faults(self.faults, disk=self.disk),
-            **{
-                name: _properties(name, getattr(self, name)) for name in ("always", "eventually", "sometimes")
-            },
-            **{name: _positive(name, getattr(self, name)) for name in ("deadline", "latency")},
-        }
+        checked: dict[str, Any] = {}
+        if isinstance(self.members, Mapping):
+            checked["classes"] = dict(self.members)
+        else:
+            checked["classes"] = dict.fromkeys(_names(self.nodes), self.members)
+        checked["allowed"] = select_faults(self.faults, disk=self.disk)
+        for option in ("always", "eventually", "sometimes"):
+            checked[option] = _properties(option, getattr(self, option))
+        for option in ("deadline", "latency"):
+            checked[option] = _positive(option, getattr(self, option))
         if self.faults is not None:
             checked["faults"] = checked["allowed"]
+
         for name, value in checked.items():
             object.__setattr__(self, name, value)
         self._validate()
@@ -133,15 +143,18 @@ class Network:
         if not isinstance(self.clients, Mapping) or not all(map(inspect.isclass, self.clients.values())):
             raise _refused("clients= must map each client's name to a class, such as {'ann': Client}")
         names = [*self.classes, *self.clients]
-        if not self.classes or not len(set(names)) == len(names) <= MAX_MEMBERS:
+        if not self.classes or len(set(names)) != len(names) or len(names) > MAX_MEMBERS:
             raise _refused(f"a Network needs 1 to {MAX_MEMBERS} members and clients with different names")
         for name in names:
             validate_id(name, "name of a member")
+
         for option, arguments in (("workload", "random, number"), ("link", "source, target, random, time")):
-            if (function := getattr(self, option)) is not None and not _accepts(function, arguments.split()):
+            function = getattr(self, option)
+            if function is not None and not _accepts(function, arguments.split()):
                 raise _refused(f"{option}= must be a function of ({arguments})")
         if self.model is not None and (isinstance(self.model, type) or not hasattr(self.model, "step")):
             raise _refused("model= must be an object with `initial` and `step`, such as Register()")
+
         for name, cls in self.classes.items():
             if not (isinstance(cls, type) and issubclass(cls, GenServer)):
                 raise _refused(f"{cls!r:.60} is not a subclass of GenServer; pass the class itself")
@@ -154,14 +167,21 @@ class Network:
         if name in self.clients:
             return ClientServer, self.clients[name], name, list(self.classes)
         cls = self.classes[name]
-        code = getattr(cls.init, "__code__", None)
-        takes_none = code is not None and code.co_argcount == 1 and not code.co_flags & inspect.CO_VARARGS
-        if takes_none and not self.disk:
+        peers = [peer for peer in self.classes if peer != name]
+        if self.disk:
+            return cls, name, peers, disk
+        if _takes_only_self(cls.init):
             return (cls,)
-        return cls, name, [peer for peer in self.classes if peer != name], *([disk] if self.disk else [])
+        return cls, name, peers
 
     def run(self, seed: int = 0) -> NetworkRun:
-        """Start the members, and return the run, paused before its first step. A notebook shows it as the debugger."""
+        """Start the members, and return the run, paused before its first step. A notebook shows it as the debugger.
+
+        Parameters
+        ----------
+        seed
+            Seeds the members' clocks, `random` and `uuid.uuid4`, and the `workload` and `link` functions.
+        """
         from superlearner.testing.network.run import NetworkRun
 
         run = NetworkRun(self, seed)
@@ -177,6 +197,13 @@ class Network:
         A member runs on the node of its own name if there is one, and never leaves its node. After a fault it restarts
         from ``init`` with only its disk, provided that `faults` includes ``restart``. Use the result in a ``with``
         block, or close it.
+
+        Parameters
+        ----------
+        cluster
+            A real or simulated cluster with blocking methods.
+        prefix
+            Keeps the sandbox ids of several deployments apart.
         """
         from superlearner.testing.network.deployment import Deployment
 
@@ -199,14 +226,18 @@ class Network:
 def newest(definition: Any) -> Any:
     """Return what the name of a class or function means now, where it was defined."""
     functions = vars(definition).values() if isinstance(definition, type) else [definition]
-    spaces = [getattr(function, "__globals__", {}) for function in functions]
-    spaces.append(getattr(sys.modules.get(definition.__module__), "__dict__", {}))
-    found = (
-        space.get(definition.__qualname__)
-        for space in spaces
-        if space.get("__name__") == definition.__module__
-    )
-    return next(filter(callable, found), definition)
+    namespaces = [getattr(function, "__globals__", {}) for function in functions]
+    namespaces.append(getattr(sys.modules.get(definition.__module__), "__dict__", {}))
+    for namespace in namespaces:
+        found = namespace.get(definition.__qualname__)
+        if namespace.get("__name__") == definition.__module__ and callable(found):
+            return found
+    return definition
+
+
+def _takes_only_self(method: Any) -> bool:
+    code = getattr(method, "__code__", None)
+    return code is not None and code.co_argcount == 1 and not code.co_flags & inspect.CO_VARARGS
 
 
 def _accepts(function: Any, arguments: Sequence[Any]) -> bool:
@@ -219,7 +250,8 @@ def _accepts(function: Any, arguments: Sequence[Any]) -> bool:
 
 def _names(nodes: int | Sequence[str]) -> list[str]:
     if type(nodes) is int and not 1 <= nodes <= len(GREEK):
-        return [f"node{number}" for number in range(1, min(nodes, MAX_MEMBERS + 1) + 1)]
+        count = min(nodes, MAX_MEMBERS + 1)  # one too many is enough to be refused
+        return [f"node{number}" for number in range(1, count + 1)]
     return node_names(nodes)
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 import traceback
 from collections import deque
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -48,7 +48,7 @@ class LogWriter:
         line = f"{json.dumps(fields)}\n".encode()
         with suppress(OSError):
             if self._size >= _FILE_SIZE and fields[0] == "step":
-                self._number = self._number + 1
+                self._number += 1
                 self._size = 0
                 (self._folder / f"{self._number - 2}.log").unlink(missing_ok=True)
             with (self._folder / f"{self._number}.log").open("ab") as file:
@@ -57,14 +57,17 @@ class LogWriter:
 
 def read_log(folder: Path, after: Position) -> list[tuple[Position, bytes]]:
     """Return the complete lines after a position, in one piece for each file."""
+    last_number, last_offset = after
     pieces = []
     for number in _files(folder):
-        if number >= after[0]:
-            offset = after[1] if number == after[0] else 0
-            with suppress(OSError), (folder / f"{number}.log").open("rb") as file:
-                file.seek(offset)
-                data = file.read()
-                pieces.append(((number, offset), data[: data.rfind(b"\n") + 1]))
+        if number < last_number:
+            continue
+        offset = last_offset if number == last_number else 0
+        with suppress(OSError), (folder / f"{number}.log").open("rb") as file:
+            file.seek(offset)
+            data = file.read()
+            complete_lines = data[: data.rfind(b"\n") + 1]
+            pieces.append(((number, offset), complete_lines))
     return pieces
 
 
@@ -87,11 +90,15 @@ class MemberLog:
 
     def add(self, position: Position, data: bytes) -> None:
         """Take a piece from `read_log`, unless it is known already."""
-        if position[0] < self.position[0]:
+        number, offset = position
+        last_number, last_offset = self.position
+        if number < last_number:
             return
-        self.has_gap |= position[0] > self.position[0] + 1
-        known = self.position[1] - position[1] if position[0] == self.position[0] else 0
-        self.position = max(self.position, (position[0], position[1] + len(data)))
+        if number > last_number + 1:
+            self.has_gap = True
+
+        known = last_offset - offset if number == last_number else 0
+        self.position = max(self.position, (number, offset + len(data)))
         for line in data[known:].splitlines():
             with suppress(ValueError):  # a full disk has cut the line
                 self._parse(json.loads(line))
@@ -100,11 +107,14 @@ class MemberLog:
         if line[0] == "step":
             _, start, kind, at, fields, sent_at = line
             message = TracedMessage(*fields) if fields else None
-            self.frames.append((Frame(kind, at, self.name, message.id if message else ""), message, sent_at))
-            self.last_steps += [at] * (start + 1 - len(self.last_steps))
+            frame = Frame(kind, at, self.name, message.id if message else "")
+            self.frames.append((frame, message, sent_at))
+            while len(self.last_steps) <= start:
+                self.last_steps.append(at)
             self.last_steps[start] = at
             return
-        frame = self.frames[-1][0]
+
+        frame, _, _ = self.frames[-1]
         match line:
             case "variables", variables:
                 frame.variables[self.name] = variables
@@ -113,8 +123,10 @@ class MemberLog:
                 frame.effects.append(Effect(self.name, "send", fields[0]))
             case "error", stack, summary, fatal:
                 lines = traceback.format_list([_locate(self._cls, *entry) for entry in stack])
-                frame.effects.append(Effect(self.name, "error", "".join([*lines, summary])))
-                self.crash = self.crash or (frame.effects[-1].text if fatal else "")
+                details = "".join([*lines, summary])
+                frame.effects.append(Effect(self.name, "error", details))
+                if fatal and not self.crash:
+                    self.crash = details
             case kind, text:
                 frame.effects.append(Effect(self.name, kind, text))
 
@@ -122,12 +134,14 @@ class MemberLog:
 def _locate(cls: type, function: str, line: int) -> traceback.FrameSummary:
     """Find the file of a function that a class uses; code that is pickled by value does not know it."""
     found: list[Any] = [cls]
-    for one in found:
+    for one in found:  # a breadth-first search, which appends to the list
         parts: Iterable[Any] = ()
         if isinstance(one, type):
             parts = [*vars(one).values(), *one.__bases__]
-        elif isinstance(one, FunctionType) and is_user_file((code := one.__code__).co_filename):
-            if f"{function}.".startswith(f"{code.co_qualname}.") and code.co_firstlineno <= line:
+        elif isinstance(one, FunctionType) and is_user_file(one.__code__.co_filename):
+            code = one.__code__
+            encloses = f"{function}.".startswith(f"{code.co_qualname}.")
+            if encloses and code.co_firstlineno <= line:
                 return traceback.FrameSummary(code.co_filename, line, function.rpartition(".")[2])
             parts = one.__globals__.values()
         for part in map(unwrap_method, parts):
@@ -139,41 +153,58 @@ def _locate(cls: type, function: str, line: int) -> traceback.FrameSummary:
 def merge(logs: Mapping[str, MemberLog], faults: Iterable[Frame], trace: ProtocolTrace) -> None:
     """Fill an empty trace with the members' steps and the faults, in causal order."""
     frames = [replace(frame, lost=[]) for frame in faults]
-    sent = {one.id for log in logs.values() for frame, _, _ in log.frames for one in frame.sent}
-    for name, log in logs.items():
-        for frame, message, sent_at in log.frames:
-            frames.append(replace(frame, lost=[], effects=list(frame.effects), sent=list(frame.sent)))
-            if message is not None and message.id not in sent:  # the sender's log is out of reach
-                sent.add(message.id)
-                frames.append(Frame("wait", sent_at, sent=[message]))
-        for start, at in log.killed.items():
-            if start < len(log.last_steps):
-                frames.append(
-                    Frame("kill", max(at, log.last_steps[start] + TICK), name, variables={name: None})
-                )
+    frames += _frames_of(logs)
     frames.sort(key=lambda frame: (frame.kind != "start", frame.at))
-    delivered = {frame.message for frame in frames}
+
     starts = sum(frame.kind == "start" for frame in frames)
-    first = max(starts, len(frames) - MAX_STEPS)
-    trace.frames = [_summary(frames[:first], {frame.message for frame in frames[first:]}, cut=first > starts)]
-    if first > starts:
-        links = [frame for frame in frames[:first] if frame.kind in ("partition", "heal")]
-        trace.frames += [frame for frame in links[-1:] if frame.groups]
+    first_shown = max(starts, len(frames) - MAX_STEPS)
+    earlier = frames[:first_shown]
+    shown = frames[first_shown:]
+    is_cut = first_shown > starts
+
+    trace.frames = [_summary(earlier, {frame.message for frame in shown}, cut=is_cut)]
+    if is_cut:
+        link_changes = [frame for frame in earlier if frame.kind in ("partition", "heal")]
+        if link_changes and link_changes[-1].groups:  # this partition is still in force
+            trace.frames.append(link_changes[-1])
         trace.note += f" The recording is cut: it shows the last {MAX_STEPS:,} steps."
     if any(log.has_gap for log in logs.values()):
         trace.note += " Some steps are missing, because they could not be read in time."
-    trace.frames += frames[first:]
-    _mark_losses(trace.frames, delivered)
+    trace.frames += shown
+
+    _mark_losses(trace.frames, delivered={frame.message for frame in frames})
     trace.operations = operations_in(trace)
 
 
+def _frames_of(logs: Mapping[str, MemberLog]) -> Iterator[Frame]:
+    """Yield copies of the members' steps, and the kills and sends that no log has."""
+    sent: set[str] = set()
+    for log in logs.values():
+        for frame, _, _ in log.frames:
+            sent.update(one.id for one in frame.sent)
+
+    for name, log in logs.items():
+        for frame, message, sent_at in log.frames:
+            yield replace(frame, lost=[], effects=list(frame.effects), sent=list(frame.sent))
+            if message is not None and message.id not in sent:  # the sender's log is out of reach
+                sent.add(message.id)
+                yield Frame("wait", sent_at, sent=[message])
+        for start, found_dead in log.killed.items():
+            if start < len(log.last_steps):
+                at = max(found_dead, log.last_steps[start] + TICK)
+                yield Frame("kill", at, name, variables={name: None})
+
+
 def _summary(frames: list[Frame], needed: set[str], *, cut: bool) -> Frame:
-    """Return the frame before the first step, which stands for the given frames."""
+    """Return the frame before the first step, which stands for `frames`; if `cut`, with only the `needed` messages."""
     summary = Frame("start", frames[-1].at if cut else 0.0)
     for frame in frames:
         summary.variables |= frame.variables
-        summary.sent += [message for message in frame.sent if not cut or message.id in needed]
-        summary.effects += [] if cut else frame.effects
+        if cut:
+            summary.sent += [message for message in frame.sent if message.id in needed]
+        else:
+            summary.sent += frame.sent
+            summary.effects += frame.effects
     return summary
 
 
@@ -186,5 +217,6 @@ def _mark_losses(frames: list[Frame], delivered: set[str]) -> None:
         for message in frame.sent:
             if message.id not in delivered:
                 waiting.setdefault(message.target, []).append(message.id)
-        for name in filter(down.get, list(waiting)):
-            frame.lost += waiting.pop(name)
+        for name in list(waiting):
+            if down.get(name):
+                frame.lost += waiting.pop(name)

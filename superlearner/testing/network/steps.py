@@ -23,13 +23,15 @@ if TYPE_CHECKING:
 
 #: One step fires at most this many timers in search of one that has an effect.
 _MAX_SKIPPED = 60
+#: Seconds that each step adds to the times in the history, so that no two steps are simultaneous.
+_STEP_DURATION = 1e-9
 
 
 def applies(world: World, step: NetworkStep) -> bool:
     """Return whether a step can be taken now."""
     match step.kind:
         case "deliver" if step.detail not in world.flying:
-            message = world.messages.get(step.detail)
+            message = world.messages.get(step.detail)  # one that has arrived before may arrive again
             return bool(message and message.deliveries and "duplicate_message" in world.network.allowed)
         case "drop":
             return step.detail in world.flying
@@ -38,9 +40,10 @@ def applies(world: World, step: NetworkStep) -> bool:
         case "timer":
             return world.next_timer_of(step.member) < inf
         case "request":
-            return world.is_idle(step.member) and bool(
-                world.network.workload or not isinstance(step.detail, int)
-            )
+            needs_workload = isinstance(step.detail, int)
+            if needs_workload and not world.network.workload:
+                return False
+            return world.is_idle(step.member)
         case "kill":
             return world.instance_of(step.member) is not None
         case "restart":
@@ -70,20 +73,24 @@ def _restart(world: World, step: NetworkStep) -> None:
 
 
 def _timer(world: World, step: NetworkStep) -> None:
+    """Fire a member's timers, up to the one that the step's detail describes."""
     instance = world.instance_of(step.member)
     assert instance is not None
-    before = variables_of(instance.server) if step.detail == "change" else None
-    for _ in range(1 if step.detail == "next" else _MAX_SKIPPED):
+    stops_at_change = step.detail == "change"
+    before = variables_of(instance.server) if stops_at_change else None
+    most_timers = 1 if step.detail == "next" else _MAX_SKIPPED
+    for _ in range(most_timers):
         instance.fire()
         if world.had_effect or instance.server.dead or not instance.process.alive or instance.due() == inf:
             break
-        if before is not None and (world.printed_in == step.id or before != variables_of(instance.server)):
+        if stops_at_change and (world.printed_in == step.id or before != variables_of(instance.server)):
             break
     _after_running(world, instance)
 
 
 def _boot(world: World, member: Member) -> None:
-    member.instance = instance = Instance(member)
+    instance = Instance(member)
+    member.instance = instance
     instance.start()
     _after_running(world, instance)
 
@@ -95,11 +102,13 @@ def _after_running(world: World, instance: Instance) -> None:
     if not instance.process.alive:
         if world.violation is None:
             _stop(world, instance)
-    elif instance.server.dead and (error := exit_error(instance.server.reason)) is not None:
-        world.crashed(instance.member.name, error)
     elif instance.server.dead:
-        instance.member.finished = True
-        _stop(world, instance)
+        error = exit_error(instance.server.reason)
+        if error is None:
+            instance.member.finished = True
+            _stop(world, instance)
+        else:
+            world.crashed(instance.member.name, error)
 
 
 def _stop(world: World, instance: Instance) -> None:
@@ -112,9 +121,9 @@ def _stop(world: World, instance: Instance) -> None:
 
 def _request(world: World, step: NetworkStep) -> None:
     instance = world.instance_of(step.member)
-    request = step.detail
     assert instance is not None
-    request = Frozen(world.drawn(request) if isinstance(request, int) else request, "the request").thaw()
+    request = world.drawn(step.detail) if isinstance(step.detail, int) else step.detail
+    request = _copy(request, "the request")
     if step.member in world.network.clients:
         instance.run(_begin_operation, world, instance, request)
     else:
@@ -125,27 +134,39 @@ def _request(world: World, step: NetworkStep) -> None:
 
 def _begin_operation(world: World, instance: Instance, request: tuple[Any, ...]) -> None:
     client = instance.member.name
-    index = world.pending[client] = len(world.history)
-    world.history.append(operation(client, *Frozen(request).thaw(), invoked=_instant(world), number=index))
-    world.note(client, "request", world.history[index].call)
+    index = len(world.history)
+    world.pending[client] = index
+    begun = operation(client, *_copy(request, "the request"), invoked=_instant(world), number=index)
+    world.history.append(begun)
+    world.note(client, "request", begun.call)
+
     reply = instance.kernel.post_call(client, request, instance.kernel.outside)
     reply.add_done_callback(partial(_end_operation, world, client))
 
 
 def _end_operation(world: World, client: str, reply: asyncio.Future[Any]) -> None:
-    if reply.exception() is None:
-        value, error = reply.result()
-        index = world.pending.pop(client)
-        value = Frozen(value, "the result").thaw()
-        ended = {"completed": _instant(world), "outcome": "ok", "value": value}
-        world.returned = replace(world.history[index], **({"reason": one_line(error)} if error else ended))
-        world.history[index] = world.returned
-        world.note(client, "return", result_text(value, error))
+    if reply.exception() is not None:  # the client has crashed
+        return
+    value, error = reply.result()
+    index = world.pending.pop(client)
+    value = _copy(value, "the result")
+
+    begun = world.history[index]
+    if error:
+        world.returned = replace(begun, reason=one_line(error))
+    else:
+        world.returned = replace(begun, completed=_instant(world), outcome="ok", value=value)
+    world.history[index] = world.returned
+    world.note(client, "return", result_text(value, error))
+
+
+def _copy(value: Any, what: str) -> Any:
+    return Frozen(value, what).thaw()
 
 
 def _instant(world: World) -> float:
-    """Return the time for the history, in which no two steps are simultaneous."""
-    return world.time + 1e-9 * len(world.steps)
+    """Return the time for the history."""
+    return world.time + _STEP_DURATION * len(world.steps)
 
 
 # -- The network
@@ -179,15 +200,20 @@ def _partition(world: World, step: NetworkStep) -> None:
 
 def _stabilize(world: World, _step: NetworkStep) -> None:
     """End all faults: lose what is overdue if that is allowed, and restart all members that may not stay down."""
-    world.groups, network = (), world.network
+    network = world.network
+    world.groups = ()
     if "lose_message" in network.allowed:
         for message in world.in_flight:
             if message.due < world.time:
                 world.lose(message)
+
     members = (world.members[name] for name in network.classes)
     down = [member for member in members if member.instance is None and not member.finished]
-    for member in down[(len(network.classes) - 1) // 2 * ("kill" in network.allowed) :]:
+    minority = (len(network.classes) - 1) // 2
+    may_stay_down = minority if "kill" in network.allowed else 0
+    for member in down[may_stay_down:]:
         _boot(world, member)
+
     world.stable_since = world.time
     world.live = False
 

@@ -11,8 +11,23 @@ from superlearner.testing.network.message import Message
 from superlearner.testing.network.scheduler import ChangeRates, Scheduler
 from superlearner.testing.network.world import World
 
-#: After this many latencies without a step, a run counts as idle.
+#: For each message, the probabilities that it is lost, duplicated or late.
+_LOSS = (0, 0, 0.1, 0.3)
+_DUPLICATION = (0, 0, 0.2)
+_LATENESS = (0, 0.05, 0.2, 0.5)
+#: In latencies: the shortest delay of any message, the longest of a late one, and the longest downtime of a member.
+_SHORTEST_DELAY = 0.25
+_LONGEST_DELAY = (3, 15, 100)
+_LONGEST_DOWNTIME = 100
+#: For each step, the probabilities that a partition begins or ends, a timer fires early, or a request is made.
+_CUT = (0, 0.003, 0.02)
+_EARLY_TIMER = (0, 0.02, 0.08)
+_LOAD = (0.02, 0.08, 0.2)
+#: A partition is this many times as likely right after a broadcast.
+_CUT_AFTER_BROADCAST = 5
+#: After this many latencies without a step, a run counts as idle; a request is then made with this probability.
 _IDLE = 5
+_REQUEST_WHEN_IDLE = 0.5
 
 
 class Timeline(Scheduler):
@@ -20,15 +35,16 @@ class Timeline(Scheduler):
 
     def __init__(self, world: World, rates: ChangeRates, faults: frozenset[str]) -> None:
         super().__init__(world, rates, faults)
-        #: For each message, the probabilities of its faults, and its longest delay in multiples of the latency.
-        self._loss = self.pick("lose_message", 0, 0, 0.1, 0.3)
-        self._duplication = self.pick("duplicate_message", 0, 0, 0.2)
-        self._lateness = self.pick("delay_message", 0, 0.05, 0.2, 0.5)
-        self._delay = self.rng.choice((3, 15, 100))
-        #: For each step, the probabilities that a partition begins or ends, a timer fires early, or a request is made.
-        self._cut = self.pick("partition", 0, 0.003, 0.02)
-        self._early_timer = self.pick("clock_jump", 0, 0.02, 0.08)
-        self._load = self.rng.choice((0.02, 0.08, 0.2)) * (self.network.workload is not None)
+        self._loss = self.pick("lose_message", _LOSS)
+        self._duplication = self.pick("duplicate_message", _DUPLICATION)
+        self._lateness = self.pick("delay_message", _LATENESS)
+        self._longest_delay = self.rng.choice(_LONGEST_DELAY)
+        self._cut = self.pick("partition", _CUT)
+        self._early_timer = self.pick("clock_jump", _EARLY_TIMER)
+        load = self.rng.choice(_LOAD)
+        self._load = 0 if self.network.workload is None else load
+
+        self._requesters = self.clients or self.members
         #: What is planned: the time, a tie-breaker, and the kind, member and detail of a step.
         self._agenda: list[tuple[float, int, Any, str, Any]] = []
         self._order = itertools.count()
@@ -36,47 +52,50 @@ class Timeline(Scheduler):
 
     def sent(self, messages: list[Message]) -> None:
         """Lose, duplicate or delay each message. Where none can be delayed, they arrive automatically."""
-        rng = self.rng
-        delays = "delay_message" in self.network.allowed
+        arrive_automatically = "delay_message" not in self.network.allowed
         for message in messages:
-            if rng.random() < self._loss:
-                if not delays:
+            is_lost = self.chance(self._loss)
+            is_duplicated = not is_lost and self.chance(self._duplication)
+            if arrive_automatically:
+                if is_lost:
                     self._plan(0, "drop", "", message.id)
-                continue
-            twice = rng.random() < self._duplication
-            if twice and not delays:
-                self._plan(0, "duplicate", "", message.id)
-            for _ in range((1 + twice) * delays):
-                delay = rng.uniform(0.25, self._delay if rng.random() < self._lateness else 1)
-                self._plan(delay * self.network.latency, "deliver", message.target, message.id)
+                elif is_duplicated:
+                    self._plan(0, "duplicate", "", message.id)
+            elif not is_lost:
+                self._plan_delivery(message)
+                if is_duplicated:
+                    self._plan_delivery(message)
+
+    def _plan_delivery(self, message: Message) -> None:
+        longest = self._longest_delay if self.chance(self._lateness) else 1
+        delay = self.rng.uniform(_SHORTEST_DELAY, longest)
+        self._plan(delay * self.network.latency, "deliver", message.target, message.id)
 
     def proceed(self) -> bool:
         """Take the step that is due first."""
         world = self.world
-        allowed = self.network.allowed
-        timers = "clock_jump" not in allowed
-        messages = "delay_message" not in allowed
+        latency = self.network.latency
+        # What no allowed fault can shift in time happens automatically.
+        automatic_timers = "clock_jump" not in self.network.allowed
+        automatic_messages = "delay_message" not in self.network.allowed
         planned = self._agenda[0][0] if self._agenda else inf
-        due, owner = (inf, "") if timers else world.next_timer()
-        if (timers or messages) and world.advance(min(planned, due), timers=timers, messages=messages):
+        timer_due, owner = (inf, "") if automatic_timers else world.next_timer()
+        if (automatic_timers or automatic_messages) and world.advance(
+            min(planned, timer_due), timers=automatic_timers, messages=automatic_messages
+        ):
             return True
+
         # Requests are drawn after steps, so there would be none while only a delayed message is on its way.
-        idle = self._load and due == inf and world.time + _IDLE * self.network.latency < planned < inf
-        ready = list(filter(world.is_idle, self.clients or self.members)) if idle else []
-        if ready and self.rng.random() < 0.5:
-            self._plan(self.network.latency, "request", self.rng.choice(ready))
-        elif due < planned:
-            world.choose("timer", owner, "next", due)
+        is_idle = timer_due == inf and world.time + _IDLE * latency < planned < inf
+        ready = list(filter(world.is_idle, self._requesters)) if self._load and is_idle else []
+        if ready and self.chance(_REQUEST_WHEN_IDLE):
+            self._plan(latency, "request", self.rng.choice(ready))
+        elif timer_due < planned:
+            world.choose("timer", owner, "next", timer_due)
         elif self._agenda:
-            at, _, kind, name, detail = heappop(self._agenda)
-            if kind == "request":
-                self.request(name, at)
-            elif kind == "crash":
-                self._stop(name)
-            else:
-                world.choose(kind, name, detail, at)
+            self._take_planned_step()
         elif self._load and not world.pending:
-            self._plan(self.network.latency, "request", self.rng.choice(self.clients or self.members))
+            self._plan(latency, "request", self.rng.choice(self._requesters))
         else:
             return False
         return True
@@ -84,35 +103,51 @@ class Timeline(Scheduler):
     def _plan(self, delay: float, kind: str, name: str = "", detail: Any = None) -> None:
         heappush(self._agenda, (self.world.time + delay, next(self._order), kind, name, detail))
 
+    def _take_planned_step(self) -> None:
+        at, _, kind, name, detail = heappop(self._agenda)
+        if kind == "request":
+            self.request(name, at)
+        elif kind == "crash":
+            self._stop(name)
+        else:
+            self.world.choose(kind, name, detail, at)
+
     def _observe(self) -> None:
+        """Plan what follows from the last step: the fate of its messages, faults, and a request."""
         rng = self.rng
         step = self.world.steps[-1]
         self.sent(self.new_messages())
-        ran = step.kind in ("deliver", "timer", "request")
+
+        member_ran = step.kind in ("deliver", "timer", "request")
         if step.failing_write:
             self._plan(0, "restart", step.member)
-        elif ran and self.crashes(step.member):
+        elif member_ran and self.crashes(step.member):
             self._plan(0, "crash", step.member)
-        if rng.random() < self._cut * (5 if self.is_broadcast() else 1):
-            self._partition(step.member if ran else rng.choice(self.members))
-        if rng.random() < self._early_timer:
+
+        if self.chance(self._cut * _CUT_AFTER_BROADCAST if self.is_broadcast() else self._cut):
+            self._partition(step.member if member_ran else rng.choice(self.members))
+        if self.chance(self._early_timer):
             self._plan(0, "timer", rng.choice(self.members + self.clients), "message")
-        if rng.random() < self._load:
-            self._plan(0, "request", rng.choice(self.clients or self.members))
+        if self.chance(self._load):
+            self._plan(0, "request", rng.choice(self._requesters))
 
     def _stop(self, name: str) -> None:
+        """Kill a member for good, or restart it immediately, or after some time."""
         if self.stays_down():
             self.world.choose("kill", name)
         elif "restart" in self.faults:
-            downtime = self.rng.choice((0, self.rng.uniform(0, 100))) * self.network.latency
+            downtime = self.rng.choice((0, self.rng.uniform(0, _LONGEST_DOWNTIME))) * self.network.latency
             if downtime:
                 self.world.choose("kill", name)
             self._plan(downtime, "restart", name)
 
     def _partition(self, name: str) -> None:
+        """Cut off this member, or a random half of all; or heal the network."""
         names = self.members + self.clients
-        apart = self.rng.choice(([name], [], self.rng.sample(names, len(names) // 2)))
+        half = self.rng.sample(names, len(names) // 2)
+        apart = self.rng.choice(([name], [], half))
         if apart:
-            self._plan(0, "partition", "", (tuple(apart), tuple(one for one in names if one not in apart)))
+            rest = [one for one in names if one not in apart]
+            self._plan(0, "partition", "", (tuple(apart), tuple(rest)))
         elif self.world.groups:
             self._plan(0, "heal")

@@ -35,16 +35,20 @@ class _Text(reprlib.Repr):
             f"{self.repr1(k, level - 1)}: {self.repr1(v, level - 1)}"
             for k, v in islice(x.items(), self.maxdict)
         ]
-        return "{" + ", ".join([*items, *["..."] * (len(x) > self.maxdict)]) + "}"
+        if len(x) > self.maxdict:
+            items.append("...")
+        return "{" + ", ".join(items) + "}"
 
     def repr_instance(self, x: Any, level: int) -> str:
         if isinstance(x, enum.Enum):
             return f"{type(x).__name__}.{x.name}"
         if isinstance(x, dict):
             return self.repr_dict(x, level)
-        has_repr = any("__repr__" in vars(cls) for cls in type(x).__mro__[:-1])
+
+        has_repr = any("__repr__" in vars(cls) for cls in type(x).__mro__ if cls is not object)
         plain = not has_repr or dataclasses.is_dataclass(x)
-        if plain and level > 0 and (attributes := fields_of(x)):
+        attributes = fields_of(x) if plain and level > 0 else None
+        if attributes:
             inside = ", ".join(f"{name}={self.repr1(value, level - 1)}" for name, value in attributes.items())
             return f"{type(x).__name__}({inside})"
         if plain or isinstance(x, asyncio.Future):
@@ -77,14 +81,19 @@ def timer_text(callback: Any, args: tuple[Any, ...]) -> str:
             return f"timeout of a call to {args[1]}" if args else "timeout of a call"
         case "_on_silence":
             return "Timeout()"
-        case name:
-            return {"_set_result_unless_cancelled": "sleep", "<lambda>": "callback"}.get(name, "timeout")
+        case "_set_result_unless_cancelled":
+            return "sleep"
+        case "<lambda>":
+            return "callback"
+        case _:
+            return "timeout"
 
 
 def fields_of(state: Any) -> Mapping[str, Any] | None:
     """Return the named parts of a state; None if it has none."""
     if isinstance(state, dict):
-        return state if 0 < len(state) <= _MAX_VARIABLES and all(type(key) is str for key in state) else None
+        is_record = 0 < len(state) <= _MAX_VARIABLES and all(type(key) is str for key in state)
+        return state if is_record else None
     if isinstance(state, type | enum.Enum):
         return None
     if attributes := getattr(state, "__dict__", None):
@@ -95,9 +104,8 @@ def fields_of(state: Any) -> Mapping[str, Any] | None:
 
 def variables_of(process: Any) -> dict[str, str]:
     """Return the variables of a server's process as text: the parts of its state, and its own attributes."""
-    own = {
-        f"self.{name}": value
-        for name, value in getattr(getattr(process, "server", None), "__dict__", {}).items()
-    }
-    variables = {**(fields_of(process.state) or {"state": process.state}), **own}
+    variables = dict(fields_of(process.state) or {"state": process.state})
+    server = getattr(process, "server", None)
+    for name, value in getattr(server, "__dict__", {}).items():
+        variables[f"self.{name}"] = value
     return {name: text_of(value) for name, value in islice(variables.items(), _MAX_VARIABLES)}

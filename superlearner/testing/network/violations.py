@@ -27,6 +27,8 @@ if TYPE_CHECKING:
 
 #: The budget of one check of linearizability, which is exponential in the number of unfinished operations.
 _PLACEMENTS = 20_000
+#: The budget of each check while a history is shrunk.
+_SHRINK_PLACEMENTS = _PLACEMENTS // 10
 _UNDECIDED = "A history had too many unfinished operations to be checked for linearizability to its end."
 
 
@@ -48,34 +50,40 @@ class Contradiction(AssertionError):
 
 def name_of(one: Any) -> str:
     """Return the name of a property."""
-    return str(getattr(getattr(one, "func", one), "__name__", type(one).__name__))
+    function = getattr(one, "func", one)  # of a `partial`
+    return str(getattr(function, "__name__", type(one).__name__))
 
 
 def check(world: World, began: list[float]) -> None:
     """Check the properties after a step. The time limit counts from the last entry of `began`."""
     network = world.network
-    one: Any = None
+    checking: Any = None  # the property that is to blame for an exception
     try:
-        for one in network.always:
-            _require(one, world)
+        for checking in network.always:
+            _require(checking, world)
+
         if world.returned is not None and network.model is not None and _UNDECIDED not in world.warnings:
-            one, began[-1] = linearizable, inf  # it has a budget instead of a time limit
+            checking = linearizable
+            began[-1] = inf  # it has a budget instead of a time limit
             if not linearizable(world.history, network.model):
                 world.warnings.add(_UNDECIDED)
             began[-1] = wall_clock()
-        for one in network.sometimes:
-            if one not in world.reached and one(world):
-                world.reached.add(one)
+
+        for checking in network.sometimes:
+            if checking not in world.reached and checking(world):
+                world.reached.add(checking)
+
         if world.stable_since is not None and not world.live:
             try:
-                for one in network.eventually:
-                    _require(one, world)
+                for checking in network.eventually:
+                    _require(checking, world)
                 world.live = True
             except AssertionError:
-                if world.time >= world.stable_since + network.deadline and world.steps[-1].kind == "wait":
+                is_overdue = world.time >= world.stable_since + network.deadline
+                if is_overdue and world.steps[-1].kind == "wait":
                     raise
     except (Exception, NeverEnds, member.Halt) as error:
-        world.fail(name_of(one), error)
+        world.fail(name_of(checking), error)
 
 
 def _require(one: Property, world: World) -> None:
@@ -99,11 +107,11 @@ def linearizable(history: Sequence[Operation], model: linearizability.Model, mes
     def still_fails(kept: tuple[Operation, ...]) -> bool:
         if not is_register:  # any other operation may have had an effect
             unknown = [replace(one, outcome="unknown", completed=None) for one in history if one not in kept]
-            return holds([*kept, *unknown], _PLACEMENTS // 10) is False
+            return holds([*kept, *unknown], _SHRINK_PLACEMENTS) is False
         # Without the operation that supplied a result, any history would fail.
         results = [one.value for one in kept if one.value is not None]
-        whole = all(one in kept or one.argument not in results for one in history)
-        return whole and holds(kept, _PLACEMENTS // 10) is False
+        keeps_suppliers = all(one in kept or one.argument not in results for one in history)
+        return keeps_suppliers and holds(kept, _SHRINK_PLACEMENTS) is False
 
     if is_register and all(one.kind != "cas" for one in history):
         # An unfinished operation matters only if it has written a value that was read.
@@ -111,7 +119,9 @@ def linearizable(history: Sequence[Operation], model: linearizability.Model, mes
         history = [
             one for one in history if one.outcome == "ok" or (one.kind == "write" and one.argument in read)
         ]
-    if (verdict := holds(history, _PLACEMENTS)) is False:
+
+    verdict = holds(history, _PLACEMENTS)
+    if verdict is False:
         culprits = shrink(tuple(history), still_fails)
         calls = "; ".join(map(describe_operation, culprits))
         which = "these operations explains their" if is_register else "the operations explains these"
@@ -121,10 +131,12 @@ def linearizable(history: Sequence[Operation], model: linearizability.Model, mes
 
 def describe_operation(operation: Operation) -> str:
     """Return an operation with its client and its result."""
+    call = f"{operation.client}'s {operation.call}"
     if operation.outcome != "ok":
-        return f"{operation.client}'s {operation.call}, unfinished"
-    silent = operation.value is None and operation.argument is not None
-    return f"{operation.client}'s {operation.call}" + ("" if silent else f" → {text_of(operation.value)}")
+        return f"{call}, unfinished"
+    if operation.value is None and operation.argument is not None:  # such as a write
+        return call
+    return f"{call} → {text_of(operation.value)}"
 
 
 def is_endless(error: BaseException) -> bool:
@@ -134,8 +146,8 @@ def is_endless(error: BaseException) -> bool:
 
 def is_refusal(error: BaseException) -> bool:
     """Return whether an exception only says that a member did not reply to `World.ask`."""
-    *_, (frame, _) = traceback.walk_tb(error.__traceback__)
-    return frame.f_code is member.Instance.ask.__code__
+    frames = [frame for frame, _ in traceback.walk_tb(error.__traceback__)]
+    return frames[-1].f_code is member.Instance.ask.__code__
 
 
 def describe(error: BaseException) -> str:
@@ -149,25 +161,32 @@ def violation_of(
 ) -> tuple[TracedViolation, Failure]:
     """Describe the exception of a property, or of the member `crashed`."""
     failure = Failure.of(error)
-    message = f"{crashed} crashed: {failure.summary}" if crashed else failure.summary
-    if isinstance(error, AssertionError) and not crashed:
-        message = message.partition(": ")[2] or message
-    if name == "endless_loop" and crashed:
+    if crashed and name == "endless_loop":
         message = f"{crashed} was stopped: a handler keeps running, and never waits or returns"
+    elif crashed:
+        message = f"{crashed} crashed: {failure.summary}"
+    elif isinstance(error, AssertionError):
+        _, _, text = failure.summary.partition(": ")
+        message = text or failure.summary
+    else:
+        message = failure.summary
+
+    earlier = None
+    if isinstance(error, Contradiction):
+        earlier = error.step
+    elif world.recorder is not None and not crashed:
+        earlier = world.recorder.earlier
+
     # The last line of the details repeats the message.
     details = failure.details.removesuffix(failure.summary).rstrip()
-    earlier = error.step if isinstance(error, Contradiction) else None
-    if not isinstance(error, Contradiction) and world.recorder is not None and not crashed:
-        earlier = world.recorder.earlier
     words = set(re.findall(r"[\w-]+", message))
+    operations = error.operations if isinstance(error, Unordered) else ()
     violation = TracedViolation(
-        name,
-        message,
-        "\n".join(filter(None, (details, note))),
-        tuple(name for name in world.members if name in words),
-        earlier if earlier and earlier < len(world.steps) else None,
-        tuple(
-            operation.number for operation in getattr(error, "operations", ()) if isinstance(error, Unordered)
-        ),
+        property=name,
+        message=message,
+        details="\n".join(part for part in (details, note) if part),
+        members=tuple(one for one in world.members if one in words),
+        earlier=earlier if earlier and earlier < len(world.steps) else None,
+        operations=tuple(operation.number for operation in operations),
     )
     return violation, failure

@@ -34,6 +34,14 @@ if TYPE_CHECKING:
     from superlearner.testing.network.recorder import TraceRecorder
 
 _DUE = attrgetter("due")
+#: The most warnings of a run, and of a search.
+MAX_WARNINGS = 5
+#: A large prime that spreads seeds, so that ``seed * SEED_STRIDE + number`` differs for all seeds and numbers in use.
+SEED_STRIDE = 1_000_003
+#: The members' clocks are ahead of the run's time by distinct multiples of `_OFFSET_STEP` seconds. They are drawn from
+#: a range with one multiple for each member, and `_OFFSET_SLACK` seconds more.
+_OFFSET_STEP = 10
+_OFFSET_SLACK = 500
 #: After such a step the faults have not ended, even if they had before.
 _DISTURBING = frozenset({"kill", "restart", "drop", "partition", "request"})
 
@@ -41,11 +49,13 @@ _DISTURBING = frozenset({"kill", "restart", "drop", "partition", "request"})
 class _Addresses(dict[str, SandboxAddress]):
     """The members' addresses; looking up any other name adds a warning."""
 
-    warnings: set[str]
+    def __init__(self, names: Iterable[str], warnings: set[str]) -> None:
+        super().__init__((name, SandboxAddress(name, name)) for name in names)
+        self._warnings = warnings
 
     def get(self, name: str, default: Any = None) -> Any:
-        if name not in self and "/" not in name and len(self.warnings) < 5:
-            self.warnings.add(f"A message was addressed to {name!r}, but no member has that name.")
+        if name not in self and "/" not in name and len(self._warnings) < MAX_WARNINGS:
+            self._warnings.add(f"A message was addressed to {name!r}, but no member has that name.")
         return super().get(name, default)
 
 
@@ -63,6 +73,7 @@ class World:
         self.seed = seed
         self.recorder = recorder
         self.globals = globals or ProcessGlobals(network)
+
         #: Simulated seconds since the start. Each member's own clock differs from this.
         self.time = 0.0
         #: The steps so far.
@@ -77,7 +88,8 @@ class World:
         #: The operation that the last step finished.
         self.returned: Operation | None = None
         #: How often members have sent a message, and written to their disks.
-        self.messages_sent = self.writes = 0
+        self.messages_sent = 0
+        self.writes = 0
         #: Why the run has failed; None if it has not.
         self.violation: TracedViolation | None = None
         self.failure: Failure | None = None
@@ -90,27 +102,39 @@ class World:
         self.reached: set[Property] = set()
         #: How many steps of a replay no longer applied.
         self.skipped = 0
-        #: Decides whether the power fails during a write, and is called after each step: the hooks of a search.
-        self.power_fails: Callable[[], bool] | None = None
-        self.on_step: Callable[[], object] | None = None
-        names = [*network.classes, *network.clients]
-        offsets = random.Random(seed).sample(range(10, 10 * len(names) + 500, 10), len(names))
-        self.members = {name: Member(self, name, offset) for name, offset in zip(names, offsets, strict=True)}
         #: Why a pass may mean less than it seems to.
         self.warnings: set[str] = set()
-        self.addresses = _Addresses({name: SandboxAddress(name, name) for name in names})
-        self.addresses.warnings = self.warnings
+
+        #: A search's hook that decides whether the power fails during a write.
+        self.power_fails: Callable[[], bool] | None = None
+        #: A search's hook that is called after each step.
+        self.on_step: Callable[[], object] | None = None
+
+        names = [*network.classes, *network.clients]
+        possible_offsets = range(_OFFSET_STEP, _OFFSET_STEP * len(names) + _OFFSET_SLACK, _OFFSET_STEP)
+        offsets = random.Random(seed).sample(possible_offsets, len(names))
+        self.members = {name: Member(self, name, offset) for name, offset in zip(names, offsets, strict=True)}
+        self.addresses = _Addresses(names, self.warnings)
         #: The index in `history` of each client's pending operation.
         self.pending: dict[str, int] = {}
+        #: All messages of the run, and those that are in flight.
         self.messages: dict[MessageId, Message] = {}
         self.flying: dict[MessageId, Message] = {}
-        self._id: StepId = (0, 0)
-        self._positions: dict[str, int] = {}
-        self._writes_before = self._failing_write = 0
         #: The last step in which a member printed.
         self.printed_in: StepId | None = None
+
+        #: The id of the last step.
+        self._id: StepId = (0, 0)
+        #: By target, the position of the last message that this step has sent to it.
+        self._positions: dict[str, int] = {}
+        #: The value of `writes` before this step, and the number of its write during which the power fails.
+        self._writes_before = 0
+        self._failing_write = 0
+        #: Whether the run is on its way to the end of a plain wait.
         self._sleeping = False
+        #: The first exception of a background task, which may explain a later failure.
         self._background_error = ""
+        #: While the run is `active`: when the running handlers began, and the function that delivers an interrupt.
         self._turns: list[float] | None = None
         self._let_through: Callable[[], None] = lambda: None
 
@@ -119,8 +143,12 @@ class World:
     @property
     def states(self) -> dict[str, Any]:
         """The state of each running member, by name. Do not change them."""
-        found = ((name, self.members[name].instance) for name in self.network.classes)
-        return {name: one.server.state for name, one in found if one and one.server.status == "running"}
+        states = {}
+        for name in self.network.classes:
+            instance = self.members[name].instance
+            if instance is not None and instance.server.status == "running":
+                states[name] = instance.server.state
+        return states
 
     @property
     def in_flight(self) -> list[Message]:
@@ -129,9 +157,9 @@ class World:
 
     def connected(self, one: str, other: str) -> bool:
         """Return whether no partition separates two members."""
-        return (
-            not self.groups or one == other or any(one in group and other in group for group in self.groups)
-        )
+        if not self.groups or one == other:
+            return True
+        return any(one in group and other in group for group in self.groups)
 
     def ask(self, member: str, request: Any = "status") -> Any:
         """Return a running member's reply to a call, without taking a step.
@@ -141,7 +169,7 @@ class World:
         instance = self.instance_of(member)
         if instance is None or instance.server.status != "running":
             raise NoProcess(member)
-        if self._turns is None:
+        if self._turns is None:  # the caller is not a property, so an exception does not fail the run
             with exclusive, self.active():
                 return instance.ask(request)
         try:
@@ -172,7 +200,7 @@ class World:
     def drawn(self, number: int) -> tuple[Any, ...]:
         """Return a request of the workload: a method with its arguments, or one message."""
         assert self.network.workload is not None
-        request = self.network.workload(random.Random(self.seed * 1_000_003 + number), number)
+        request = self.network.workload(random.Random(self.seed * SEED_STRIDE + number), number)
         return request if isinstance(request, tuple) and self.network.clients else (request,)
 
     # -- Steps
@@ -208,23 +236,23 @@ class World:
 
     @property
     def script(self) -> tuple[NetworkStep, ...]:
-        """The steps from which `play` makes this run again."""
+        """The steps from which `replay` reproduces this run."""
         chosen = tuple(step for step in self.steps if not step.automatic)
-        if (
-            not self.steps
-            or not self.steps[-1].automatic
-            or (self.stable_since is not None and not self._sleeping)
-        ):
+        ends_automatically = bool(self.steps) and self.steps[-1].automatic
+        is_stabilizing = self.stable_since is not None and not self._sleeping
+        if not ends_automatically or is_stabilizing:
             return chosen
-        # The run has ended on the way to a chosen step.
-        return (
-            *chosen,
-            NetworkStep((self._id[0] + 1, 0), self.time, "wait", "", None if self._sleeping else "due"),
-        )
+
+        # The run has ended on the way to a chosen step, which a wait replaces.
+        detail = None if self._sleeping else "due"
+        return (*chosen, NetworkStep(self._next_chosen_id(), self.time, "wait", "", detail))
+
+    def _next_chosen_id(self) -> StepId:
+        return self._id[0] + 1, 0
 
     def choose(self, kind: StepKind, member: str = "", detail: Any = None, at: float = 0.0) -> bool:
-        """Play a new step, not before the time `at`."""
-        return self.play(NetworkStep((self._id[0] + 1, 0), max(at, self.time), kind, member, detail))
+        """Play a new step, not before the time `at`; return whether it was taken."""
+        return self.play(NetworkStep(self._next_chosen_id(), max(at, self.time), kind, member, detail))
 
     def replay(self, script: Iterable[NetworkStep]) -> None:
         """Play steps until the run fails, and count those that no longer apply."""
@@ -237,45 +265,57 @@ class World:
         if self.violation is not None:
             return False
         allowed = self.network.allowed
-        self._sleeping = waits = step.kind == "wait" and step.detail is None
-        timers = waits or "clock_jump" not in allowed
-        messages = waits or "delay_message" not in allowed
+        self._sleeping = step.kind == "wait" and step.detail is None
+        timers = self._sleeping or "clock_jump" not in allowed
+        messages = self._sleeping or "delay_message" not in allowed
         while (timers or messages) and self.advance(step.at, timers=timers, messages=messages):
             pass
+
         if not self.execute(step):
             return False
         self._sleeping = False
         if step.kind == "stabilize":
-            deadline = self.time + self.network.deadline
-            while not self.live and self.advance(deadline):
-                pass
-            if not self.live:
-                self._automatic("wait", deadline)
+            self._wait_until_live()
         return True
+
+    def _wait_until_live(self) -> None:
+        """Let time pass until the liveness properties hold. The step at their deadline fails the run."""
+        deadline = self.time + self.network.deadline
+        while not self.live and self.advance(deadline):
+            pass
+        if not self.live:
+            self._automatic("wait", deadline)
 
     def next_timer(self) -> tuple[float, str]:
         """Return when the next timer is due, and whose it is."""
         first = inf
         owner = ""
         for name, member in self.members.items():
-            if member.instance is not None and (due := member.instance.due()) < first:
+            due = inf if member.instance is None else member.instance.due()
+            if due < first:
                 first = due
                 owner = name
         return first, owner
 
     def advance(self, until: float, *, timers: bool = True, messages: bool = True) -> bool:
-        """Fire the next timer or deliver the next message, if it is due by then."""
-        due, name = self.next_timer() if timers else (inf, "")
+        """Fire the next timer or deliver the next message, if it is due by `until`; return whether one was."""
+        timer_due, owner = self.next_timer() if timers else (inf, "")
         if messages and self.flying:
             flying = self.flying.values()
+            # Without a `link`, all messages take equally long, so the oldest is due first.
             first = min(flying, key=_DUE) if self.network.link else next(iter(flying))
-            if first.due <= due:
-                return first.due <= until and self._automatic("deliver", first.due, first.target, first.id)
-        return due <= until and due < inf and self._automatic("timer", due, name, "next")
+            if first.due <= timer_due:
+                if first.due > until:
+                    return False
+                return self._automatic("deliver", first.due, first.target, first.id)
+        if timer_due > until or timer_due == inf:
+            return False
+        return self._automatic("timer", timer_due, owner, "next")
 
     def _automatic(self, kind: StepKind, at: float, member: str = "", detail: Any = None) -> bool:
-        step_id = self._id[0], self._id[1] + 1
-        return self.execute(NetworkStep(step_id, max(at, self.time), kind, member, detail, 0, True))
+        chosen, automatic = self._id
+        step = NetworkStep((chosen, automatic + 1), max(at, self.time), kind, member, detail, automatic=True)
+        return self.execute(step)
 
     def execute(self, step: NetworkStep) -> bool:
         """Take exactly this step, if it applies."""
@@ -290,7 +330,9 @@ class World:
 
     def _take(self, step: NetworkStep) -> None:
         assert self._turns is not None
-        self._id, self._failing_write, self._writes_before = step.id, step.failing_write, self.writes
+        self._id = step.id
+        self._failing_write = step.failing_write
+        self._writes_before = self.writes
         self.time = max(self.time, step.at)
         self.received = None
         self.sent = []
@@ -299,6 +341,7 @@ class World:
         if step.kind in _DISTURBING:
             self.stable_since = None
             self.live = False
+
         if self.recorder is not None:
             self.recorder.begin_step(self, step)
         with exclusive:  # waiting for another thread's step does not count towards the time limit
@@ -329,6 +372,7 @@ class World:
         member = instance.member
         target = to.sandbox
         payload = Frozen(value)
+
         recent = member.recent
         recent.append(self.time + member.offset)
         if len(recent) == recent.maxlen and recent[-1] - recent[0] < 1:
@@ -336,19 +380,23 @@ class World:
         if target not in self.members:
             self.note(member.name, "error", unknown_member(target, text_of(value)))
             return
-        position = self._positions[target] = self._positions.get(target, -1) + 1
+
         self.messages_sent += 1
-        key = (self._id, target, position)
+        position = self._positions.get(target, -1) + 1
+        self._positions[target] = position
+        id = (self._id, target, position)
         due = self.time + self.network.latency
-        if (link := self.network.link) is not None:
-            due += link(member.name, target, random.Random(f"{self.seed} {key}"), self.time)
-        message = Message(key, member.name, target, kind, payload, due, to.target, caller, call)
+        if self.network.link is not None:
+            due += self.network.link(member.name, target, random.Random(f"{self.seed} {id}"), self.time)
+
+        message = Message(id, member.name, target, kind, payload, due, to.target, caller, call)
         self.sent.append(message)
         self.launch(message)
 
     def launch(self, message: Message) -> None:
         """Put a message in flight, and lose it if it cannot arrive."""
-        self.messages[message.id] = self.flying[message.id] = message
+        self.messages[message.id] = message
+        self.flying[message.id] = message
         if self.recorder is not None:
             self.recorder.sent(message, by_member=message in self.sent)
         if message.due == inf or (self.groups and not self.connected(message.source, message.target)):
@@ -364,7 +412,9 @@ class World:
         """Count a write, and return whether the power fails during it."""
         self.writes += 1
         number = self.writes - self._writes_before
-        chosen = self.steps and not self.steps[-1].automatic
+        chosen = (
+            self.steps and not self.steps[-1].automatic
+        )  # only a chosen step can carry a fault into a replay
         if changes and chosen and self.power_fails is not None and self.power_fails():
             self.steps[-1] = self.steps[-1]._replace(failing_write=number)
             self._failing_write = number
@@ -398,9 +448,8 @@ class World:
         elif not isinstance(error, Halt):
             details = violations.describe(error)
             self.note(member, "error", details)
-            self._background_error = (
-                self._background_error or f"Earlier, a task of {member} raised:\n{details}"
-            )
+            if not self._background_error:
+                self._background_error = f"Earlier, a task of {member} raised:\n{details}"
 
     def fail(self, name: str, error: BaseException, member: str = "") -> None:
         """Fail the run, unless it has failed already; `member` is the one that has crashed, if any."""
