@@ -61,7 +61,7 @@ class BoundaryWatcher:
     plan
         The faults to inject.
     selected
-        Tells which faults to list with each boundary; None: boundaries are not listed.
+        Selects the faults to list with each boundary. If it is None, no boundaries are listed.
     """
 
     def __init__(
@@ -72,13 +72,18 @@ class BoundaryWatcher:
         self._selected = selected
         self._pending = list(plan)
         self._faultless = not plan
+
+        #: How often each description has occurred.
         self._counts: Counter[str] = Counter()
         #: The boundaries seen in the current step, each with its description and the faults that need its message.
         self._step: dict[Moment, tuple[str, tuple[PlannedFault, ...]]] = {}
+        #: For those that are replies, the connection.
         self._replies: dict[Moment, VirtualComm] = {}
-        #: The connections that carry replicas, and by worker its counts of received and handled messages.
+        #: The receiving ends of the connections that carry replicas.
         self._replicating: set[object] = set()
+        #: By worker, how many messages it has received, and how many it has handled.
         self._progress: dict[Process, tuple[int, int]] = {}
+
         #: The boundaries since the last planned fault.
         self.boundaries: list[Boundary] = []
         self.injected: list[Injected] = []
@@ -88,7 +93,8 @@ class BoundaryWatcher:
     def start(self, hosts: list[HostLoop]) -> None:
         """Begin a block; messages that were handled earlier are no boundaries."""
         for host in hosts:
-            self._progress.update({worker: (worker.handled, worker.handled) for worker in workers(host)})
+            for worker in workers(host):
+                self._progress[worker] = (worker.handled, worker.handled)
         self.mark("the explored block begins")
 
     def mark(self, description: str, content: Any = None, own: tuple[PlannedFault, ...] = ()) -> Moment:
@@ -108,13 +114,16 @@ class BoundaryWatcher:
         self._step = {}
         replies = self._replies
         self._replies = {}
+
         if not self._pending and self._selected is not None and step:
             shared = self._injector.applicable()  # the same for all boundaries of a step, so listed once
             for moment, (_, own) in step.items():
                 if faults := tuple(filter(self._selected, (*shared, *own))):
                     self.boundaries.append(Boundary(moment, faults))
                 shared = []
-        for strike in [strike for strike in self._pending if strike.moment in step]:
+
+        due = [strike for strike in self._pending if strike.moment in step]
+        for strike in due:
             description, own = step[strike.moment]
             if strike.fault in own or strike.fault in self._injector.applicable():
                 self._pending.remove(strike)
@@ -127,23 +136,44 @@ class BoundaryWatcher:
         """Mark the requests, replies and replicas that enter the network."""
         if comm.exempt or comm.op not in (CHANNEL_OP, PEER_OP, NODE_OP):
             return
+        for frame in message:
+            if comm.op == NODE_OP:
+                self._command(comm, frame[0])
+            elif comm.opener:
+                self._request(comm, frame)
+            else:
+                self._reply(comm, frame)
+
+    def _request(self, comm: VirtualComm, frame: Any) -> None:
+        """Mark a request; `superlearner.cluster.wire.channel` describes the frames."""
+        if frame[0] not in _REQUEST_VERBS:
+            return
+        if comm.op == CHANNEL_OP:
+            source = "the client"
+            target = frame[2]
+        else:
+            source, target = frame[5:7]
+        body = frame[-2]
+        self.mark(f"a message from {source} to {target} is in flight", body)
+
+    def _reply(self, comm: VirtualComm, frame: Any) -> None:
+        request_number = frame[0]
+        if request_number != 0:
+            status, body = frame[1:]
+        elif frame[1][0] == "answer":  # a push that carries a reply
+            status, body = frame[1][3:]
+        else:
+            return
+
+        here = comm.end.process.name
+        receiver = "the client" if comm.op == CHANNEL_OP else f"node {comm.end.other.process.name}"
+        description = f"a reply from node {here} to {receiver} is in flight"
+        moment = self.mark(description, None if status else body, own=(PlannedFault("lose_reply", here),))
+        self._replies[moment] = comm
+
+    def _command(self, comm: VirtualComm, command: Any) -> None:
         here = comm.end.process.name
         there = comm.end.other.process.name
-        for one in message:
-            if comm.op == NODE_OP:
-                self._command(comm, one[0], here, there)
-            elif comm.opener:
-                if one[0] in _REQUEST_VERBS:
-                    source, target = ("the client", one[2]) if comm.op == CHANNEL_OP else one[5:7]
-                    self.mark(f"a message from {source} to {target} is in flight", one[-2])
-            elif one[0] != 0 or one[1][0] == "answer":
-                status, body = one[1:] if one[0] != 0 else one[1][3:]
-                receiver = "the client" if comm.op == CHANNEL_OP else f"node {there}"
-                description = f"a reply from node {here} to {receiver} is in flight"
-                own = (PlannedFault("lose_reply", here),)
-                self._replies[self.mark(description, None if status else body, own)] = comm
-
-    def _command(self, comm: VirtualComm, command: Any, here: str, there: str) -> None:
         if command in ("store", "copy"):
             self._replicating.add(comm.end.other)
             self._injector.replicating(comm)
@@ -165,8 +195,10 @@ class BoundaryWatcher:
         elif frame[0] == "ready":
             self.mark(f"{sandbox} has started")
         elif frame[0] == "out" and frame[1] in MESSAGE_VERBS:
-            own = tuple(PlannedFault(kind, frame[3]) for kind in _COPIES)
-            moment = self.mark(f"{sandbox} has sent a message to {frame[3]}", frame[5], own)
+            target = frame[3]
+            body = frame[5]
+            own = tuple(PlannedFault(kind, target) for kind in _COPIES)
+            moment = self.mark(f"{sandbox} has sent a message to {target}", body, own)
             for strike in self._pending:
                 if strike.moment == moment and strike.fault in own:
                     return _COPIES[strike.fault.kind]
@@ -175,11 +207,14 @@ class BoundaryWatcher:
     def host_ran(self, host: HostLoop) -> None:
         """Mark the messages that have entered or left a mailbox."""
         for worker in workers(host):
-            before = self._progress.get(worker, (0, 0))
-            now = worker.handled + len(worker.mailbox), worker.handled
-            if now != before:
-                self._progress[worker] = now
-                what = "has received a message" if now[1] > before[1] else "has a message in its mailbox"
+            received_before, handled_before = self._progress.get(worker, (0, 0))
+            handled = worker.handled
+            received = handled + len(worker.mailbox)
+            if received != received_before or handled != handled_before:
+                self._progress[worker] = (received, handled)
+                what = (
+                    "has received a message" if handled > handled_before else "has a message in its mailbox"
+                )
                 self.mark(f"{address(worker)} {what}")
 
 
@@ -198,4 +233,6 @@ def _checksum(content: Any) -> int:
     """Return a checksum of payloads. Code that is pickled by value is left out: its pickles differ between runs."""
     if isinstance(content, tuple):
         return sum(map(_checksum, content))
-    return zlib.crc32(content) if isinstance(content, bytes) and b"cloudpickle" not in content else 0
+    if isinstance(content, bytes) and b"cloudpickle" not in content:
+        return zlib.crc32(content)
+    return 0

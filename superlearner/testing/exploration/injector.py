@@ -144,16 +144,23 @@ class Injector:
         self._scheduler.take_turn_now()
 
     async def _impair(self, kind: str, node: str) -> None:
-        others = ["scheduler", *(name for name in self._nodes if name != node)]
-        args = {"kill_node": (node,), "pause_node": (node, None, True), "partition": ([[node], others],)}
-        lasts = None if kind == "kill_node" else _LEASES * setting.get("lease")
+        """Kill, freeze or isolate a node, and wait until the cluster has recovered."""
+        duration = _LEASES * setting.get("lease")
         try:
-            await self._runner.do(kind, *args[kind], lasts=lasts)
+            if kind == "kill_node":
+                await self._runner.do(kind, node, lasts=None)
+            elif kind == "pause_node":
+                with_sandboxes = True
+                await self._runner.do(kind, node, None, with_sandboxes, lasts=duration)
+            else:
+                others = ["scheduler", *(name for name in self._nodes if name != node)]
+                await self._runner.do(kind, [[node], others], lasts=duration)
             await self._recovered()
         finally:
             self._node_impaired = False
 
     async def _heal(self, in_flight: float) -> None:
+        """End the faults, and wait for them and for the replicas that are delayed by `in_flight` seconds."""
         tasks = self._tasks
         self._tasks = []
         self._runner.healing.set()
@@ -162,11 +169,11 @@ class Injector:
         await self._recovered()
 
     async def _recovered(self) -> None:
-        """Wait until all nodes are up and no sandbox is on its way."""
+        """Wait until all nodes are up and no sandbox is starting, migrating or lost."""
         requests = self._plane.requests
         for _ in range(int(_RECOVERY_LIMIT / _POLL)):
             await asyncio.sleep(_POLL)
-            if all(node.status == "up" for node in await requests.nodes()) and not any(
-                sandbox.status in _RECOVERING for sandbox in await requests.sandboxes()
-            ):
+            if any(node.status != "up" for node in await requests.nodes()):
+                continue
+            if not any(sandbox.status in _RECOVERING for sandbox in await requests.sandboxes()):
                 return

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing, contextmanager
-from functools import cached_property
+from functools import cached_property, partial
 from itertools import combinations
 from time import monotonic as wall_clock
 from typing import Any
 
 from superlearner._util.garbage import gc_paused
 from superlearner.cluster.client.observer import current_observer
-from superlearner.core.checking.network_steps import NetworkStep, to_token
+from superlearner.core.checking.network_steps import MessageId, NetworkStep, StepId, to_token
 from superlearner.testing.exploration.report import Counterexample, Coverage, Exploration, Outcome
 from superlearner.testing.network.episodes import NEEDED, Episodes
 from superlearner.testing.network.isolation import ProcessGlobals
@@ -23,12 +23,20 @@ from superlearner.testing.network.spec import Network
 from superlearner.testing.network.timeline import Timeline
 from superlearner.testing.network.variables import text_of
 from superlearner.testing.network.violations import name_of
-from superlearner.testing.network.world import World
+from superlearner.testing.network.world import MAX_WARNINGS, SEED_STRIDE, World
 from superlearner.testing.virtual.patches import exclusive
 
 Script = tuple[NetworkStep, ...]
-#: The most steps that shrinking may execute.
+#: The first runs of a search are played twice, to check that they are deterministic.
+_REPEATED_RUNS = 2
+#: One run in this many is a timeline, where episodes are possible.
+_TIMELINE_EVERY = 6
+#: The most steps that shrinking may execute; starting a member counts as `_START_COST` steps.
 _SHRINK_STEPS = 60_000
+_START_COST = 4
+#: The kinds of step that set other steps off. Shrinking tries all pairs of them, up to `_MAX_CAUSES`.
+_CAUSES = ("timer", "request", "restart", "kill", "partition")
+_MAX_CAUSES = 16
 #: A longer run, such as a flood, keeps its automatic steps.
 _LONGEST_CHOSEN = 1500
 _MAKE_DETERMINISTIC = (
@@ -67,7 +75,7 @@ class NetworkCounterexample(Counterexample):
     def __str__(self) -> str:
         headline = f"{self._violation.property}, in step {self._steps}: {self._violation.message}"
         replay = f'Reproduce it by adding replay="{self.token}" to the same call of explore().'
-        return "\n".join(filter(None, (headline, self._violation.details, replay)))
+        return "\n".join(part for part in (headline, self._violation.details, replay) if part)
 
     def _repr_mimebundle_(
         self, include: Any = None, exclude: Any = None, *, text: str = ""
@@ -98,8 +106,14 @@ class NetworkSearch:
         self._most_runs = runs
         self._globals = ProcessGlobals(network)
         self._began = wall_clock()
-        self._runs = self._steps = self._messages = self._spent = 0
+
+        self._runs = 0
+        self._steps = 0
+        self._messages = 0
+        #: The steps that shrinking has executed.
+        self._spent = 0
         self._reached = Counter({name_of(one): 0 for one in network.sometimes})
+        #: Whether any member has run after its start.
         self._active = False
         self._warnings: list[str] = []
         #: The shortest failing run so far.
@@ -108,31 +122,37 @@ class NetworkSearch:
     def explore(self) -> Exploration:
         """Draw runs, the first without faults, until one fails or the budget is spent."""
         rates = ChangeRates()
-        while not self._runs or (
-            self._runs < self._most_runs and wall_clock() - self._began < self._most_seconds
-        ):
-            world = World(self._network, self._seed * 1_000_003 + self._runs, self._globals)
+        while self._runs == 0 or self._has_budget():
+            world = World(self._network, self._seed * SEED_STRIDE + self._runs, self._globals)
             with _playing(world):
                 self._scheduler(world, rates).play()
             self._count(world)
             if world.violation is not None:
                 return self._shrink(world)
-            if self._check_determinism and self._runs <= 2 and not self._repeats(world):
+            if self._check_determinism and self._runs <= _REPEATED_RUNS and not self._repeats(world):
                 note = f"The same steps had different effects in two runs. {_MAKE_DETERMINISTIC}"
                 return self.report("nondeterministic", note)
             self._notify()
+
         if not self._active or (self._network.clients and self._network.workload is None):
             return self.report(
                 "nothing_explored", "Nothing sent a request or a message. Is workload= missing?"
             )
         return self.report()
 
+    def _has_budget(self) -> bool:
+        return self._runs < self._most_runs and wall_clock() - self._began < self._most_seconds
+
     def _scheduler(self, world: World, rates: ChangeRates) -> Scheduler:
-        faults = self._network.allowed if self._runs or self._most_runs == 1 else frozenset()
+        is_faultless = self._runs == 0 and self._most_runs != 1
+        faults = frozenset() if is_faultless else self._network.allowed
         # Episodes find deep bugs several times as often; a timeline has realistic timing.
-        if faults >= NEEDED and self._runs % 6 != 5:
-            return (Probes if self._network.clients else Episodes)(world, rates, faults)
-        return Timeline(world, rates, faults)
+        is_timeline_turn = (self._runs + 1) % _TIMELINE_EVERY == 0
+        if is_timeline_turn or not faults >= NEEDED:
+            return Timeline(world, rates, faults)
+        if self._network.clients:
+            return Probes(world, rates, faults)
+        return Episodes(world, rates, faults)
 
     def replay(self, script: Script) -> Exploration:
         """Play one run; the steps that no longer apply are skipped."""
@@ -147,20 +167,24 @@ class NetworkSearch:
     def report(self, outcome: Outcome | None = None, note: str = "", *, skipped: int = 0) -> Exploration:
         """Return the report so far."""
         counterexample = None
-        if outcome is None and (failed := self._failed) is not None:
+        if outcome is None and self._failed is not None:
             outcome = "failed"
-            counterexample = NetworkCounterexample(failed)
-        coverage = Coverage(messages=self._messages, reached=dict(self._reached))
-        seconds = wall_clock() - self._began
-        note = " ".join([note, *self._warnings]).strip()
+            counterexample = NetworkCounterexample(self._failed)
         return Exploration(
-            outcome or "passed", self._runs, seconds, coverage, counterexample, note, self._steps, skipped
+            outcome=outcome or "passed",
+            runs=self._runs,
+            seconds=wall_clock() - self._began,
+            coverage=Coverage(messages=self._messages, reached=dict(self._reached)),
+            counterexample=counterexample,
+            note=" ".join([note, *self._warnings]).strip(),
+            steps=self._steps,
+            skipped=skipped,
         )
 
     def _count(self, world: World) -> None:
         self._runs += 1
         self._active |= any(step.kind in ("deliver", "timer", "request") for step in world.steps)
-        self._warnings = sorted({*self._warnings, *world.warnings})[:5]
+        self._warnings = sorted({*self._warnings, *world.warnings})[:MAX_WARNINGS]
         self._steps += len(world.steps)
         self._messages += sum(message.deliveries for message in world.messages.values())
         self._reached.update(map(name_of, world.reached))
@@ -175,20 +199,19 @@ class NetworkSearch:
         self, seed: int, script: Iterable[NetworkStep], on_step: Callable[[World], None] | None = None
     ) -> World:
         world = World(self._network, seed, self._globals)
-        world.on_step = on_step and (lambda: on_step(world))
+        if on_step is not None:
+            world.on_step = partial(on_step, world)
         with _playing(world):
             world.begin()
             world.replay(script)
-        self._spent += len(world.steps) + 4 * len(world.members)
+        self._spent += len(world.steps) + _START_COST * len(world.members)
         return world
 
     def _repeats(self, world: World) -> bool:
         """Return whether a run's steps send the same messages again."""
         again = self._play(world.seed, world.script)
-        first, second = (
-            {key: text_of(message.value) for key, message in one.messages.items()} for one in (world, again)
-        )
-        return first.items() <= second.items() and again.steps[: len(world.steps)] == world.steps
+        same_messages = _message_texts(world).items() <= _message_texts(again).items()
+        return same_messages and again.steps[: len(world.steps)] == world.steps
 
     # -- Shrinking
 
@@ -204,21 +227,28 @@ class NetworkSearch:
         self._failed = found
         self._spent = 0
         assert found.violation is not None
-        if found.violation.property == "endless_loop" or (
-            found.violation.property == "flood" and len(found.steps) > _LONGEST_CHOSEN
-        ):  # each further run would take as long again
+        violated = found.violation.property
+        is_long_flood = violated == "flood" and len(found.steps) > _LONGEST_CHOSEN
+        if violated == "endless_loop" or is_long_flood:  # each further run would take as long again
             return self.report()
-        effective: set[object] = set()
-        again = self._play(
-            found.seed, found.script, lambda world: effective.add(world.had_effect and world.steps[-1].id)
-        )
+
+        effective: set[StepId] = set()
+
+        def note_effect(world: World) -> None:
+            if world.had_effect:
+                effective.add(world.steps[-1].id)
+
+        again = self._play(found.seed, found.script, note_effect)
         if _signature(again) != _signature(found):
             if not self._check_determinism:
                 return self.report()
             note = f"A run failed with: {found.violation.message}. The same steps did not cause that again."
             return self.report("nondeterministic", f"{note} {_MAKE_DETERMINISTIC}")
-        liveness = found.violation.property in map(name_of, self._network.eventually)
-        if not (liveness and self._try(found.script[-1:])):
+
+        liveness = violated in map(name_of, self._network.eventually)
+        # A liveness property may fail without any step before the last, which ends the faults.
+        needs_no_faults = liveness and self._try(found.script[-1:])
+        if not needs_no_faults:
             self._drop_idle_steps(found, effective, liveness=liveness)
             self._remove_steps()
         self._simplify_steps()
@@ -235,22 +265,25 @@ class NetworkSearch:
         if self._spent > _SHRINK_STEPS:
             return False
         world = self._play(self._failed.seed, script)
-        if same := _signature(world) == _signature(self._failed):
+        same = _signature(world) == _signature(self._failed)
+        if same:
             self._failed = world
         self._notify()
         return same
 
-    def _drop_idle_steps(self, found: World, effective: set[object], *, liveness: bool) -> None:
+    def _drop_idle_steps(self, found: World, effective: set[StepId], *, liveness: bool) -> None:
         """Remove the timers that did nothing. Where anything may be late, make automatic steps removable too."""
         steps = found.script
         if not liveness and self._network.allowed >= NEEDED and len(found.steps) <= _LONGEST_CHOSEN:
             waits = ("wait", "stabilize")
             steps = tuple(step._replace(automatic=False) for step in found.steps if step.kind not in waits)
-        lean = (
-            step._replace(detail="message") if step.kind == "timer" else step
-            for step in steps
-            if step.kind != "timer" or step.id in effective or step is steps[-1]
-        )
+
+        lean = []
+        for step in steps:
+            if step.kind != "timer":
+                lean.append(step)
+            elif step.id in effective or step is steps[-1]:
+                lean.append(step._replace(detail="message"))  # fires the removed timers before it too
         if not self._try(lean):
             self._try(steps)
 
@@ -258,29 +291,34 @@ class NetworkSearch:
         """Remove ranges of steps, the last first, since a step's consequences go with it."""
         size = max(1, len(self._script) // 2)
         while self._spent <= _SHRINK_STEPS:
-            before = end = len(self._script)
-            while end > 0:
-                script = self._script
-                start = max(0, end - size)
-                kept = [step for step in script[start:end] if step.kind == "stabilize" and step is script[-1]]
-                if len(kept) < end - start:
-                    self._try([*script[:start], *kept, *script[end:]])
-                end = min(start, len(self._script))
+            before = len(self._script)
+            self._remove_ranges(size)
             if size == 1 and len(self._script) == before and not self._remove_pairs():
                 return
             size = max(1, size // 2)
 
+    def _remove_ranges(self, size: int) -> None:
+        """Try to remove each range of `size` steps. A final ``stabilize`` stays."""
+        end = len(self._script)
+        while end > 0:
+            script = self._script
+            start = max(0, end - size)
+            kept = [step for step in script[start:end] if step.kind == "stabilize" and step is script[-1]]
+            if len(kept) < end - start:
+                self._try([*script[:start], *kept, *script[end:]])
+            end = min(start, len(self._script))
+
     def _remove_pairs(self) -> bool:
         """Try what single removals cannot find: two steps that only work together, such as two elections."""
         script = self._script
-        causes = [
-            step for step in script if step.kind in ("timer", "request", "restart", "kill", "partition")
-        ]
-        return len(causes) <= 16 and any(
-            self._try(step for step in script if step not in pair) for pair in combinations(causes, 2)
-        )
+        causes = [step for step in script if step.kind in _CAUSES]
+        if len(causes) > _MAX_CAUSES:
+            return False
+        without_pairs = ([step for step in script if step not in pair] for pair in combinations(causes, 2))
+        return any(map(self._try, without_pairs))
 
     def _simplify_steps(self) -> None:
+        """Try the run without each power failure, and with its times rounded to milliseconds."""
         for step in self._script:
             if step.failing_write:
                 self._try(one._replace(failing_write=0) if one.id == step.id else one for one in self._script)
@@ -288,7 +326,14 @@ class NetworkSearch:
 
 
 def _signature(world: World) -> object:
-    return world.violation and world.failure and (world.violation.property, world.failure.signature)
+    """Return what two runs that fail in the same way have in common; None if the run has not failed."""
+    if world.violation is None or world.failure is None:
+        return None
+    return world.violation.property, world.failure.signature
+
+
+def _message_texts(world: World) -> dict[MessageId, str]:
+    return {id: text_of(message.value) for id, message in world.messages.items()}
 
 
 @contextmanager

@@ -21,13 +21,14 @@ class ProgressLine:
 
     def __init__(self) -> None:
         self._updated = wall_clock()
+        #: The notebook's display, and the length of the text that is shown.
         self._handle: Any = None
         self._width = 0
 
     def __call__(self, report: Exploration) -> None:
         """Show how far an exploration has got."""
         covered = report.coverage
-        if report.steps:
+        if report.steps:  # only the search of a `Network` counts steps
             doing = "Exploring" if report.ok else "Shrinking a failure after"
             self.update(f"{doing} {report.runs:,} runs, {report.steps:,} steps, {report.seconds:.0f} s")
             return

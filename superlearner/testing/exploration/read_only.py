@@ -16,7 +16,8 @@ def checked(changed: list[str], run: Callable[..., Any], saved: Callable[[Any], 
     """Wrap ``run(object, method, ...)``: list in `changed` the read-only methods that change ``saved(object)``."""
 
     def call(state: Any, name: str, *args: Any) -> Any:
-        if not is_read_only(getattr(type(state), name, None)) or TimerCall in map(type, args):
+        is_timer = any(type(argument) is TimerCall for argument in args)
+        if is_timer or not is_read_only(getattr(type(state), name, None)):
             return run(state, name, *args)
 
         def step(work: Callable[..., Any], *values: Any) -> Any:

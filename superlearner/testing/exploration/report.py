@@ -46,7 +46,9 @@ class Counterexample:
 
     def __str__(self) -> str:
         lines = [f"  {number}. {_sentence(str(fault))}" for number, fault in enumerate(self.faults, 1)]
-        lines += ["", self._failure.details] if lines else [self._failure.details]
+        if lines:
+            lines.append("")
+        lines.append(self._failure.details)
         if self.output:
             lines += ["", "Output:", textwrap.indent(self.output.rstrip(), "  ")]
         if self.faults:
@@ -62,7 +64,8 @@ class Counterexample:
         Return the value of that ``with``, and whether the run failed in the same way.
         """
         run = play(self._scenario, self._run.plan, recorder=recorder)
-        return run.recording, run.failure is not None and run.failure.signature == self._failure.signature
+        same = run.failure is not None and run.failure.signature == self._failure.signature
+        return run.recording, same
 
     def _repr_mimebundle_(
         self, include: Any = None, exclude: Any = None, *, text: str = ""
@@ -98,14 +101,16 @@ class Coverage:
 
     def __str__(self) -> str:
         if not self.faults:
-            reached = (f"{name} in {runs:,} run{'s' * (runs != 1)}" for name, runs in self.reached.items())
-            return f"Delivered {self.messages:,} messages." + f" Reached {', '.join(reached)}." * bool(
-                self.reached
-            )
+            text = f"Delivered {self.messages:,} messages."
+            if self.reached:
+                reached = ", ".join(f"{name} in {_count(runs, 'run')}" for name, runs in self.reached.items())
+                text += f" Reached {reached}."
+            return text
+
         kinds = ", ".join(f"{kind} {tried}/{possible}" for kind, (tried, possible) in self.faults.items())
         return (
             f"Covered {self.tried:,} of {self.possible:,} single faults at {self.boundaries:,} boundaries ({kinds}), "
-            f"and {self.pairs:,} pair{'s' * (self.pairs != 1)} of faults."
+            f"and {_count(self.pairs, 'pair')} of faults."
         )
 
 
@@ -113,7 +118,8 @@ class Coverage:
 class Exploration:
     """The report of `explore`. Print it, or leave it as the last line of a notebook cell to see a failure's replay."""
 
-    #: ``"passed"``, ``"failed"``, ``"fails_without_faults"``, ``"nondeterministic"``, ``"nothing_explored"``, or
+    #: ``"passed"``, ``"failed"``, ``"fails_without_faults"``, ``"nondeterministic"``, ``"nothing_explored"``,
+    #: ``"not_reproduced"`` for the replay of a `Network` that no longer fails, or
     #: ``"unsupported"`` if the simulation cannot run the code.
     outcome: Outcome
     #: How often the scenario ran, not counting the runs that shrank a counterexample.
@@ -141,7 +147,7 @@ class Exploration:
             raise AssertionError(str(self))
 
     def __str__(self) -> str:
-        effort = f"{self.runs:,} run{'s' * (self.runs != 1)} ({self.seconds:.1f} s)"
+        effort = f"{_count(self.runs, 'run')} ({self.seconds:.1f} s)"
         headline = {
             "passed": f"No failure found in {effort}.",
             "failed": f"Counterexample found after {effort}:",
@@ -160,6 +166,10 @@ class Exploration:
         if self.counterexample is None:
             return {"text/plain": str(self)}
         return self.counterexample._repr_mimebundle_(text=str(self))
+
+
+def _count(number: int, noun: str) -> str:
+    return f"1 {noun}" if number == 1 else f"{number:,} {noun}s"
 
 
 def _sentence(text: str) -> str:

@@ -33,12 +33,14 @@ from superlearner.testing.virtual.world import World
 _START = 0.2
 #: After so many steps without any virtual time passing, the scenario is taken to be in a livelock.
 _MOST_STEPS_AT_ONCE = 200_000
+#: Virtual seconds in which the last reports reach a recording.
+_FLUSH_TIME = 0.3
 #: Sets up a recording of a run's cluster.
 Recorder = Callable[[Any], AbstractContextManager[object]]
 
 
 class NeverFinishes(BaseException):
-    """The scenario has exceeded its limit in virtual time. It passes an ``except Exception``."""
+    """The scenario has exceeded its limit in virtual time. It bypasses ``except Exception``."""
 
 
 class CannotSimulate(BaseException):
@@ -99,21 +101,24 @@ def _play(
         let_interrupt_through = stack.enter_context(between_steps())
         stack.enter_context(observed_by(None))
         stack.enter_context(time_limit(LIMIT))
+
         simulation = _BoundedSimulation(scenario, let_interrupt_through)
         world = simulation.world
         changed: list[str] = []
         world.check_read_only = partial(checked, changed)
-        stack.enter_context(
-            entered(SimulatedEnvironment(output, simulation, world.began, str(scenario.seed)))
-        )
+        environment = SimulatedEnvironment(output, simulation, world.began, str(scenario.seed))
+        stack.enter_context(entered(environment))
         stack.callback(world.end)
+
         manager = VirtualCluster if recorder is None else TracedCluster
         cluster = manager.of(VirtualSession(simulation, asynchronous=False))
         if recorder is not None:
             run.recording = stack.enter_context(recorder(cluster))
         injector = Injector(simulation, list(scenario.nodes))
         watcher = BoundaryWatcher(world, injector, plan, selected)
-        world.explored_block = block = _ExploredBlock(simulation, watcher, injector)
+        block = _ExploredBlock(simulation, watcher, injector)
+        world.explored_block = block
+
         simulation.block(_START - world.time.now)
         try:
             _call(scenario.function, cluster, simulation)
@@ -121,15 +126,14 @@ def _play(
             if isinstance(error, KeyboardInterrupt) and not isinstance(error, NeverEnds):
                 raise
             run.failure = Failure.of(error)
+
         if changed:
             advice = "A crash may lose that change: remove the change, or the decorator."
             run.failure = Failure.of(
                 AssertionError(f"{changed[0]} is read-only, but changed the state. {advice}")
             )
-        if world.unsupported is not None:
-            raise CannotSimulate(world.unsupported)
-        if run.failure is not None and "No global client found" in run.failure.summary:  # Dask's get_client()
-            raise CannotSimulate("The simulation cannot run Dask tasks. Test this on a real Cluster.")
+        _check_supported(world, run)
+
         world.watcher = None
         run.output = output.getvalue()
         run.duration = world.time.now - _START
@@ -142,13 +146,23 @@ def _play(
     return run
 
 
+def _check_supported(world: World, run: Run) -> None:
+    """Raise `CannotSimulate` if the run has done something that needs a real cluster."""
+    if world.unsupported is not None:
+        raise CannotSimulate(world.unsupported)
+    if run.failure is not None and "No global client found" in run.failure.summary:  # Dask's get_client()
+        raise CannotSimulate("The simulation cannot run Dask tasks. Test this on a real Cluster.")
+
+
 def _call(function: Callable[[Any], Any], cluster: VirtualCluster, simulation: _BoundedSimulation) -> None:
     """Call a scenario; an async one runs on the client's loop, as it does with a real cluster."""
-    if not any(map(inspect.iscoroutinefunction, (function, type(function).__call__))):
+    is_async = inspect.iscoroutinefunction(function) or inspect.iscoroutinefunction(type(function).__call__)
+    if not is_async:
         result = function(cluster)
         if not inspect.iscoroutine(result):
             return
         result.close()  # such as from a lambda around an async function
+
     task = simulation.loop.create_task(function(cluster.awaited()))
     try:
         simulation.play(math.inf, task.done)
@@ -173,7 +187,7 @@ class _BoundedSimulation(Simulation):
         self._outer = _get_running_loop()
 
     def play(self, seconds: float, done: Callable[[], bool]) -> bool:
-        """Let time pass until `done` returns True, at most some seconds; return whether it did."""
+        """Advance time by up to `seconds`, until `done` returns True; return whether it did."""
         if self._end is not None:
             raise self._end
         try:
@@ -190,7 +204,7 @@ class _BoundedSimulation(Simulation):
         stopped = handlers.stopped
         until = min(until, deadline)
         instant = time.now
-        steps = 0
+        steps = 0  # at this instant
         while not done():
             if not step(until):
                 if until < deadline:
@@ -198,6 +212,7 @@ class _BoundedSimulation(Simulation):
                 raise NeverFinishes(
                     f"The scenario has not finished after {self._timeout:g} s of virtual time."
                 )
+
             let_interrupt_through()
             if stopped:
                 raise NeverEnds(stopped.pop())
@@ -205,17 +220,19 @@ class _BoundedSimulation(Simulation):
                 raise self._end
             if self.world.unsupported is not None:
                 raise CannotSimulate
+
+            steps += 1
             if time.now != instant:
                 instant = time.now
                 steps = 0
-            elif (steps := steps + 1) > _MOST_STEPS_AT_ONCE:
+            elif steps > _MOST_STEPS_AT_ONCE:
                 raise NeverFinishes(
                     "The scenario is in a livelock: code keeps running, but no virtual time passes."
                 )
         return True
 
     def play_within(self, seconds: float, done: Callable[[], bool]) -> None:
-        """Do the same for the scenario, even if that is a task of the client's loop."""
+        """`play` on behalf of the scenario, even if that is a task of the client's loop."""
         with self.loop.suspended():
             self.play(seconds, done)
 
@@ -223,10 +240,10 @@ class _BoundedSimulation(Simulation):
         """Let the last reports reach a recording."""
         if self._end is None:
             self._timeout = math.inf
-            self.block(0.3)
+            self.block(_FLUSH_TIME)
 
     def read(self) -> float:
-        """Return the time for the `time` module; a loop that polls it gets to its end."""
+        """Return the time for the `time` module; polling advances it, so that busy-waits terminate."""
         self._readings = self._readings + 1 if self._read_at == self.world.time.now else 0
         if self._readings > FREE_READINGS and _get_running_loop() in (self._outer, self.loop):
             self.block(POLL_TIME)
@@ -245,14 +262,17 @@ class _ExploredBlock:
         self._simulation = simulation
         self._watcher = watcher
         self._injector = injector
-        self._depth = self._healed = 0
+        self._depth = 0
+        #: How many of the injected faults have been healed.
+        self._healed = 0
         self.entered = False
 
     def __enter__(self) -> None:
         self._depth += 1
         if self._depth == 1:
             world = self._simulation.world
-            self.entered, world.watcher = True, self._watcher
+            self.entered = True
+            world.watcher = self._watcher
             self._watcher.start(list(world.hosts))
 
     def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
@@ -266,7 +286,9 @@ class _ExploredBlock:
             watcher.mark("the explored block ends")
         with simulation.loop.suspended():
             watcher.finish_step()
-        if len(watcher.injected) > self._healed and (kind is None or issubclass(kind, Exception)):
+
+        is_aborted = kind is not None and not issubclass(kind, Exception)
+        if len(watcher.injected) > self._healed and not is_aborted:
             self._healed = len(watcher.injected)
             simulation.play_within(math.inf, self._injector.heal().done)
 

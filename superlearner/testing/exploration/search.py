@@ -19,6 +19,7 @@ from superlearner.cluster.wire.names import NodesWanted
 from superlearner.core.checking import fault_plans, network_steps
 from superlearner.core.checking.fault_plans import Boundary, Injection, Plan, PlannedFault
 from superlearner.errors import InvalidSpec
+from superlearner.testing.exploration.boundaries import Observation
 from superlearner.testing.exploration.network_search import NetworkSearch
 from superlearner.testing.exploration.progress import ProgressLine
 from superlearner.testing.exploration.report import Counterexample, Coverage, Exploration, Outcome
@@ -58,19 +59,6 @@ def explore(
 
     Given a `Network`, it instead draws random schedules until one violates a property, and shrinks that run.
 
-    >>> class Counter:
-    ...     n = 0
-    ...     def increment(self):
-    ...         self.n += 1
-    ...         return self.n
-    >>> def scenario(cluster):
-    ...     counter = cluster.actor(Counter, name="counter", durable=True)
-    ...     with cluster.chaos.explored():
-    ...         replies = [counter.increment().result() for _ in range(3)]
-    ...     assert replies == [1, 2, 3]
-    >>> explore(scenario, runs=10).ok
-    True
-
     Parameters
     ----------
     scenario
@@ -98,19 +86,50 @@ def explore(
     check_determinism
         False explores a scenario even if its runs differ. A counterexample may then not be reproducible.
 
+    Returns
+    -------
+    Exploration
+        The report, with ``ok``, the ``outcome``, and the ``counterexample`` if a run has failed.
+
     Raises
     ------
     InvalidSpec
         An argument is invalid; nothing was run.
     KeyboardInterrupt
         It was interrupted; a note on the exception reports the result so far.
+
+    Examples
+    --------
+    A durable actor counts correctly whichever fault strikes:
+
+    >>> class Counter:
+    ...     n = 0
+    ...     def increment(self):
+    ...         self.n += 1
+    ...         return self.n
+    >>> def scenario(cluster):
+    ...     counter = cluster.actor(Counter, name="counter", durable=True)
+    ...     with cluster.chaos.explored():
+    ...         replies = [counter.increment().result() for _ in range(3)]
+    ...     assert replies == [1, 2, 3]
+    >>> explore(scenario, runs=10).ok
+    True
+
+    In a test, call ``explore(scenario, runs=100).assert_ok()``, which fails with the report and a replay token.
     """
     _check(scenario, runs, seed)
     if seconds is None:
         seconds = _DEFAULT_SECONDS if runs is None else math.inf
-    budget = _positive(seconds, "seconds"), math.inf if runs is None else runs
+    most_seconds = _positive(seconds, "seconds")
+    most_runs = math.inf if runs is None else runs
+
     line = ProgressLine()
-    on_progress = progress if callable(progress) else line if progress else None
+    on_progress: Callable[[Exploration], object] | None = None
+    if callable(progress):
+        on_progress = progress
+    elif progress:
+        on_progress = line
+
     search: _Search | NetworkSearch
     if isinstance(scenario, Network):
         if nodes not in (3, scenario.nodes):
@@ -118,15 +137,22 @@ def explore(
                 "A Network has its own members; nothing was run. Pass nodes= to Network instead."
             )
         network = scenario if faults is None else replace(scenario, faults=faults)
-        seed, script = (seed, None) if replay is None else network_steps.from_token(replay)
-        search = NetworkSearch(network, seed, *budget, on_progress, check_determinism=check_determinism)
+        script = None
+        if replay is not None:
+            seed, script = network_steps.from_token(replay)
+        search = NetworkSearch(
+            network, seed, most_seconds, most_runs, on_progress, check_determinism=check_determinism
+        )
         start = search.explore if script is None else partial(search.replay, script)
     else:
         selected = fault_plans.select_faults(fault_plans.DEFAULT_FAULTS if faults is None else faults)
-        seed, plan = (seed, None) if replay is None else fault_plans.from_token(replay)
+        plan = None
+        if replay is not None:
+            seed, plan = fault_plans.from_token(replay)
         played = Scenario(scenario, labelled(nodes), seed, _positive(timeout, "timeout"))
-        search = _Search(played, *budget, on_progress, check_determinism=check_determinism)
+        search = _Search(played, most_seconds, most_runs, on_progress, check_determinism=check_determinism)
         start = partial(search.explore, selected) if plan is None else partial(search.replay, plan)
+
     try:
         return start()
     except CannotSimulate as limit:
@@ -139,11 +165,8 @@ def explore(
 
 
 def _check(scenario: Any, runs: Any, seed: Any) -> None:
-    if (
-        not (callable(scenario) or isinstance(scenario, Network))
-        or inspect.isgeneratorfunction(scenario)
-        or inspect.isasyncgenfunction(scenario)
-    ):
+    is_generator = inspect.isgeneratorfunction(scenario) or inspect.isasyncgenfunction(scenario)
+    if is_generator or not (callable(scenario) or isinstance(scenario, Network)):
         raise InvalidSpec(
             f"{scenario!r} is not a scenario; nothing was run. Pass a plain or async function that takes a cluster, "
             "or a Network."
@@ -162,7 +185,7 @@ def _positive(duration: object, option: str) -> float:
 
 
 class _Search:
-    """One call of `explore`."""
+    """One call of `explore` for a scenario."""
 
     def __init__(
         self,
@@ -179,8 +202,12 @@ class _Search:
         self._most_seconds = seconds
         self._most_runs = runs
         self._began = wall_clock()
-        self._runs = self._pairs = 0
+
+        self._runs = 0
+        self._pairs = 0
+        #: The boundaries of the run without faults.
         self._boundaries: list[Boundary] = []
+        #: By kind, the single faults that are possible, and those that were tried.
         self._possible: Counter[str] = Counter()
         self._tried: Counter[str] = Counter()
         #: The simplest failing run so far.
@@ -189,8 +216,10 @@ class _Search:
     def explore(self, selected: Callable[[PlannedFault], bool]) -> Exploration:
         """Try single faults, then pairs."""
         baseline = self._play((), selected)
-        if self._check_determinism and (difference := _difference(baseline, self._play((), None))):
-            return self.report("nondeterministic", f"{difference} {_MAKE_DETERMINISTIC}")
+        if self._check_determinism:
+            difference = _difference(baseline, self._play((), None))
+            if difference:
+                return self.report("nondeterministic", f"{difference} {_MAKE_DETERMINISTIC}")
         if baseline.failure is not None:
             self._failed = baseline
             return self.report()
@@ -199,14 +228,9 @@ class _Search:
                 "nothing_explored", "Put the steps to be tested inside `with cluster.chaos.explored():`."
             )
         if not baseline.boundaries:
-            possible = {
-                fault for boundary in self._play((), lambda _: True).boundaries for fault in boundary.faults
-            }
-            targets = ", ".join(sorted({target for _, target in possible})) or "none"
-            return self.report(
-                "nothing_explored",
-                f"None of the selected faults applies to this scenario. Its targets: {targets}.",
-            )
+            note = f"None of the selected faults applies to this scenario. Its targets: {self._targets()}."
+            return self.report("nothing_explored", note)
+
         self._boundaries = baseline.boundaries
         for run in self._faulty_runs(selected):
             if run.failure is not None:
@@ -214,6 +238,12 @@ class _Search:
             if self._runs >= self._most_runs or wall_clock() - self._began >= self._most_seconds:
                 break
         return self.report()
+
+    def _targets(self) -> str:
+        """Run the scenario once more, and list what any fault could affect."""
+        run = self._play((), lambda _: True)
+        targets = {fault.target for boundary in run.boundaries for fault in boundary.faults}
+        return ", ".join(sorted(targets)) or "none"
 
     def replay(self, plan: Plan) -> Exploration:
         """Run one plan."""
@@ -246,6 +276,8 @@ class _Search:
         chance = random.Random(self._scenario.seed).random
         singles = fault_plans.injections_at(self._boundaries, chance)
         self._possible.update(strike.fault.kind for strike in singles)
+
+        # Each single fault with the boundaries after it. Listing those takes time, and only pairs need them.
         firsts: list[tuple[Injection, list[Boundary]]] = []
         reaches_pairs = self._runs + len(singles) < self._most_runs
         for strike in singles:
@@ -278,16 +310,18 @@ class _Search:
         if isinstance(found.failure.error, NeverEnds):  # each further run would take as long again
             return self.report()
         signature = found.failure.signature
-        left = _SHRINK_RUNS_IF_STUCK if signature[0] == "NeverFinishes" else _SHRINK_RUNS
+        error_name, _, _ = signature
+        runs_left = _SHRINK_RUNS_IF_STUCK if error_name == "NeverFinishes" else _SHRINK_RUNS
 
         def fails(plan: Plan) -> bool:
-            nonlocal left
-            left -= 1
-            if left < 0:
+            nonlocal runs_left
+            if runs_left == 0:
                 return False
+            runs_left -= 1
+
             run = play(self._scenario, plan)
-            same = run.failure is not None and run.failure.signature == signature
-            if same := same and len(run.injected) == len(plan):
+            same = _signature(run) == signature and len(run.injected) == len(plan)
+            if same:
                 self._failed = run
             self._notify()
             return same
@@ -301,22 +335,31 @@ class _Search:
         return self.report()
 
 
+def _signature(run: Run) -> object:
+    return None if run.failure is None else run.failure.signature
+
+
 def _difference(first: Run, second: Run) -> str:
     """Describe how two runs without faults differ; empty if they do not."""
-    results = [run.failure and run.failure.signature for run in (first, second)]
-    if results[0] != results[1]:
-        one, other = (
-            f"failed with {run.failure.summary}" if run.failure else "passed" for run in (first, second)
-        )
-        return f"Without faults, the first run {one}, and the second {other}."
-    for number, (a, b) in enumerate(zip_longest(first.observations, second.observations), 1):
-        if a != b:
-            if a is not None and b is not None and a.description == b.description:
-                how = f"{a.description} {'at different times' if a.at != b.at else 'with different content'}"
-            else:
-                one, other = ("nothing more happens" if seen is None else seen.description for seen in (a, b))
-                how = f"first {one}, then {other}"
-            return f"Two runs without faults differ at step {number}: {how}."
-    return (
-        "" if first.duration == second.duration else "Two runs without faults took different virtual times."
-    )
+    if _signature(first) != _signature(second):
+        return f"Without faults, the first run {_result(first)}, and the second {_result(second)}."
+    for number, (one, other) in enumerate(zip_longest(first.observations, second.observations), 1):
+        if one != other:
+            return f"Two runs without faults differ at step {number}: {_contrast(one, other)}."
+    if first.duration != second.duration:
+        return "Two runs without faults took different virtual times."
+    return ""
+
+
+def _result(run: Run) -> str:
+    return f"failed with {run.failure.summary}" if run.failure else "passed"
+
+
+def _contrast(one: Observation | None, other: Observation | None) -> str:
+    """Describe how two observations differ; None stands for the end of a run."""
+    if one is not None and other is not None and one.description == other.description:
+        how = "at different times" if one.at != other.at else "with different content"
+        return f"{one.description} {how}"
+    first = "nothing more happens" if one is None else one.description
+    second = "nothing more happens" if other is None else other.description
+    return f"first {first}, then {second}"

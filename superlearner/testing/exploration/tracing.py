@@ -26,7 +26,8 @@ class _ReadableInvoke(Invoke):
 
 def _readable(request: Invoke) -> Invoke:
     args, kwargs = payload.loads(request.arguments)
-    shown = [*map(message_text, args), *(f"{name}={message_text(value)}" for name, value in kwargs.items())]
+    shown = [message_text(value) for value in args]
+    shown += [f"{name}={message_text(value)}" for name, value in kwargs.items()]
     return _ReadableInvoke(request.method, request.arguments, text=f"{request.method}({', '.join(shown)})")
 
 
