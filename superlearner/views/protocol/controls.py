@@ -23,6 +23,7 @@ ACTIONS = {
     "sleep",
     "stabilize",
 }
+#: The most actions that can be undone.
 UNDO_LIMIT = 50
 
 
@@ -56,25 +57,32 @@ class RunControls:
         If this raises, the run is unchanged.
         """
         run = self.run
-        later = len(run.steps) - step
         if action == "undo":
             if self.history:
-                self.history.pop()()
-        elif action == "retry":
-            self.replace(run.retry())
-        elif action not in ACTIONS:
+                undo = self.history.pop()
+                undo()
+            return ""
+        if action == "retry":
+            return self.replace(run.retry())
+        if action not in ACTIONS:
             raise InvalidSpec(f"A run has no action {action!r}; nothing was done.")
-        elif later:
-            restore = partial(run.restore, run.branch())
-            try:
-                run.back(later)
-                getattr(run, action)(*arguments)
-            except BaseException:
-                restore()
-                raise
-            self.history.append(restore)
+
+        perform = partial(getattr(run, action), *arguments)
+        if step != len(run.steps):
+            self._branch(step, perform)
             return f"Branched after step {step}. Undo restores the old branch."
-        else:
-            getattr(run, action)(*arguments)
-            self.history.append(partial(run.back, len(run.steps) - step))
+        perform()
+        self.history.append(partial(run.back, len(run.steps) - step))
         return ""
+
+    def _branch(self, step: int, perform: Callable[[], object]) -> None:
+        """Go back to a step, and perform an action there."""
+        run = self.run
+        restore = partial(run.restore, run.branch())
+        try:
+            run.back(len(run.steps) - step)
+            perform()
+        except BaseException:
+            restore()
+            raise
+        self.history.append(restore)

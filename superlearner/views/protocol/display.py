@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from superlearner.core.checking.protocol_trace import ProtocolTrace
 from superlearner.views.display import kernel_shell, replace_in_cell
@@ -11,6 +11,9 @@ from superlearner.views.protocol.steps import Steps
 from superlearner.views.protocol.text import transcript
 from superlearner.views.web.assets import joined, styles
 from superlearner.views.web.saved import embedded, preformatted
+
+if TYPE_CHECKING:
+    from superlearner.views.widgets.debugger import DebuggerWidget
 
 SCRIPT = joined(
     "elements.js",
@@ -25,21 +28,29 @@ STYLE = styles("replay.css", "debugger.css")
 
 def displayed(subject: Any, text: str = "") -> dict[str, Any]:
     """Return the MIME bundle of a ``Run``, or of a read-only ``ProtocolTrace``, after an optional text."""
-    if kernel_shell() is not None:
-        try:
-            from superlearner.views.widgets.debugger import DebuggerWidget
-        except ModuleNotFoundError:  # the widgets are optional
-            pass
-        else:
-            from IPython.display import display
+    widget_class = _widget_class()
+    if widget_class is None:
+        plain = transcript(getattr(subject, "trace", subject))
+        return {"text/plain": f"{text}\n\n{plain}" if text else plain}
 
-            if text:
-                display({"text/plain": text}, raw=True)
-            widget = DebuggerWidget(subject)
-            replace_in_cell(widget)
-            return widget._repr_mimebundle_()
-    plain = transcript(getattr(subject, "trace", subject))
-    return {"text/plain": f"{text}\n\n{plain}" if text else plain}
+    from IPython.display import display
+
+    if text:
+        display({"text/plain": text}, raw=True)
+    debugger = widget_class(subject)
+    replace_in_cell(debugger)
+    return debugger._repr_mimebundle_()
+
+
+def _widget_class() -> type[DebuggerWidget] | None:
+    """Return the debugger's widget; None outside a notebook, or without the optional widget packages."""
+    if kernel_shell() is None:
+        return None
+    try:
+        from superlearner.views.widgets.debugger import DebuggerWidget
+    except ModuleNotFoundError:
+        return None
+    return DebuggerWidget
 
 
 def saved(trace: ProtocolTrace) -> str:

@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Hashable, Iterable, Mapping
 from dataclasses import dataclass
 from itertools import groupby
+from typing import NamedTuple
 
 from superlearner.core.checking.protocol_trace import Effect, Frame, ProtocolTrace, TracedMessage
 
@@ -15,6 +16,8 @@ LONG_RUN = 40
 MIN_FOLD = 6
 #: With more lanes than this, a summary replaces the diagram.
 MAX_LANES = 12
+#: A timer that is early by fewer seconds is not described as early: the number would round to zero.
+_VISIBLE_JUMP = 0.005
 
 _SENTENCES = {
     "start": "The members start.",
@@ -40,8 +43,22 @@ _VERBS = {
     "request": "begins request",
     "return": "returns",
 }
-#: Effects that are never folded.
+#: The verbs for sending other messages than casts.
+_MESSAGE_VERBS = {"call": "calls", "reply": "replies"}
+#: The kinds of step that may be folded, and the effects that prevent it.
+_FOLDABLE = {"deliver", "timer", "wait"}
 _NOTABLE = {"power_failure", "error", "request", "return"}
+
+#: The variables that have changed, by member; None if the member has stopped.
+_Changes = dict[str, dict[str, str] | None]
+
+
+class EffectLine(NamedTuple):
+    """An effect in words, such as ``("send", "sends", "'ping' → beta")``."""
+
+    kind: str
+    verb: str
+    text: str
 
 
 @dataclass
@@ -52,10 +69,9 @@ class DebuggerStep:
     sentence: str
     #: Whether its message is a copy, or has been delivered before.
     again: bool
-    #: What happened as a result, in order: the kind of effect, a verb and its object.
-    effects: list[tuple[str, str, str]]
-    #: The variables that have changed, by member; None if the member has stopped.
-    changes: dict[str, dict[str, str] | None]
+    #: What happened as a result, in order.
+    effects: list[EffectLine]
+    changes: _Changes
     #: Whether it has no effect, or repeats an earlier step exactly.
     uneventful: bool
 
@@ -72,12 +88,16 @@ class Steps:
         #: The last known variables, also of the members that are `down`.
         self.variables: dict[str, Mapping[str, str]] = {}
         self.down: set[str] = set()
-        self._delivered: set[str] = set()
-        self._seen: set[Hashable] = set()
-        self._names = re.compile(f"'({'|'.join(map(re.escape, self.lanes))})'")
         self.steps: list[DebuggerStep] = []
         #: How often each variable has changed since the start.
         self.frequency: Counter[str] = Counter()
+
+        #: The ids of the delivered messages; a copy counts as its original.
+        self._delivered: set[str] = set()
+        #: The signatures of the steps so far.
+        self._seen: set[Hashable] = set()
+        #: Matches the name of a lane in quotes.
+        self._names = re.compile(f"'({'|'.join(map(re.escape, self.lanes))})'")
         self.extend()
 
     def extend(self) -> None:
@@ -85,8 +105,9 @@ class Steps:
         for index in range(len(self.steps), len(self.trace.frames)):
             step = self._describe(index, self.trace.frames[index])
             self.steps.append(step)
-            if index:
-                self.frequency.update(key for values in step.changes.values() for key in values or ())
+            if index > 0:
+                for values in step.changes.values():
+                    self.frequency.update(list(values or ()))
 
     def plain(self, text: str) -> str:
         """Return a ``repr`` without the quotes around the names of members."""
@@ -94,54 +115,54 @@ class Steps:
 
     def addresses(self) -> list[str]:
         """Return the variables that only name members and never change, such as ``me`` and ``peers``."""
+        candidates = set()
         excluded = set(self.frequency)
-        variables = [item for values in self.variables.values() for item in values.items()]
-        for key, text in variables:
-            if not self._names.search(text) or self._names.sub("", text).strip(" ,()[]{}"):
-                excluded.add(key)
-        return sorted({key for key, _ in variables} - excluded)
+        for values in self.variables.values():
+            for key, text in values.items():
+                if self._only_names_members(text):
+                    candidates.add(key)
+                else:
+                    excluded.add(key)
+        return sorted(candidates - excluded)
+
+    def _only_names_members(self, text: str) -> bool:
+        rest, names = self._names.subn("", text)
+        return names > 0 and not rest.strip(" ,()[]{}")
 
     def folds(self) -> list[tuple[int, int]]:
         """Return the first and last step of each uneventful stretch of a long run."""
         last = len(self.steps) - 1
         if last <= LONG_RUN:
             return []
-        keep = {last, self.trace.violation and self.trace.violation.earlier}
-        stretches = groupby(range(last), lambda index: self.steps[index].uneventful and index not in keep)
-        quiet = [list(indexes) for uneventful, indexes in stretches if uneventful]
-        return [(indexes[0], indexes[-1]) for indexes in quiet if len(indexes) >= MIN_FOLD]
+        contradicted = None if self.trace.violation is None else self.trace.violation.earlier
+
+        def is_foldable(index: int) -> bool:
+            return self.steps[index].uneventful and index != contradicted
+
+        stretches = [list(indexes) for foldable, indexes in groupby(range(last), is_foldable) if foldable]
+        return [(indexes[0], indexes[-1]) for indexes in stretches if len(indexes) >= MIN_FOLD]
 
     def _describe(self, index: int, frame: Frame) -> DebuggerStep:
         for sent in frame.sent:
             self.messages[sent.id] = sent
+            # A copy counts as sent in the step of its original.
             self.sent[sent.id] = self.sent.get(sent.related, index) if frame.kind == "duplicate" else index
+
         message = self.messages.get(frame.message)
         again = False
         if message and frame.kind == "deliver":
             original = self._original(message)
             again = original in self._delivered
             self._delivered.add(original)
+
         changes = {name: self._update(name, values) for name, values in frame.variables.items()}
         effects = self._effects(frame)
-        signature = (
-            frame.kind,
-            frame.member,
-            message and (message.source, message.text),
-            tuple(effect for effect in effects if effect[0] != "timer"),
-            tuple((name, *(values or ())) for name, values in changes.items()),
-        )
-        uneventful = (
-            frame.kind in {"deliver", "timer", "wait"}
-            and not any(effect.kind in _NOTABLE for effect in frame.effects)
-            and (
-                signature in self._seen
-                or not (
-                    any(values != {} for values in changes.values())
-                    or any(kind in {"print", "lost"} for kind, _, _ in effects)
-                )
-            )
-        )
+        signature = _signature(frame, message, effects, changes)
+        is_repetition = signature in self._seen
         self._seen.add(signature)
+
+        may_fold = frame.kind in _FOLDABLE and not any(effect.kind in _NOTABLE for effect in frame.effects)
+        uneventful = may_fold and (is_repetition or not _is_visible(effects, changes))
         return DebuggerStep(frame, self._sentence(frame, again=again), again, effects, changes, uneventful)
 
     def _original(self, message: TracedMessage) -> str:
@@ -151,6 +172,7 @@ class Steps:
         return message.id
 
     def _update(self, name: str, values: Mapping[str, str] | None) -> dict[str, str] | None:
+        """Note a member's variables, and return those that have changed; a deleted one has an empty text."""
         if values is None:
             self.down.add(name)
             return None
@@ -158,57 +180,82 @@ class Steps:
         before = self.variables.get(name, {})
         self.variables[name] = values
         removed = {key: "" for key in before if key not in values}
-        return removed | {key: self.plain(text) for key, text in values.items() if before.get(key) != text}
+        changed = {key: self.plain(text) for key, text in values.items() if before.get(key) != text}
+        return removed | changed
 
     def _sentence(self, frame: Frame, *, again: bool) -> str:
-        message = self.messages.get(frame.message) or TracedMessage(
-            "", "?", frame.member, "cast", "a message"
-        )
+        message = self.messages.get(frame.message)
+        if message is None:
+            message = TracedMessage(id="", source="?", target=frame.member, kind="cast", text="a message")
+        text = self.plain(message.text)
+        request = next((effect.text for effect in frame.effects if effect.kind == "request"), "?")
+
         template = _SENTENCES[frame.kind]
         if frame.kind == "deliver" and frame.message in frame.lost:
             template = "{text} from {source} does not reach {target}."
         return template.format(
             member=frame.member,
-            request=self.plain(next((one.text for one in frame.effects if one.kind == "request"), "?")),
+            request=self.plain(request),
             source=message.source,
             target=message.target,
-            text=("the reply " if message.kind == "reply" else "") + self.plain(message.text),
+            text=f"the reply {text}" if message.kind == "reply" else text,
             sent=self.sent.get(message.id, "?"),
             again=" again" if again else "",
-            jump=f", {frame.clock_jump:.2f} s early" if frame.clock_jump >= 0.005 else "",
+            jump=f", {frame.clock_jump:.2f} s early" if frame.clock_jump >= _VISIBLE_JUMP else "",
             groups=" | ".join(", ".join(group) for group in frame.groups),
         )
 
-    def _effects(self, frame: Frame) -> list[tuple[str, str, str]]:
-        """Describe a frame's effects; a message that goes to several members is listed once."""
-        targets: dict[tuple[str, str, str], list[str]] = {}
-        lines: list[tuple[str, str, str]] = []
+    def _effects(self, frame: Frame) -> list[EffectLine]:
+        """Describe a frame's effects; a message that goes to several members is listed once, as is a write."""
+        targets: dict[EffectLine, list[str]] = {}
+        lines: list[EffectLine] = []
         for effect in frame.effects:
             message = self.messages.get(effect.text) if effect.kind == "send" else None
-            line = (effect.kind, _verb(effect, frame, message), message.text if message else effect.text)
-            if line not in lines or effect.kind not in {"send", "write"}:
+            line = EffectLine(
+                effect.kind, _verb(effect, frame, message), message.text if message else effect.text
+            )
+            if effect.kind not in {"send", "write"} or line not in lines:
                 lines.append(line)
             if message:
                 targets.setdefault(line, []).append(message.target)
-        described = [
-            (
-                kind,
-                verb,
-                text if kind == "print" else self.plain(text) + _to(targets.get((kind, verb, text), ())),
-            )
-            for kind, verb, text in lines
-        ]
-        lost = [self.messages[id_] for id_ in frame.lost if id_ != frame.message and id_ in self.messages]
-        return described + [("lost", "lost:", self.plain(each.text) + _to([each.target])) for each in lost]
+
+        described = []
+        for line in lines:
+            text = line.text if line.kind == "print" else self.plain(line.text) + _to(targets.get(line, ()))
+            described.append(EffectLine(line.kind, line.verb, text))
+        for id in frame.lost:
+            if id != frame.message and id in self.messages:  # the sentence describes the step's own message
+                lost = self.messages[id]
+                described.append(EffectLine("lost", "lost:", self.plain(lost.text) + _to([lost.target])))
+        return described
+
+
+def _signature(
+    frame: Frame, message: TracedMessage | None, effects: list[EffectLine], changes: _Changes
+) -> Hashable:
+    """Return what a step has in common with a repetition of it; timers and the variables' values may differ."""
+    received = None if message is None else (message.source, message.text)
+    done = tuple(effect for effect in effects if effect.kind != "timer")
+    changed = tuple((name, tuple(values or ())) for name, values in changes.items())
+    return frame.kind, frame.member, received, done, changed
+
+
+def _is_visible(effects: list[EffectLine], changes: _Changes) -> bool:
+    """Return whether a step changes a variable, stops a member, prints, or loses a message."""
+    has_changes = any(values is None or values for values in changes.values())
+    return has_changes or any(effect.kind in {"print", "lost"} for effect in effects)
 
 
 def lost_in(frame: Frame) -> list[str]:
     """Return the ids of the messages that a step loses, including one that it drops."""
-    return list(dict.fromkeys([*frame.lost, frame.message] if frame.kind == "drop" else frame.lost))
+    lost = [*frame.lost, frame.message] if frame.kind == "drop" else frame.lost
+    return list(dict.fromkeys(lost))
 
 
 def _verb(effect: Effect, frame: Frame, message: TracedMessage | None) -> str:
-    verb = {"call": "calls", "reply": "replies"}.get(message.kind if message else "", _VERBS[effect.kind])
+    verb = _VERBS[effect.kind]
+    if message is not None:
+        verb = _MESSAGE_VERBS.get(message.kind, verb)
     return verb if effect.member == frame.member else f"{effect.member} {verb}"
 
 

@@ -15,41 +15,55 @@ def transcript(trace: ProtocolTrace, limit: int | None = 40) -> str:
     A folded stretch counts as one step. The step that a violation contradicts is always included.
     """
     run = Steps(trace)
-    last = max(0, len(run.steps) - 1)
+    count = max(0, len(run.steps) - 1)  # the start is not a step
+    steps = "1 step" if count == 1 else f"{count} steps"
+    kind = "Real" if trace.real else "Simulated"
     who = ", ".join(run.lanes) if len(run.lanes) <= MAX_LANES else f"{len(trace.members)} members"
-    title = (
-        f"{'Real' if trace.real else 'Simulated'} run of {who}: {last} step{'s' * (last != 1)}. {trace.note}"
-    )
-    return "\n".join([title.rstrip(), *_steps(run, limit), *_variables(run), *_violation(trace)])
+    title = f"{kind} run of {who}: {steps}. {trace.note}".rstrip()
+    return "\n".join([title, *_steps(run, limit), *_variables(run), *_violation(trace)])
 
 
 def _steps(run: Steps, limit: int | None) -> Iterator[str]:
     folds = dict(run.folds())
-    hidden = {index for first, last in folds.items() for index in range(first + 1, last + 1)}
-    entries = [
-        index for index, step in enumerate(run.steps) if index not in hidden and (index or step.effects)
-    ]
-    cut = 0 if limit is None else max(0, len(entries) - limit)
-    earlier = run.trace.violation and run.trace.violation.earlier
     expected = 1
-    for index in [index for index in entries[:cut] if index == earlier] + entries[cut:]:
-        if index > expected:
-            yield f"   …  {f'steps {expected} to' if expected < index - 1 else 'step'} {index - 1} omitted"
-        expected = folds.get(index, index) + 1
+    for index in _shown(run, folds, limit):
+        if index == expected + 1:
+            yield f"   …  step {expected} omitted"
+        elif index > expected:
+            yield f"   …  steps {expected} to {index - 1} omitted"
+
         if index in folds:
             yield f"   …  steps {index} to {folds[index]} are uneventful"
+            expected = folds[index] + 1
         else:
             yield from _step(index, run.steps[index])
+            expected = index + 1
+
+
+def _shown(run: Steps, folds: dict[int, int], limit: int | None) -> list[int]:
+    """Return the indexes of the steps to list. The first step of a fold stands for all of it."""
+    hidden = {index for first, last in folds.items() for index in range(first + 1, last + 1)}
+    if run.steps and not run.steps[0].effects:
+        hidden.add(0)
+    entries = [index for index in range(len(run.steps)) if index not in hidden]
+
+    cut = 0 if limit is None else max(0, len(entries) - limit)
+    violation = run.trace.violation
+    if violation is not None and violation.earlier in entries[:cut]:
+        return [violation.earlier, *entries[cut:]]
+    return entries[cut:]
 
 
 def _step(index: int, step: DebuggerStep) -> Iterator[str]:
-    changes = [
-        ("" if name == step.frame.member else f"{name}: ") + _assignments(values)
-        for name, values in step.changes.items()
-        if values and index
-    ]
+    changes = []
+    for name, values in step.changes.items():
+        if values and index > 0:  # the initial values are not changes
+            owner = "" if name == step.frame.member else f"{name}: "
+            changes.append(owner + _assignments(values))
     yield "  ".join([f"{index:4}", step.sentence, *changes])
-    if effects := [f"{verb} {text}".rstrip() for kind, verb, text in step.effects if kind != "timer"]:
+
+    effects = [f"{effect.verb} {effect.text}".rstrip() for effect in step.effects if effect.kind != "timer"]
+    if effects:
         yield f"        {'; '.join(effects)}".replace("\n", "\n        ")
 
 
@@ -59,17 +73,23 @@ def _assignments(values: dict[str, str]) -> str:
 
 def _variables(run: Steps) -> Iterator[str]:
     addresses = run.addresses()
-    states = {
-        name: shown
-        for name, values in run.variables.items()
-        if (shown := {key: text for key, text in values.items() if key not in addresses}) or name in run.down
-    }
+    states = {}
+    for name, values in run.variables.items():
+        shown = {key: text for key, text in values.items() if key not in addresses}
+        if shown or name in run.down:
+            states[name] = shown
+
     if states:
         yield "Variables at the end:"
-    if len(run.lanes) <= MAX_LANES:
-        for name in filter(states.__contains__, run.lanes):
-            yield f"  {name}: {'down' if name in run.down else run.plain(_assignments(states[name]))}"
+    if len(run.lanes) > MAX_LANES:
+        yield from _most_common_values(run, states)
         return
+    for name in run.lanes:
+        if name in states:
+            yield f"  {name}: {'down' if name in run.down else run.plain(_assignments(states[name]))}"
+
+
+def _most_common_values(run: Steps, states: dict[str, dict[str, str]]) -> Iterator[str]:
     running = [values for name, values in states.items() if name not in run.down]
     for key in dict.fromkeys(key for values in running for key in values):
         counts = Counter(values[key] for values in running if key in values)
@@ -81,13 +101,15 @@ def _variables(run: Steps) -> Iterator[str]:
 
 
 def _violation(trace: ProtocolTrace) -> Iterator[str]:
-    if (violation := trace.violation) is None:
+    violation = trace.violation
+    if violation is None:
         return
     members = f" ({', '.join(violation.members)})" if violation.members else ""
     yield f"✕ {violation.property}{members}: {violation.message}"
     yield from (f"  {line}" for line in violation.details.splitlines())
     if violation.earlier is not None:
         yield f"  This contradicts step {violation.earlier}."
-    for operation in (trace.operations[index] for index in violation.operations):
+    for index in violation.operations:
+        operation = trace.operations[index]
         outcome = "pending" if operation.ended is None else f"to {operation.ended} → {operation.result}"
         yield f"  cannot be ordered: {operation.client} {operation.call} from step {operation.began} {outcome}"
