@@ -114,9 +114,12 @@ def pairs(firsts: Sequence[tuple[Injection, Sequence[Boundary]]], chance: Chance
         for first, later in waiting:
             if first not in seconds:
                 seconds[first] = injections_at(later, chance)
-            if left := seconds[first]:
-                yield first, left.pop(int(chance() * min(len(left), len(DEFAULT_FAULTS))))
-        waiting = [one for one in waiting if seconds[one[0]]]
+            untried = seconds[first]
+            if untried:
+                # The kinds take turns in this list, so its front has about one fault of each kind.
+                front = min(len(untried), len(DEFAULT_FAULTS))
+                yield first, untried.pop(int(chance() * front))
+        waiting = [(first, later) for first, later in waiting if seconds[first]]
 
 
 def simplify(plan: Plan, boundaries: Sequence[Boundary], fails: Callable[[Plan], bool]) -> Plan:
@@ -125,21 +128,26 @@ def simplify(plan: Plan, boundaries: Sequence[Boundary], fails: Callable[[Plan],
     `boundaries` are those of the run without faults.
     """
     plan = shrink(plan, fails)
-    (fault, moment) = plan[0]
+    fault, moment = plan[0]
     rest = plan[1:]
-    position = next((n for n, boundary in enumerate(boundaries) if boundary.moment == moment), None)
-    if position is None:
+    moments = [boundary.moment for boundary in boundaries]
+    if moment not in moments:
         return plan
+    position = moments.index(moment)
+
     kinds = list(FAULTS)
-    simpler = sorted(
-        (other for other in boundaries[position].faults if kinds.index(other.kind) < kinds.index(fault.kind)),
-        key=lambda other: kinds.index(other.kind),
-    )
-    fault = next((other for other in simpler if fails((Injection(other, moment), *rest))), fault)
-    earlier = (Injection(fault, one.moment) for one in boundaries[:position] if fault in one.faults)
-    return next(
-        (injection for injection in earlier if fails((injection, *rest))), Injection(fault, moment)
-    ), *rest
+    simpler = [one for one in boundaries[position].faults if kinds.index(one.kind) < kinds.index(fault.kind)]
+    simpler.sort(key=lambda one: kinds.index(one.kind))
+    for other in simpler:
+        if fails((Injection(other, moment), *rest)):
+            fault = other
+            break
+
+    for boundary in boundaries[:position]:
+        earlier = (Injection(fault, boundary.moment), *rest)
+        if fault in boundary.faults and fails(earlier):
+            return earlier
+    return (Injection(fault, moment), *rest)
 
 
 def to_token(seed: int, plan: Plan) -> str:
@@ -161,16 +169,20 @@ def from_token(token: object) -> tuple[int, Plan]:
     >>> from_token("7,kill_node:alpha@000000ff.2")
     (7, (Injection(fault=PlannedFault(kind='kill_node', target='alpha'), moment=Moment(checksum=255, occurrence=2)),))
     """
-    seed, *parts = token.strip().split(",") if isinstance(token, str) else [""]
+    text = token.strip() if isinstance(token, str) else ""
+    seed, *parts = text.split(",")
     found = [match for part in parts if (match := _INJECTION.fullmatch(part)) and match[1] in FAULTS]
     if not re.fullmatch(r"-?[0-9]+", seed) or len(found) != len(parts):
         raise InvalidSpec(
             f"replay={token!r} is not a replay token; nothing was run. Copy the whole token from a failed "
             "exploration, or pass report.counterexample.token."
         )
-    injections = (
-        Injection(PlannedFault(m[1], unquote(m[2])), Moment(int(m[3], 16), int(m[4]))) for m in found
-    )
+
+    injections = []
+    for match in found:
+        kind, target, checksum, occurrence = match.groups()
+        moment = Moment(int(checksum, 16), int(occurrence))
+        injections.append(Injection(PlannedFault(kind, unquote(target)), moment))
     return int(seed), tuple(injections)
 
 

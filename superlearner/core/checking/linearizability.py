@@ -21,6 +21,8 @@ from superlearner.core.checking.operations import Operation
 from superlearner.core.checking.verdicts import Verdict
 
 LINEARIZABLE = "operations take effect one at a time, each between its start and its end"
+#: The most states that the reason for a false verdict lists.
+_SHOWN_STATES = 5
 
 
 class Model(Protocol):
@@ -36,7 +38,9 @@ class Model(Protocol):
 
 @immutable
 class Register:
-    """A value that can be read, written, and set if it is what the caller expects.
+    """The model of a value that can be read, written, and set if it is what the caller expects.
+
+    Pass it as ``Network(..., model=Register())``. `initial` is the value before the first write.
 
     ``read()`` gives the value; ``write(value)``; ``cas(expected, new)`` gives whether it was set.
 
@@ -57,7 +61,8 @@ class Register:
             case "cas":
                 expected, new = operation.argument
                 hit = state == expected
-                return not known or operation.value == hit, new if hit else state
+                is_valid = not known or operation.value == hit
+                return is_valid, (new if hit else state)
         raise ValueError(f"A register has no operation {operation.kind!r}.")
 
 
@@ -131,14 +136,17 @@ class _Search:
             latest[what] = number
         #: Visited configurations -> the minimal sets of `_unknown` that they needed.
         self._seen: dict[tuple[int, int, Any], list[int]] = {}
-        #: The end of the operation that no configuration has got past yet, that operation, and the states before it.
-        self._furthest: tuple[float, Operation | None, set[Any]] = (-inf, None, set())
+        #: The operation that no configuration has got past yet, its end, and the states before it.
+        self._blocking: Operation | None = None
+        self._blocking_end = -inf
+        self._blocked_states: set[Any] = set()
 
     def run(self, steps: int) -> Verdict:
         start = _Configuration(0, 0, 0, self.model.initial)
         if not self._completed:
             return Verdict(LINEARIZABLE, holds=True, why="no operation got a reply")
-        self._is_new(start)
+
+        self._is_new(start)  # records it
         stack = [self._next(start)]
         while stack:
             for following in stack[-1]:
@@ -160,60 +168,73 @@ class _Search:
                 stack.pop()
         return Verdict(LINEARIZABLE, holds=False, why=self._unplaced())
 
-    def _is_new(self, c: _Configuration) -> bool:
+    def _is_new(self, point: _Configuration) -> bool:
         """Return whether no visited configuration dominates this one, and record it if so."""
-        least = self._seen.setdefault((c.low, c.mask, c.state), [])
-        if any(used & c.used == used for used in least):
+        minimal = self._seen.setdefault((point.low, point.mask, point.state), [])
+        if any(used & point.used == used for used in minimal):  # a subset was enough
             return False
-        least[:] = [used for used in least if used & c.used != c.used]
-        least.append(c.used)
+        minimal[:] = [used for used in minimal if used & point.used != point.used]  # drops the supersets
+        minimal.append(point.used)
         return True
 
-    def _next(self, c: _Configuration) -> Iterator[_Configuration | None]:
+    def _next(self, point: _Configuration) -> Iterator[_Configuration | None]:
         """Place one more operation in each possible way; yield None for one whose result does not fit."""
-        open_ = []
+        # The candidates are the unplaced operations that start before the first of them ends.
+        candidates = []
         first_end = inf
-        blocked: Operation | None = None
-        for place in range(c.low, len(self._completed)):
-            operation = self._completed[place]
+        blocking: Operation | None = None
+        for index in range(point.low, len(self._completed)):
+            operation = self._completed[index]
             if operation.invoked > first_end:
                 break
-            if not c.mask >> (place - c.low) & 1:
-                open_.append((place, operation))
+            if not _has_bit(point.mask, index - point.low):
                 assert operation.completed is not None, f"{operation} was answered, so it has an end"
+                candidates.append((operation.completed or inf, index))
                 if operation.completed < first_end:
                     first_end = operation.completed
-                    blocked = operation
-        self._note(first_end, blocked, c.state)
+                    blocking = operation
+        self._note(first_end, blocking, point.state)
+
         # Try completed operations first, by end time; those of unknown outcome only if these fail.
-        for place, operation in sorted(open_, key=lambda both: both[1].completed or inf):
-            fits, state = self.model.step(c.state, operation)
-            yield self._placed(c, place, state) if fits else None
-        for number, operation in enumerate(self._unknown):
+        for _, index in sorted(candidates):
+            fits, state = self.model.step(point.state, self._completed[index])
+            yield self._placed(point, index, state) if fits else None
+
+        for index, operation in enumerate(self._unknown):
             if operation.invoked > first_end:
                 break
-            twin = self._twin.get(number)
-            if not c.used >> number & 1 and (twin is None or c.used >> twin & 1):
-                fits, state = self.model.step(c.state, operation)
-                used = c.used | 1 << number
-                yield _Configuration(c.low, c.mask, used, state) if fits and state != c.state else None
+            twin = self._twin.get(index)
+            waits_for_twin = twin is not None and not _has_bit(point.used, twin)
+            if not _has_bit(point.used, index) and not waits_for_twin:
+                fits, state = self.model.step(point.state, operation)
+                if fits and state != point.state:
+                    yield _Configuration(point.low, point.mask, point.used | (1 << index), state)
+                else:
+                    yield None
 
-    def _placed(self, c: _Configuration, place: int, state: Any) -> _Configuration:
-        low = c.low
-        mask = c.mask | 1 << (place - c.low)
+    def _placed(self, point: _Configuration, index: int, state: Any) -> _Configuration:
+        """Return the configuration after a completed operation."""
+        low = point.low
+        mask = point.mask | (1 << (index - low))
         while mask & 1:
-            low = low + 1
-            mask = mask >> 1
-        return _Configuration(low, mask, c.used, state)
+            low += 1
+            mask >>= 1
+        return _Configuration(low, mask, point.used, state)
 
-    def _note(self, end: float, blocked: Operation | None, state: Any) -> None:
-        if end > self._furthest[0]:
-            self._furthest = (end, blocked, {state})
-        elif end == self._furthest[0]:
-            self._furthest[2].add(state)
+    def _note(self, end: float, blocking: Operation | None, state: Any) -> None:
+        if end > self._blocking_end:
+            self._blocking = blocking
+            self._blocking_end = end
+            self._blocked_states = {state}
+        elif end == self._blocking_end:
+            self._blocked_states.add(state)
 
     def _unplaced(self) -> str:
-        _, operation, states = self._furthest
-        text = sorted(map(repr, states))
-        shown = ", ".join(text[:5]) + (", ..." if len(text) > 5 else "")
-        return f"no valid order includes {operation}: at that point the state can be {shown}"
+        states = sorted(map(repr, self._blocked_states))
+        if len(states) > _SHOWN_STATES:
+            states[_SHOWN_STATES:] = ["..."]
+        return f"no valid order includes {self._blocking}: at that point the state can be {', '.join(states)}"
+
+
+def _has_bit(bits: int, position: int) -> bool:
+    return (bits >> position) & 1 == 1

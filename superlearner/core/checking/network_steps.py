@@ -63,7 +63,8 @@ def select_faults(faults: Iterable[str] | None, *, disk: bool) -> frozenset[str]
     if faults is None:
         return frozenset(FAULTS) - {"kill" if disk else "restart"}
     chosen = [faults] if isinstance(faults, str) else list(faults)
-    if unknown := [fault for fault in chosen if fault not in FAULTS]:
+    unknown = [fault for fault in chosen if fault not in FAULTS]
+    if unknown:
         raise InvalidSpec(
             f"{unknown[0]!r} is not a fault of a Network; nothing was run. Choose from {', '.join(FAULTS)}."
         )
@@ -77,15 +78,17 @@ def to_token(seed: int, steps: Iterable[NetworkStep]) -> str:
     >>> from_token(to_token(7, steps)) == (7, steps)
     True
     """
-    text = repr((seed, [tuple(step[:6]) for step in steps]))
-    return _PREFIX + base64.urlsafe_b64encode(zlib.compress(text.encode(), 9)).decode().rstrip("=")
+    rows = [(step.id, step.at, step.kind, step.member, step.detail, step.failing_write) for step in steps]
+    packed = zlib.compress(repr((seed, rows)).encode(), level=9)
+    return _PREFIX + base64.urlsafe_b64encode(packed).decode().rstrip("=")
 
 
 def from_token(token: object) -> tuple[int, tuple[NetworkStep, ...]]:
     """Return the seed and the steps in a replay token. It holds only literals, so reading one runs no code."""
     try:
         packed = base64.urlsafe_b64decode(str(token).strip().removeprefix(_PREFIX) + "==")
-        seed, rows = ast.literal_eval(zlib.decompressobj().decompress(packed, _TOKEN_LIMIT).decode())
+        text = zlib.decompressobj().decompress(packed, _TOKEN_LIMIT).decode()
+        seed, rows = ast.literal_eval(text)
         return int(seed), tuple(map(_step, rows))
     except (ValueError, TypeError, SyntaxError, RecursionError, MemoryError, zlib.error):
         raise InvalidSpec(
@@ -96,12 +99,8 @@ def from_token(token: object) -> tuple[int, tuple[NetworkStep, ...]]:
 
 def _step(row: Any) -> NetworkStep:
     (number, automatic), at, kind, member, detail, failing_write = row
-    kinds = get_args(StepKind)[1:]
+    kinds = [one for one in get_args(StepKind) if one != "start"]
+    known_kind = kinds[kinds.index(kind)]  # raises ValueError for any other
     return NetworkStep(
-        (int(number), int(automatic)),
-        float(at),
-        kinds[kinds.index(kind)],
-        str(member),
-        detail,
-        int(failing_write),
+        (int(number), int(automatic)), float(at), known_kind, str(member), detail, int(failing_write)
     )

@@ -55,7 +55,9 @@ class Operation:
     def from_dict(cls, plain: Mapping[str, Any]) -> Operation:
         """Rebuild an operation from `as_dict`, restoring a tuple that JSON turned into a list."""
         argument = plain.get("argument")
-        return cls(**{**plain, "argument": tuple(argument) if isinstance(argument, list) else argument})
+        if isinstance(argument, list):
+            argument = tuple(argument)
+        return cls(**{**plain, "argument": argument})
 
     @property
     def call(self) -> str:

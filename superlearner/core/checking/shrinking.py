@@ -24,7 +24,9 @@ def shrink(items: tuple[T, ...], same: Callable[[tuple[T, ...]], bool]) -> tuple
                 kept = rest
             else:
                 start += size
-        # After items were removed, others may have become removable.
-        size = size if size == 1 and len(kept) < len(items) else size // 2
+
+        # After single items were removed, others may have become removable, so that pass is repeated.
+        if size > 1 or len(kept) == len(items):
+            size //= 2
         items = kept
     return items

@@ -53,10 +53,12 @@ def together(verdicts: Iterable[Verdict]) -> bool | None:
     False
     """
     found = {verdict.holds for verdict in verdicts}
-    return False if False in found else None if None in found else True
+    if False in found:
+        return False
+    return None if None in found else True
 
 
-# -- Owners -----------------------------------------------------------------------------------------
+# -- Owners
 
 
 def one_owner(operations: Iterable[Operation], events: Iterable[Event] = ()) -> Verdict:
@@ -76,6 +78,7 @@ def one_owner(operations: Iterable[Operation], events: Iterable[Event] = ()) -> 
     for operation in operations:
         if operation.outcome == "ok" and operation.by is not None:
             answered[operation.subject].append(operation)
+
     for subject, theirs in answered.items():
         if why := _two_owners(subject, theirs):
             return Verdict(ONE_OWNER, holds=False, why=why)
@@ -88,19 +91,22 @@ def one_owner(operations: Iterable[Operation], events: Iterable[Event] = ()) -> 
 
 
 def _two_owners(subject: str, operations: Sequence[Operation]) -> str | None:
+    """Describe an operation that one incarnation served between two of another; None if there is none."""
+    # By incarnation: its operation that ended first, and the one that started last.
     first: dict[str, Operation] = {}
     last: dict[str, Operation] = {}
-    for o in operations:
-        by = str(o.by)
-        if by not in first or _end(o) < _end(first[by]):
-            first[by] = o
-        if by not in last or o.invoked > last[by].invoked:
-            last[by] = o
-    for o in operations:
+    for operation in operations:
+        by = str(operation.by)
+        if by not in first or _end(operation) < _end(first[by]):
+            first[by] = operation
+        if by not in last or operation.invoked > last[by].invoked:
+            last[by] = operation
+
+    for operation in operations:
         for by, before in first.items():
             after = last[by]
-            if by != o.by and _end(before) < o.invoked and _end(o) < after.invoked:
-                turns = f"{by} ({before}), then by {o.by} ({o}), then by {by} again ({after})"
+            if by != operation.by and _end(before) < operation.invoked and _end(operation) < after.invoked:
+                turns = f"{by} ({before}), then by {operation.by} ({operation}), then by {by} again ({after})"
                 return f"{subject} was served by {turns}"
     return None
 
@@ -118,7 +124,8 @@ def _epochs_go_down(events: Iterable[Event]) -> str | None:
     homes: dict[tuple[str, int], str | None] = {}
     for event in sorted(events, key=lambda event: event.seq):
         if event.kind in _STARTS and event.sandbox is not None and event.epoch is not None:
-            if event.epoch < (before := newest.get(event.sandbox, 0)):
+            before = newest.get(event.sandbox, 0)
+            if event.epoch < before:
                 return f"epoch {event.epoch} of {event.sandbox} started on {event.node} after epoch {before}"
             newest[event.sandbox] = event.epoch
             home = homes.setdefault((event.sandbox, event.epoch), event.node)
@@ -127,7 +134,7 @@ def _epochs_go_down(events: Iterable[Event]) -> str | None:
     return None
 
 
-# -- Effects ----------------------------------------------------------------------------------------
+# -- Effects
 
 
 def effects(
@@ -152,14 +159,18 @@ def effects(
     def times(o: Operation) -> int:
         return counts[o.subject][o.number]
 
-    acknowledged = [o for o in asked if o.outcome == "ok" and not (o.kind == "cas" and o.value is False)]
-    refused = [o for o in asked if o.outcome == "failed" or (o.kind == "cas" and o.value is False)]
+    def is_failed_cas(o: Operation) -> bool:
+        return o.kind == "cas" and o.value is False
+
+    acknowledged = [o for o in asked if o.outcome == "ok" and not is_failed_cas(o)]
+    refused = [o for o in asked if o.outcome == "failed" or is_failed_cas(o)]
+    lost = [o for o in acknowledged if times(o) == 0]
+    repeated = [o for o in asked if times(o) > 1]
+    applied_anyway = [o for o in refused if times(o) > 0]
     return [
-        _none(
-            NOTHING_LOST, acknowledged, [o for o in acknowledged if not times(o)], "is not in the final state"
-        ),
-        _none(ONCE, asked, [o for o in asked if times(o) > 1], "took effect more than once"),
-        _none(DEFINITE, refused, [o for o in refused if times(o)], "took effect anyway"),
+        _none(NOTHING_LOST, acknowledged, lost, "is not in the final state"),
+        _none(ONCE, asked, repeated, "took effect more than once"),
+        _none(DEFINITE, refused, applied_anyway, "took effect anyway"),
     ]
 
 
@@ -172,16 +183,18 @@ def never_backwards(operations: Iterable[Operation]) -> Verdict:
     unseen = sorted(replies, key=_end, reverse=True)
     highest: Counter[str] = Counter()
     behind = []
-    for o in replies:
-        while _end(unseen[-1]) < o.invoked:
+    for operation in replies:
+        while _end(unseen[-1]) < operation.invoked:
             seen = unseen.pop()
             highest[seen.subject] = max(highest[seen.subject], seen.value)
-        if o.value - (o.kind == "increment") < highest[o.subject]:
-            behind.append(o)
+        value_found = operation.value - 1 if operation.kind == "increment" else operation.value
+        if value_found < highest[operation.subject]:
+            behind.append(operation)
     return _none(FORWARDS, replies, behind, "is older than an earlier reply")
 
 
 def _none(promise: str, judged: Sequence[Operation], broken: Sequence[Operation], what: str) -> Verdict:
+    """Return the verdict that none of the `judged` operations is `broken`; `what` says how those are."""
     if not broken:
         return Verdict(promise, holds=True, why=f"none of {len(judged)}")
     more = f", and {len(broken) - 1} more" if len(broken) > 1 else ""
@@ -259,7 +272,8 @@ def availability(operations: Iterable[Operation], window: float = 1.0) -> list[W
     for operation in operations:
         number = floor(operation.invoked / window)
         asked[number] += 1
-        answered[number] += operation.outcome == "ok"
+        if operation.outcome == "ok":
+            answered[number] += 1
     return [Window(number * window, asked[number], answered[number]) for number in sorted(asked)]
 
 
