@@ -18,7 +18,10 @@ _NOTICE = 0.01
 #: The range of a message's delay in seconds.
 _DELAY = (0.0005, 0.01)
 #: The probability that a message is slow, and its maximum delay in seconds.
-_SLOW = (0.03, 0.4)
+_SLOW_SHARE = 0.03
+_SLOW_DELAY = 0.4
+#: Seconds that opening a connection takes.
+_CONNECT_TIME = 0.002
 
 
 def _ignore(*_: Any) -> None:
@@ -43,6 +46,7 @@ class ConnectionEnd:
         self.on_message: Callable[[Any], object] = _ignore
         self.on_close: Callable[[], object] = lambda: None
         self._in_transit: deque[Any] = deque()
+        #: When the last message in transit arrives; no later one overtakes it.
         self._last = 0.0
         #: Number of messages held back by a cut link.
         self._stalled = 0
@@ -75,8 +79,9 @@ class ConnectionEnd:
             delay = delays
         else:
             delay = delays.uniform(*_DELAY) + network.slowness(self.process.name, self.other.process.name)
-            if delays.random() < _SLOW[0] * (network.doubling > 0):
-                delay += delays.uniform(0.0, _SLOW[1])
+            is_slow = delays.random() < _SLOW_SHARE
+            if is_slow and network.doubling > 0:  # only while there are faults
+                delay += delays.uniform(0.0, _SLOW_DELAY)
         self._last = max(self._last, network.virtual_time.now + delay)
         network.virtual_time.post(self._last, self._arrive)
 
@@ -164,7 +169,7 @@ class Connections:
         """Open a connection; return a promise of this side's end, which may fail with OSError."""
         promise = Promise()
         timer = process.call_later(CONNECT_TIMEOUT, promise.fail, TimeoutError("no connection in time"))
-        delay = 0.002 + self.slowness(process.name, address)
+        delay = _CONNECT_TIME + self.slowness(process.name, address)
         self.virtual_time.at(self.virtual_time.now + delay, self._try, process, address, kind, promise, timer)
         return promise
 
@@ -184,12 +189,14 @@ class Connections:
         if target is None or accept is None:
             process.run(promise.fail, ConnectionRefusedError(address))
             return
+
         key = f"{process.name} {name} {kind}"
         self._made[key] += 1
         delays = self._delays(f"{self._seed} {key} {self._made[key]}")
         here = ConnectionEnd(self, process, delays)
         there = ConnectionEnd(self, target, delays)
-        here.other, there.other = there, here
+        here.other = there
+        there.other = here
         self._ends.setdefault(here.pair, {}).update({here: kind, there: kind})
         target.run(accept, kind, there)
         process.run(promise.resolve, here)
@@ -236,8 +243,9 @@ class Connections:
 
     def break_(self, one: str, other: str, kind: str) -> None:
         """Break the connections of one kind between two processes; messages in transit are lost."""
-        for end, its in list(self._ends.get(frozenset((one, other)), {}).items()):
-            if its == kind and end.process.name == one:
+        ends = self._ends.get(frozenset((one, other)), {})
+        for end, end_kind in list(ends.items()):
+            if end_kind == kind and end.process.name == one:
                 end.drop()
                 end.other.drop()
 

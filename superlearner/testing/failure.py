@@ -38,21 +38,26 @@ class Failure:
         frames = [(frame, line) for frame, line in frames if _is_shown(frame)]
         stack = traceback.StackSummary.extract(iter(frames))
         last = stack[-1] if stack else traceback.FrameSummary("", None, "", line="")
+
         name = type(error).__name__
         text = _text(error)
         if isinstance(error, NeverEnds):
             name = "NeverFinishes"
             text = f"{text} was stopped: it keeps running, and never waits or returns."
         headline = f"{name}: {text}".removesuffix(": ")
-        variables = _variables(frames[-1][0], last.line or "") if frames else []
+        source = last.line or ""
+        # An exception without a message, as from a bare `assert`, is summarised by its line.
+        summary = f"{name}: {source}" if source and not text else headline.partition("\n")[0]
+
+        variables = _variables(frames[-1][0], source) if frames else []
         lines = ["".join(stack.format()).rstrip(), *variables, headline, *getattr(error, "__notes__", ())]
         error.__context__ = None
         return cls(
-            error.with_traceback(None),
-            headline.partition("\n")[0] if text or not last.line else f"{name}: {last.line}",
-            "\n".join(filter(None, lines)),
-            (name, last.filename, last.lineno),
-            last.line or "",
+            error=error.with_traceback(None),
+            summary=summary,
+            details="\n".join(line for line in lines if line),
+            signature=(name, last.filename, last.lineno),
+            line=source,
         )
 
     @staticmethod

@@ -21,6 +21,7 @@ class VirtualTime:
     def __init__(self) -> None:
         #: Seconds since the start.
         self.now = 0.0
+        #: A heap of the time, a tie-breaker, the function, its arguments, and the timer that may cancel it.
         self._queue: list[tuple[float, int, Callable[..., object], tuple[Any, ...], Timer | None]] = []
         self._count = 0
 
@@ -124,7 +125,7 @@ class Task(Promise):
         self._running = False
         self._cancelled = False
         process.tasks[self] = None
-        self._go_on()
+        self._resume()
 
     def listed_in(self, tasks: dict[Task, Any], value: Any = None) -> Task:
         """Keep this task in a dict until it is done; return it."""
@@ -132,7 +133,7 @@ class Task(Promise):
         self.then(lambda: tasks.pop(self))
         return self
 
-    def _go_on(self) -> None:
+    def _resume(self) -> None:
         if self.done or self._cancelled or not self._process.alive:
             return
         self._running = True
@@ -147,7 +148,7 @@ class Task(Promise):
             if self._cancelled:
                 self._work.close()
             else:
-                waits_for.then(self._go_on)
+                waits_for.then(self._resume)
 
     def _end(self, value: Any, error: BaseException | None) -> None:
         self._running = False

@@ -15,7 +15,10 @@ from superlearner.testing.virtual_time import EXPECTED, SimulatedProcess
 if TYPE_CHECKING:
     from superlearner.testing.model.cluster import SimulatedCluster
 
+#: The address of a sandbox's node, and its epoch.
 Place = tuple[str, int]
+#: The share of a call's timeout for which a lookup waits for a quorum.
+_LOOKUP_SHARE = 0.8
 
 
 class SimulatedClient:
@@ -57,14 +60,15 @@ class SimulatedClient:
         doubt = False
         try:
             while True:
-                place = await self._locate(sandbox, stale, 0.8 * timeout)
+                place = await self._locate(sandbox, stale, _LOOKUP_SHARE * timeout)
+                address, epoch = place
                 try:
-                    channel = await self._nodes.get(place[0])
+                    channel = await self._nodes.get(address)
                 except OSError:
                     stale = place
                     continue
                 try:
-                    return await channel.request(sandbox, place[1], call, durable)
+                    return await channel.request(sandbox, epoch, call, durable)
                 except EXPECTED as error:
                     ended = _outcome(error, closed=channel.closed)
                     doubt = doubt or is_ambiguous(ended)

@@ -26,6 +26,10 @@ from superlearner.testing.virtual_time import Clock, VirtualTime
 
 #: Maximum seconds after the last step until the cluster must be stable.
 SETTLE = 120.0
+#: Seconds after the last step by which all faults have ended.
+_LONGEST_FAULT = 12
+#: Seconds until the exit of a watched worker process is reported.
+_EXIT_SEEN = 0.002
 #: Maximum number of events per node and sandbox in one run; more indicate an endless loop.
 MAX_STEPS = 10_000
 
@@ -100,12 +104,13 @@ class SimulatedCluster:
             self.virtual_time.at(step.at, getattr(self.faults, step.verb), *step.args)
         last = max((step.at for step in self.schedule.steps), default=0.0)
         self._play(until=last)
+
         self.network.doubling = 0.0
         complaint = None
         for second in range(int(SETTLE)):
             self._play(until=last + second + 1)
             complaint = self.checks.unsettled()
-            if complaint is None and second >= 12:  # all faults have ended by then
+            if complaint is None and second >= _LONGEST_FAULT:
                 self.plane.check_registry()
                 return
         assert complaint is not None
@@ -140,8 +145,8 @@ class SimulatedCluster:
             return
         node.process.die()
         if self.schedule.watched:
-            tell = partial(self.plane.process.run, self.plane.node_ended, node.name, node.address)
-            self.later(0.002, tell)
+            report = partial(self.plane.process.run, self.plane.node_ended, node.name, node.address)
+            self.later(_EXIT_SEEN, report)
         self.later(restart_after, partial(self._start_node, node.machine))
 
     def find_node(self, address: str) -> SimulatedNode | None:

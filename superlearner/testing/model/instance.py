@@ -26,6 +26,8 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 #: Seconds that a host needs to stop.
 STOP_TIME = 0.005
+#: Seconds that a host needs to handle a call.
+_CALL_TIME = 0.002
 
 
 class LeaseExpired(ConnectionError):
@@ -69,7 +71,8 @@ class SimulatedInstance:
         self._joined: dict[str, list[tuple[Promise, bool]]] = {}
         self._gate: ReplyGate[tuple[Promise, int]] = node.cluster.parts.gate()
         #: The addresses of the nodes with the newest checkpoint, and with the newest one that covers durable replies.
-        self._copied = self._holders = (node.address, *(address for _, address in order.peers))
+        self._copied = (node.address, *(address for _, address in order.peers))
+        self._holders = self._copied
 
     @property
     def key(self) -> tuple[str, int]:
@@ -151,7 +154,8 @@ class SimulatedInstance:
                 await node.process.sleep(STOP_TIME)
                 return host.reason
             case decisions.KillHost():
-                return None if host is None else host.die()
+                if host is not None:
+                    host.die()
             case decisions.SaveState():
                 return self._save()
             case decisions.ReplicateVersion(version, to, replies_wait):
@@ -167,7 +171,8 @@ class SimulatedInstance:
                         await node.process.within(seconds, self._idle)
                 return not self._in_flight
             case decisions.AwaitRecovery():
-                return self._recovery and await self._recovery
+                if self._recovery is not None:
+                    return await self._recovery
             case decisions.Sleep(seconds):
                 with suppress(TimeoutError):
                     await node.process.within(seconds, self._stopping)
@@ -219,7 +224,8 @@ class SimulatedInstance:
                 self._watch(host)
             case decisions.Spawn(steps, recovers):
                 task = self._spawn(steps)
-                self._recovery = task if recovers else self._recovery
+                if recovers:
+                    self._recovery = task
         return None
 
     def _spawn(self, steps: Steps[None]) -> Task:
@@ -287,7 +293,7 @@ class SimulatedInstance:
                 case "running":
                     self._joined.setdefault(call, []).append((answer, durable))
                     return
-        await self.node.process.sleep(0.002)
+        await self.node.process.sleep(_CALL_TIME)
         if host is not None and host.frozen:
             resumed = Promise()
             host.run(self.node.process.run, resumed.resolve)
@@ -298,6 +304,7 @@ class SimulatedInstance:
             host.raises = False
             host.crash_process()
             return
+
         self.node.cluster.checks.has_acknowledged_writes(self)
         host.value += 1
         self.node.cluster.checks.executed(call)

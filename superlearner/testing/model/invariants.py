@@ -85,8 +85,11 @@ class Checks:
             if len(owners) > 1:
                 where = [f"{i.node.address} (epoch {i.epoch})" for i in owners]
                 raise Violation(ONE_OWNER, f"{sandbox!r} serves requests on {' and on '.join(where)}")
+
             running = [i for i in self._cluster.hosts[sandbox] if i.host is not None and not i.host.frozen]
-            for old in running if len(running) > 1 else ():
+            if len(running) < 2:
+                continue
+            for old in running:
                 if old.incarnation <= self._replaced.get(old.node.address, 0):
                     raise Violation(ONE_OWNER, f"{sandbox!r} runs on {old.node.address} beside its successor")
 
@@ -153,16 +156,7 @@ class Checks:
             if isinstance(i, RecordEvent) and i.event.kind in ("sandbox_exited", "start_failed")
         }
         for sandbox in filter(None, ended):
-            again = any(
-                (isinstance(i, StartInstance) and i.spec.id == sandbox)
-                or (isinstance(i, SetTimer) and i.token.startswith(f"{sandbox}#"))
-                or (
-                    isinstance(i, RecordEvent)
-                    and (i.event.kind, i.event.sandbox) == ("sandbox_lost", sandbox)
-                )
-                for i in out
-            )
-            if again:
+            if any(_restarts(instruction, sandbox) for instruction in out):
                 policy = self._cluster.plane.state.policy
                 self._spend(
                     self._restarts[sandbox], event.at, policy.max_restarts, policy.max_seconds, sandbox
@@ -210,10 +204,12 @@ class Checks:
     def serving(self, instance: SimulatedInstance) -> None:
         """Check an instance that begins to serve: it must have restored the right checkpoint."""
         over = self._over.get(instance.spec.id, 0)
-        if instance.epoch > over >= instance.restored[0] > 0:
-            what = f"epoch {instance.epoch} of {instance.spec.id!r} has the state of epoch {instance.restored[0]}"
+        restored_epoch, _ = instance.restored
+        if 0 < restored_epoch <= over < instance.epoch:
+            what = f"epoch {instance.epoch} of {instance.spec.id!r} has the state of epoch {restored_epoch}"
             raise Violation(NOTHING_LEFT, f"{what}, which was destroyed or reset")
-        if instance.restored < (final := self._final.pop(instance.key, instance.restored)):
+        final = self._final.pop(instance.key, instance.restored)
+        if instance.restored < final:
             raise Violation(
                 MIGRATED, f"{instance.spec.id!r} starts from {instance.restored} instead of {final}"
             )
@@ -284,3 +280,15 @@ class Checks:
         if owed := list(cluster.plane.waiting):
             return Violation(NOTHING_LEFT, f"requests {owed} have no reply")
         return None
+
+
+def _restarts(instruction: Instruction, sandbox: str) -> bool:
+    """Return whether an instruction restarts a sandbox: now, after a backoff, or once there is a node for it."""
+    match instruction:
+        case StartInstance():
+            return instruction.spec.id == sandbox
+        case SetTimer():
+            return instruction.token.startswith(f"{sandbox}#")
+        case RecordEvent(event):
+            return event.kind == "sandbox_lost" and event.sandbox == sandbox
+    return False

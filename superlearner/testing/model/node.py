@@ -28,6 +28,11 @@ if TYPE_CHECKING:
 
 #: Timeout in seconds for a peer to store or return a checkpoint, as on a real node.
 PEER_TIMEOUT = 5.0
+#: Seconds that a worker takes to boot, to be restarted by its nanny, to rejoin, and to serve a peer's request.
+_BOOT_TIME = 0.2
+_RESTART_TIME = 0.5
+_REJOIN_TIME = 0.02
+_STORE_TIME = 0.001
 
 
 class SimulatedNode:
@@ -71,7 +76,7 @@ class SimulatedNode:
         self.process.spawn(self._set_up())
 
     async def _set_up(self) -> None:
-        await self.process.sleep(0.2)
+        await self.process.sleep(_BOOT_TIME)
         while self._stream is None:
             try:
                 stream: ConnectionEnd = await self.cluster.network.connect(
@@ -102,7 +107,7 @@ class SimulatedNode:
         stops = [self.process.spawn(instance.stop()) for instance in list(self.instances.values())]
         for stop in stops:
             await stop
-        self.cluster.end_node(self, restart_after=0.5)
+        self.cluster.end_node(self, restart_after=_RESTART_TIME)
 
     def _end_hosts(self) -> None:
         for instance in self.instances.values():
@@ -137,7 +142,7 @@ class SimulatedNode:
         ends = [self.process.spawn(instance.fence()) for instance in list(self.instances.values())]
         for end in ends:
             await end
-        await self.process.sleep(0.02)
+        await self.process.sleep(_REJOIN_TIME)
         if self.incarnation == incarnation:
             self._join()
 
@@ -218,8 +223,11 @@ class SimulatedNode:
             task.then(answered.resolve)
             with suppress(TimeoutError):
                 await self.process.within(max(0.0, until - self.process.time()), answered)
+
         copies = Replication()
-        for node, address, task in sorted(asked, key=lambda one: not one[2].done):
+        responded = [(node, address, task) for node, address, task in asked if task.done]
+        late = [(node, address, task) for node, address, task in asked if not task.done]
+        for node, address, task in responded + late:
             if not task.done and not copies.is_empty:
                 self._mark_silent(address)
                 continue
@@ -273,20 +281,22 @@ class SimulatedNode:
         end.on_message = take
 
     async def _answer(self, end: ConnectionEnd, number: int, work: Any, *, fenced: bool) -> None:
-        answer: tuple[int, Any, Exception | None]
+        value = None
+        error: Exception | None = None
         try:
-            answer = (number, await work, None)
-        except EXPECTED as error:
-            answer = (number, None, error)
-        if fenced and not isinstance(answer[2], StaleEpoch) and not await self.holds_lease():
+            value = await work
+        except EXPECTED as raised:
+            error = raised
+        if fenced and not isinstance(error, StaleEpoch) and not await self.holds_lease():
             # The request was handled, but the node was fenced before the response: the caller cannot know the result.
-            answer = (number, None, LeaseExpired())
-        if isinstance(answer[1], WriteResult):
-            self.cluster.checks.acknowledged(answer[1])
-        end.send(answer)
+            value = None
+            error = LeaseExpired()
+        if isinstance(value, WriteResult):
+            self.cluster.checks.acknowledged(value)
+        end.send((number, value, error))
 
     async def _peer(self, verb: str, *words: Any) -> Any:
-        await self.process.sleep(0.001 + self.slow)
+        await self.process.sleep(_STORE_TIME + self.slow)
         if verb == "running":
             return None
         if verb == "fetch":

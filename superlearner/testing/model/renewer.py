@@ -29,7 +29,8 @@ class SimulatedRenewer:
         process = self._process
         asked = -math.inf
         while True:
-            if (wait := renewer_due(node.shared.until, asked, self._length) - process.time()) > 0:
+            wait = renewer_due(node.shared.until, asked, self._length) - process.time()
+            if wait > 0:
                 await process.sleep(wait)
                 continue
             asked = process.time()

@@ -15,6 +15,16 @@ CLIENTS = ("ann", "bob")
 SANDBOXES = ("shop", "bank", "mail")
 #: Maximum number of steps shown; of longer schedules, only the number is shown.
 MAX_SHOWN = 500
+#: The shares of generated schedules in which exits are watched, replies are durable, a fault threatens a state, the
+#: cluster is elastic, and (if it is not) workers are blocked.
+_WATCHED = 0.4
+_DURABLE = 0.8
+_THREATENED = 0.4
+_ELASTIC = 0.3
+_BUSY = 0.3
+#: The shares of calls that are durable, and that have a request id.
+_DURABLE_CALLS = 0.6
+_CALLS_WITH_ID = 0.5
 
 
 @immutable
@@ -47,14 +57,14 @@ class Schedule:
         """
         rng = random.Random(seed)
         names = _names(NODES, rng.choice((3, 3, 4, 5)) if nodes is None else nodes)
-        spaces = _names(SANDBOXES, rng.choice((1, 2, 3)) if sandboxes is None else sandboxes)
-        steps = list(_draw(rng, names, spaces))
-        watched = rng.random() < 0.4
-        durable = rng.random() < 0.8
-        if len(names) <= _NODES_TO_A_CLUSTER and rng.random() < 0.4:
-            steps += _threaten_state(rng, names, spaces, until=max(step.at for step in steps))
-        elastic = rng.random() < 0.3
-        if elastic or rng.random() < 0.3:
+        ids = _names(SANDBOXES, rng.choice((1, 2, 3)) if sandboxes is None else sandboxes)
+        steps = list(_draw(rng, names, ids))
+        watched = rng.random() < _WATCHED
+        durable = rng.random() < _DURABLE
+        if len(names) <= _NODES_TO_A_CLUSTER and rng.random() < _THREATENED:
+            steps += _threaten_state(rng, names, ids, until=max(step.at for step in steps))
+        elastic = rng.random() < _ELASTIC
+        if elastic or rng.random() < _BUSY:
             steps += _keep_busy(rng, names, until=max(step.at for step in steps), elastic=elastic)
         steps.sort(key=lambda step: step.at)
         return cls(seed, names, watched=watched, durable=durable, steps=tuple(steps), elastic=elastic)
@@ -68,7 +78,8 @@ class Schedule:
         nodes = ", ".join(self.nodes) if len(self.nodes) <= len(NODES) else f"{len(self.nodes):,}"
         replies = "replies are durable" if self.durable else "replies do not wait for replicas"
         head = f"seed {self.seed}: nodes {nodes}; lease {self.lease} s; {how}; {replies}"
-        head += "; removed workers stop counting" * self.elastic
+        if self.elastic:
+            head += "; removed workers stop counting"
         steps = [f"{len(self.steps):,} steps"] if len(self.steps) > MAX_SHOWN else map(str, self.steps)
         return "\n".join([head, *steps])
 
@@ -108,6 +119,7 @@ def _draw(rng: random.Random, nodes: tuple[str, ...], sandboxes: tuple[str, ...]
     for sandbox in sandboxes:
         restart = rng.choice(("permanent", "permanent", "permanent", "transient", "temporary"))
         yield Step(0.6, "create", (rng.choice(CLIENTS), sandbox, rng.choice(("auto", *nodes)), restart, 2))
+
     verbs, weights = zip(*_WEIGHTS.items(), strict=True)
     # Faults come in bursts, because most bugs need two of them at about the same time.
     at = 1.5
@@ -115,10 +127,11 @@ def _draw(rng: random.Random, nodes: tuple[str, ...], sandboxes: tuple[str, ...]
         at += rng.choice((0.01, 0.05, 0.3, 1.0, 3.0)) * rng.uniform(0.5, 1.5) / times
         verb = rng.choices(verbs, weights)[0]
         yield Step(round(at, 3), verb, _arguments(rng, verb, nodes, sandboxes))
+
     for n in range(times * rng.randint(10, 25)):
         when = round(rng.uniform(1.0, at + 4.0), 3)
-        durable = rng.random() < 0.6
-        has_id = rng.random() < 0.5
+        durable = rng.random() < _DURABLE_CALLS
+        has_id = rng.random() < _CALLS_WITH_ID
         yield Step(when, "call", (rng.choice(CLIENTS), rng.choice(sandboxes), n, durable, has_id))
 
 
@@ -139,8 +152,11 @@ def _threaten_state(
 
 def _keep_busy(rng: random.Random, nodes: tuple[str, ...], until: float, *, elastic: bool) -> Iterator[Step]:
     """Yield blocked workers, a blocked scheduler and, in an elastic cluster, replaced machines."""
+    verbs = ["block", "block", "hold_up"]
+    if elastic:
+        verbs += ["replace", "replace", "replace"]
     for _ in range(rng.randint(1, 4)):
-        verb = rng.choice(("block", "block", "hold_up", *("replace",) * 3 * elastic))
+        verb = rng.choice(verbs)
         at = round(rng.uniform(1.0, until), 3)
         seconds = round(rng.uniform(0.5, 8.0), 3)
         yield Step(at, verb, (seconds,) if verb == "hold_up" else (rng.choice(nodes), seconds))

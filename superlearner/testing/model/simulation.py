@@ -47,7 +47,7 @@ class Report:
 
 
 def simulate(seed: int | Schedule, parts: Parts | None = None, *, trace: bool = False) -> Report:
-    """Run one schedule on a simulated cluster, and check the invariants after every step.
+    """Run one schedule on the fast model, `SimulatedCluster`, and check the invariants after every step.
 
     >>> report = simulate(7)
     >>> report.ok, report == simulate(7)
@@ -81,6 +81,7 @@ def simulate(seed: int | Schedule, parts: Parts | None = None, *, trace: bool = 
     except Violation as violation:
         broken = violation.invariant
         what = violation.what
+
     outcomes: Counter[str] = Counter()
     for client in cluster.clients.values():
         outcomes.update(client.outcomes)
@@ -116,7 +117,8 @@ def shrink(
     def breaks(steps: tuple[int, ...]) -> bool:
         nonlocal left
         same = simulate(schedule.only(steps), parts).broken == broken
-        left = len(steps) if same else left
+        if same:
+            left = len(steps)
         if tried is not None:
             tried(left)
         return same

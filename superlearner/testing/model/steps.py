@@ -20,6 +20,8 @@ if TYPE_CHECKING:
 
 #: Timeout of calls in seconds.
 CALL_TIMEOUT = 8.0
+#: Seconds for which a failing link is slow before it breaks.
+_FADE_TIME = 2.5
 
 
 class Faults:
@@ -137,8 +139,8 @@ class Faults:
 
     def fade(self, node: str, by: float, seconds: float) -> None:
         """Delay all messages from and to a node, then disconnect it, as a failing link would."""
-        self.lag(node, by, 2.5)
-        self._cluster.later(2.5, lambda: self.isolate(node, seconds))
+        self.lag(node, by, _FADE_TIME)
+        self._cluster.later(_FADE_TIME, lambda: self.isolate(node, seconds))
 
     # -- Faults of the model alone --
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -61,18 +61,24 @@ class FaultSchedule:
         There are three `nodes` by default. A simulation has up to five, so that some lack a sandbox's replicas.
         """
         valid = supported(simulated=simulated)
-        if unknown := [one for one in faults or () if one not in valid and (simulated or one != "fill_disk")]:
+        allowed = valid if simulated else (*valid, "fill_disk")
+        unknown = [one for one in faults or () if one not in allowed]
+        if unknown:
             problem = unavailable(unknown[0], "virtual" if simulated else "real")
             raise InvalidSpec(f"{problem}; nothing was run. Valid faults: {', '.join(valid)}.")
+
         rng = random.Random(seed)
-        nodes = NODES[: 3 + simulated * (seed % 3)] if nodes is None else tuple(nodes)
+        extra_nodes = seed % 3 if simulated else 0
+        nodes = NODES[: 3 + extra_nodes] if nodes is None else tuple(nodes)
         weights = {name: float(FAULTS[name].weight) for name in (valid if faults is None else faults)}
         if not simulated:
             return cls(seed, nodes, seconds, tuple(_draw(rng, nodes, seconds, weights, _DURATIONS)))
+
         # Swarm testing: each seed favours a few faults, which otherwise would rarely pile up undisturbed.
         weights = {name: weight * rng.choice((0.1, 1, 5)) for name, weight in weights.items()}
         drawn = _draw(rng, nodes, seconds, weights, _SIMULATED_DURATIONS)
-        steps = (one for step in drawn for one in _simulated(rng, step, nodes[seed % len(nodes)]))
+        victim = nodes[seed % len(nodes)]
+        steps = (one for step in drawn for one in _simulated(rng, step, victim))
         return cls(seed, nodes, seconds, tuple(steps), simulated)
 
     @property
@@ -126,19 +132,29 @@ def _arguments(
     sandbox = rng.choice(SUBJECTS)
     lasts = round(rng.choice(durations) * rng.uniform(0.7, 1.3), 3)
     one, other = rng.sample((*nodes, "scheduler", "client"), 2)
+
     # Each fault draws only its own further arguments.
-    arguments: dict[str, Callable[[], tuple[Any, ...]]] = {
-        "kill_process": lambda: (f"{sandbox}/{sandbox}",),
-        "migrate_sandbox": lambda: (sandbox, rng.choice((node, "auto"))),
-        "crash_process": lambda: (rng.choice((REGISTER, COUNTER)),),  # an actor survives exceptions
-        "poison_checkpoints": lambda: (sandbox, rng.choice(("kill", "migrate")), lasts),
-        "step_clock": lambda: (round(rng.choice((-1, 1)) * rng.choice(_STEPS) * rng.uniform(0.7, 1.3), 3),),
-        "partition": lambda: (((node,), tuple(name for name in nodes if name != node)), lasts),
-        "delay": lambda: (one, other, round(rng.uniform(0.02, 0.4), 3), lasts),
-        "drop": lambda: (one, other, round(rng.uniform(0.02, 0.3), 3), lasts),
-    }
-    if fault in arguments:
-        return arguments[fault]()
+    match fault:
+        case "kill_process":
+            return (f"{sandbox}/{sandbox}",)
+        case "migrate_sandbox":
+            return sandbox, rng.choice((node, "auto"))
+        case "crash_process":  # an actor survives exceptions
+            return (rng.choice((REGISTER, COUNTER)),)
+        case "poison_checkpoints":
+            return sandbox, rng.choice(("kill", "migrate")), lasts
+        case "step_clock":
+            return (round(rng.choice((-1, 1)) * rng.choice(_STEPS) * rng.uniform(0.7, 1.3), 3),)
+        case "partition":
+            others = tuple(name for name in nodes if name != node)
+            return ((node,), others), lasts
+        case "delay":
+            return one, other, round(rng.uniform(0.02, 0.4), 3), lasts
+        case "drop":
+            return one, other, round(rng.uniform(0.02, 0.3), 3), lasts
+
     values = {"id": sandbox, "node": node, "seconds": lasts, "a": one, "b": other}
-    names = FAULTS[fault].signature.parameters
-    return *(values[name] for name in names if name in values), *[lasts] * (fault in LASTING)
+    arguments = [values[name] for name in FAULTS[fault].signature.parameters if name in values]
+    if fault in LASTING:
+        arguments.append(lasts)
+    return tuple(arguments)

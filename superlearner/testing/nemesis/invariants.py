@@ -28,13 +28,20 @@ async def replicas_exist(plane: VirtualPlane, stop: asyncio.Event) -> Verdict:
         await asyncio.sleep(_INTERVAL)
         agents |= dict.fromkeys(one for one in plane.launcher.agents.values() if hasattr(one, "checkpoints"))
         for id, record in plane.state.sandboxes.items():
-            if (counted := record.checkpoint) is not None:
-                version = counted.epoch, counted.seq
-                holders = {a.node for a in agents for v in a.checkpoints.newest(id) if v.version >= version}
-                if missing := sorted({*counted.nodes} - holders):
-                    why = f"{missing[0]} never had checkpoint {counted.seq} of epoch {counted.epoch} of {id}"
-                    return Verdict(REPLICAS_EXIST, holds=False, why=why)
+            counted = record.checkpoint
+            if counted is None:
+                continue
+            version = counted.epoch, counted.seq
+            holders = {agent.node for agent in agents if _holds(agent, id, version)}
+            if missing := sorted(set(counted.nodes) - holders):
+                why = f"{missing[0]} never had checkpoint {counted.seq} of epoch {counted.epoch} of {id}"
+                return Verdict(REPLICAS_EXIST, holds=False, why=why)
     return Verdict(REPLICAS_EXIST, holds=True)
+
+
+def _holds(agent: VirtualAgent, sandbox: str, version: tuple[int, int]) -> bool:
+    """Return whether a node has this checkpoint of a sandbox, or a newer one."""
+    return any(stored.version >= version for stored in agent.checkpoints.newest(sandbox))
 
 
 def starts_succeed(events: Iterable[Event]) -> Verdict:
@@ -52,7 +59,8 @@ def starts_succeed(events: Iterable[Event]) -> Verdict:
         match event.kind:
             case "fault_injected" | "node_lost":
                 links = {tuple(link) for link in detail.get("links", ())}
-                affected = {id or node, *links, *(end for link in links if SCHEDULER in link for end in link)}
+                cut_from_scheduler = {end for link in links if SCHEDULER in link for end in link}
+                affected = {id or node, *links, *cut_from_scheduler}
                 for _, _, struck in starts.values():
                     struck.update(affected)
                 if id is None or "id" in detail:  # a killed host is restarted immediately

@@ -62,7 +62,8 @@ class LedgerClient(Workload):
     def __init__(self, cluster: Any) -> None:
         super().__init__(cluster)
         self._numbers = itertools.count(1)
-        self._replies = self._overlapping = 0
+        self._replies = 0
+        self._overlapping = 0
         self._damaged: list[int] = []
 
     async def create(self) -> None:
@@ -80,7 +81,8 @@ class LedgerClient(Workload):
             async with asyncio.timeout(PATIENCE):
                 others, echo = await self._ledger.transfer(number, message)
             self._replies += 1
-            self._overlapping += others > 0
+            if others > 0:
+                self._overlapping += 1
             if echo != message:
                 self._damaged.append(number)
 
@@ -89,7 +91,8 @@ class LedgerClient(Workload):
         why = f"{self._replies} transfers acknowledged, {self._overlapping} of them overlapping"
         try:
             async with asyncio.timeout(10 * PATIENCE):
-                broken = await (await self._cluster.actor(LEDGER)).audit()
+                ledger = await self._cluster.actor(LEDGER)
+                broken = await ledger.audit()
         except (SuperlearnerError, TimeoutError) as error:
             return Verdict(WHOLE_CALLS, holds=None, why=f"{why}; the audit failed: {error!r}")
         if broken or self._damaged:

@@ -28,10 +28,12 @@ class Reminders:
 
     def set(self, number: int) -> None:
         """Set a timer."""
-        self.timers[number] = call_later(_DELAYS[number % len(_DELAYS)], self._ring, number).when(), []
+        timer = call_later(_DELAYS[number % len(_DELAYS)], self._ring, number)
+        self.timers[number] = (timer.when(), [])
 
     async def _ring(self, number: int) -> None:
-        self.timers[number][1].append(time.time())
+        _, ran = self.timers[number]
+        ran.append(time.time())
         await asyncio.sleep(0.01)  # so that faults also strike within a timer
 
     @read_only
@@ -59,7 +61,9 @@ class RemindersClient(Workload):
         """Set a timer, and read all effects."""
         async with asyncio.timeout(PATIENCE):
             await self._actor.set(next(self._numbers))
-            self._seen.update((n, at) for n, ran in (await self._actor.effects()).items() for at in ran)
+            effects = await self._actor.effects()
+        for number, ran in effects.items():
+            self._seen.update((number, at) for at in ran)
 
     async def judge(self) -> Verdict:
         """Count the effects, once the last timers have run."""
@@ -67,8 +71,10 @@ class RemindersClient(Workload):
         with suppress(SuperlearnerError, TimeoutError):
             async with asyncio.timeout(_GRACE):
                 await asyncio.sleep(max(_DELAYS))
-                while not all((effects := await self._actor.effects()).values()):  # noqa: ASYNC110 - remote
+                effects = await self._actor.effects()
+                while not all(effects.values()):
                     await asyncio.sleep(0.1)
+                    effects = await self._actor.effects()
         if effects is None:
             return Verdict(TIMERS, holds=None, why="the final state cannot be read")
         wrong = [f"timer {number} ran {len(ran)} times" for number, ran in effects.items() if len(ran) != 1]

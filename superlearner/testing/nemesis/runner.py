@@ -126,7 +126,8 @@ def shrunk(report: NemesisReport) -> NemesisReport:
         nonlocal report
         tried = simulate_nemesis(replace(report.schedule, steps=steps))
         same = any((one.promise, one.holds) == (first.promise, first.holds) for one in tried.verdicts)
-        report = tried if same else report
+        if same:
+            report = tried
         return same
 
     if not fails(()):
@@ -158,7 +159,7 @@ class Run:
         self._disk = disk
         self._clock = clock
         self._state_faults = StateFaults(cluster, schedule.nodes)
-        self._shared = [make(cluster) for make in WORKLOADS if ACTOR in subjects]
+        self._shared = [make(cluster) for make in WORKLOADS] if ACTOR in subjects else []
         self._extras = self._shared if large is None else [large, *self._shared]
         self._session = cluster._session  # noqa: SLF001 - for other connections, and requests without a method
         found = self._session.connection_info if cluster.real else None
@@ -181,6 +182,7 @@ class Run:
                 await workload.create(self.cluster, name)
             for extra in self._extras:
                 await extra.create()
+
             seed = self._schedule.seed
             stop = asyncio.Event()
             clients = [
@@ -188,20 +190,28 @@ class Run:
                 for name in CLIENTS
             ]
             # The same moment on both clocks. Read now, as the wall clock may have been set since the import.
-            self._began, self._began_at = time.monotonic(), time.time()
+            self._began = time.monotonic()
+            self._began_at = time.time()
             others = (self.cluster, self._state_faults, self._disk, self._clock)
             self._runner = ScheduleRunner(self._session.transport, seed, self.cluster.chaos, *others)
+
             working = [asyncio.create_task(client.work(stop, self._subjects)) for client in clients]
             working += [asyncio.create_task(extra.work(stop)) for extra in self._extras]
             try:
-                await (self._follow_schedule() if script is None else script(self))
-                back = await self._settle(await self._heal())
+                if script is None:
+                    await self._follow_schedule()
+                else:
+                    await script(self)
+                unanswered = await self._heal()
+                liveness = await self._settle(unanswered)
             finally:
                 stop.set()
                 await asyncio.gather(*working)
+
             applied = await self._look(clients[0])
-            whole = [await extra.judge() for extra in self._extras]
-            return self._judge([back, *whole, await self._destroy()], applied)
+            workloads = [await extra.judge() for extra in self._extras]
+            nothing_left = await self._destroy()
+            return self._judge([liveness, *workloads, nothing_left], applied)
 
     async def first(self, find: Callable[[], T | None]) -> T:
         """Wait until `find` returns a value other than None; it is called after each new event and operation."""
@@ -222,7 +232,8 @@ class Run:
 
     async def _connect(self, stack: AsyncExitStack) -> Manager[Async]:
         """Open a connection for one client; the clients of a simulated cluster share one."""
-        if (connection := self.connection) is None:
+        connection = self.connection
+        if connection is None:
             return self.cluster
 
         async def find() -> ConnectionInfo:
@@ -297,12 +308,9 @@ class Run:
         for sandbox in await self.cluster.sandboxes():
             await self.cluster.destroy_sandbox(sandbox.id)
         inventory = await self._session.ask("inventory")
-        left = [
-            f"{what} of {where}: {', '.join(these)}"
-            for where, all_ in inventory.items()
-            for what, these in all_.items()
-            if these
-        ]
+        left = []
+        for where, contents in inventory.items():
+            left += [f"{what} of {where}: {', '.join(names)}" for what, names in contents.items() if names]
         checked = f"checked {len(inventory) - 1} nodes and the scheduler"
         if self.connection is not None:
             left += await asyncio.to_thread(leftovers.of_sandboxes, self.connection)
@@ -311,13 +319,9 @@ class Run:
         return Verdict(LEFT, holds=not left, why="; ".join(left) or checked)
 
     def _judge(self, verdicts: list[Verdict], applied: dict[str, list[int]]) -> NemesisReport:
-        began = self._began
-        operations = [
-            replace(
-                o, invoked=o.invoked - began, completed=None if o.completed is None else o.completed - began
-            )
-            for o in sorted(self.operations, key=lambda operation: operation.invoked)
-        ]
+        in_order = sorted(self.operations, key=lambda operation: operation.invoked)
+        operations = [_since(self._began, operation) for operation in in_order]
+
         judged = []
         for name in self._subjects:
             theirs = [o for o in operations if o.subject == name]
@@ -329,14 +333,21 @@ class Run:
         if len(applied) < len(self._subjects):
             holds = None if self.cluster.real else False  # a real machine may just be slow
             judged.append(Verdict(READABLE, holds=holds, why=f"only for {', '.join(applied)}"))
+
         faults = [(at - self._began_at, what) for at, what in faults_in(self.events)]
         return NemesisReport(
-            self._schedule,
-            (*judged, *verdicts),
-            tuple(sorted(self._runner.done, key=lambda done: done.at)),
-            self._began_at,
-            tuple(operations),
-            tuple(self.events),
-            tuple(recoveries(operations, faults)),
-            tuple(availability(operations)),
+            schedule=self._schedule,
+            verdicts=(*judged, *verdicts),
+            done=tuple(sorted(self._runner.done, key=lambda done: done.at)),
+            began=self._began_at,
+            operations=tuple(operations),
+            events=tuple(self.events),
+            recoveries=tuple(recoveries(operations, faults)),
+            windows=tuple(availability(operations)),
         )
+
+
+def _since(began: float, operation: Operation) -> Operation:
+    """Return an operation with its times counted from `began`."""
+    completed = None if operation.completed is None else operation.completed - began
+    return replace(operation, invoked=operation.invoked - began, completed=completed)

@@ -59,7 +59,8 @@ class DurableTable(Table):
     """The actor. It reads all values only after a restore, as reading could mask an untracked change."""
 
     def __init__(self) -> None:
-        super().__init__(rows := DurableDict[int, Any]())
+        rows = DurableDict[int, Any]()
+        super().__init__(rows)
         self.durable = rows
         self.restored = False
 
@@ -83,7 +84,10 @@ class TableClient(Workload):
     def __init__(self, cluster: Any) -> None:
         super().__init__(cluster)
         self._plain = Table({})
-        self._sent = self._restores = self._interrupted = 0
+        self._sent = 0
+        #: How often the actor was restored, and how often that interrupted the writing of a base.
+        self._restores = 0
+        self._interrupted = 0
         self._writing = False
         self._wrong: list[str] = []
 
@@ -95,13 +99,17 @@ class TableClient(Workload):
         """Make a change in both."""
         self._sent += 1
         async with asyncio.timeout(patience):
-            number, digest, writing = await (await self._cluster.actor(self.sandbox)).step()
+            table = await self._cluster.actor(self.sandbox)
+            number, digest, writing = await table.step()
+
         if not self._plain.changes < number <= self._sent:
             self._wrong.append(f"call {self._sent} made change {number}, after change {self._plain.changes}")
         while self._plain.changes < min(number, self._sent):
             self._plain.change()
         if digest is not None:
-            self._restores, self._interrupted = self._restores + 1, self._interrupted + self._writing
+            self._restores += 1
+            if self._writing:
+                self._interrupted += 1
             if digest != self._plain.digest():
                 self._wrong.append(f"it differs after change {number}")
         self._writing = writing

@@ -23,7 +23,12 @@ from superlearner.core.spec import Checkpoint
 from superlearner.errors import CallTimeout, SuperlearnerError
 from superlearner.otp import GenServer, Reply, child, self_, supervisor
 
-REGISTER, COUNTER, ACTOR = SUBJECTS = "register", "counter", "actor"
+REGISTER = "register"
+COUNTER = "counter"
+ACTOR = "actor"
+SUBJECTS = (REGISTER, COUNTER, ACTOR)
+#: The number of different values in the register; few, so that a compare-and-set often succeeds.
+_VALUES = 5
 #: The requests to each sandbox; repeated entries are more frequent.
 KINDS = {
     REGISTER: ("read", "write", "write", "cas"),
@@ -112,7 +117,8 @@ class Remembering(GenServer):
         """Handle ``(kind, number, argument)``."""
         kind, number, argument = request
         value, applied, poison = state
-        who = f"{str(self_())[1:].partition('.')[0]} {os.getpid()}"
+        node, _, _ = str(self_()).removeprefix("<").partition(".")
+        who = f"{node} {os.getpid()}"
         changed = (*applied, number)
         match kind:
             case "read":
@@ -186,7 +192,8 @@ async def ask(
     message = large_message(number) if isinstance(number, int) and number % LARGE_EVERY == 1 else b""
     try:
         async with asyncio.timeout(patience):
-            (value, _), echo = await (await cluster.actor(ACTOR)).handle(request, message)
+            actor = await cluster.actor(ACTOR)
+            (value, _), echo = await actor.handle(request, message)
     except TimeoutError:
         raise CallTimeout(ACTOR, patience) from None
     assert echo == message, f"the large reply to operation {number} is damaged"
@@ -238,10 +245,10 @@ class Client:
             self._note(replace(asked, completed=time.monotonic(), value=value, by=who))
 
     def _argument(self, kind: str) -> Any:
-        few = self._chance.randrange(5)
+        value = self._chance.randrange(_VALUES)
         match kind:
             case "write":
-                return few
+                return value
             case "cas":
-                return few, self._chance.randrange(5)
+                return value, self._chance.randrange(_VALUES)
         return None

@@ -25,7 +25,7 @@ from superlearner.testing.network.message import Message
 from superlearner.testing.network.variables import fields_of
 from superlearner.testing.network.world import World
 
-#: The steps of a run of up to five members, before its faults end.
+#: The steps of a run before its faults end; a larger network gets this many for every `_MEMBERS_PER_STEPS` members.
 STEPS = 500
 _MEMBERS_PER_STEPS = 5
 #: A run gives up after this many attempts for each of its steps; an attempt may take no step.

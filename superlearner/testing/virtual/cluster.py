@@ -51,12 +51,14 @@ class Simulation:
         self._nodes = nodes
         #: The event loop of the client, which is this program.
         self.loop = self.world.start_process(CLIENT)
-        self.loop.wait_until, self.loop.pass_time = self.wait, self.pass_time
+        self.loop.wait_until = self.wait
+        self.loop.pass_time = self.pass_time
         self._lock = threading.Lock()
         #: The thread that is running the simulation.
         self._player: int | None = None
         #: The wall clock time at which virtual time began; None unless `live`.
         self._wall = wall_clock() if live else None
+        #: The outer loop's timer for the next `_tick`.
         self._clockwork: asyncio.TimerHandle | None = None
         #: Set by `open`: the control plane and its event loop.
         self.plane: VirtualPlane
@@ -64,23 +66,24 @@ class Simulation:
 
     async def open(self) -> ClusterTransport:
         """Start the scheduler and the nodes; return a transport once all nodes have joined."""
-        loop = self.scheduler = self.world.start_process(SCHEDULER)
+        self.scheduler = self.world.start_process(SCHEDULER)
         launcher = Nodes(self.world)
-        plane = self.plane = VirtualPlane(launcher, self.world, loop)
+        self.plane = VirtualPlane(launcher, self.world, self.scheduler)
 
         async def start() -> None:
-            await plane.start()
+            await self.plane.start()
             for name, labels in self._nodes.items():
                 await launcher.add(name, labels)
-            await plane.wait_for_nodes(self._nodes)
+            await self.plane.wait_for_nodes(self._nodes)
 
-        await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(start(), loop))
+        await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(start(), self.scheduler))
         return _Transport(self)
 
     @contextmanager
     def turn(self) -> Iterator[None]:
         """Give this thread exclusive access to the simulation; raise `SuperlearnerError` in simulated code."""
-        if (host := self.world.host_threads.get(threading.current_thread())) is not None:
+        host = self.world.host_threads.get(threading.current_thread())
+        if host is not None:
             raise host.unsupported(
                 "a thread that waits for an actor", "Make the method async and await the call"
             )
@@ -133,7 +136,9 @@ class Simulation:
             self._wall += idle - _LONGEST_IDLE
         if idle > 0:
             self.play(min(idle, _LONGEST_IDLE), lambda: False)
-        if self._clockwork is None and (outer := asyncio._get_running_loop()) is not None:  # noqa: SLF001
+
+        outer = asyncio._get_running_loop()  # noqa: SLF001
+        if self._clockwork is None and outer is not None:
             self._clockwork = outer.call_later(_TICK, self._tick)
 
     def _tick(self) -> None:
@@ -141,7 +146,7 @@ class Simulation:
         self._clockwork = None
         if not self.world.ended:
             with self.turn():
-                pass
+                pass  # taking a turn catches up
 
 
 class _Transport(ClusterTransport):
@@ -281,7 +286,7 @@ class VirtualCluster(Manager[Mode]):
     Parameters
     ----------
     nodes
-        Number of nodes, their names, or their names with labels.
+        The number of nodes, their names, or their names with labels.
     seed
         Seeds the network's delays and the randomness in sandboxes.
     live
@@ -289,16 +294,23 @@ class VirtualCluster(Manager[Mode]):
     asynchronous
         Whether the methods return awaitables.
 
-    >>> from superlearner.otp import GenServer, Reply
-    >>> class Counter(GenServer):
-    ...     def init(self):
-    ...         return 0
-    ...     def handle_call(self, request, sender, state):
-    ...         return Reply(state + 1, state + 1)
-    >>> with VirtualCluster() as cluster:
-    ...     shop = cluster.create_sandbox("shop", Counter)
-    ...     shop.call("Counter", "increment")
+    Examples
+    --------
+    A durable actor survives the loss of its OS process. The five seconds are virtual:
+
+    >>> class Counter:
+    ...     n = 0
+    ...     def increment(self):
+    ...         self.n += 1
+    ...         return self.n
+    >>> with VirtualCluster(nodes=3) as cluster:
+    ...     counter = cluster.actor(Counter, name="counter", durable=True)
+    ...     print(counter.increment().result())
+    ...     _ = cluster.chaos.kill_sandbox("counter")
+    ...     cluster.sleep(5)
+    ...     print(counter.increment().result())
     1
+    2
     """
 
     real = False

@@ -132,7 +132,9 @@ class VirtualLoop(asyncio.BaseEventLoop):
 
     def timers(self) -> list[Any]:
         """Return the timers that have not fired, including cancelled ones."""
-        return [*(call for _, _, call in self._timers), *(call for call in self._calls if call.due)]
+        waiting = [call for _, _, call in self._timers]
+        due = [call for call in self._calls if call.due]
+        return waiting + due
 
     def create_task(self, coro: Coroutine[Any, Any, T], **options: Any) -> asyncio.Task[T]:  # type: ignore[override]
         """Create a task that may be destroyed while pending, as happens when its process is killed."""
@@ -207,7 +209,8 @@ class VirtualLoop(asyncio.BaseEventLoop):
             if timers:
                 self._wake_at(timers[0][0])
         elif self._turn is None or self._time.now < self._turn:
-            self._turn = now = self._time.now
+            now = self._time.now
+            self._turn = now
             self._time.post(now, self._take_turn, now)
 
     def _run_calls(self) -> None:
@@ -249,7 +252,9 @@ class VirtualLoop(asyncio.BaseEventLoop):
             yield
             return
         asyncio._leave_task(self, task)  # noqa: SLF001 - asyncio's hook for other implementations of tasks
-        self.call_soon(int)  # for the rest of the interrupted turn
+        self.call_soon(
+            lambda: None
+        )  # schedules a turn, which runs the remaining calls of the interrupted one
         try:
             yield
         finally:
@@ -261,7 +266,8 @@ class VirtualLoop(asyncio.BaseEventLoop):
             _set_running_loop(self)
             with entered(self._silenced()):
                 for reference in list(self._tasks):
-                    if (task := reference()) is not None and not task.done():
+                    task = reference()
+                    if task is not None and not task.done():
                         _close(task.get_coro())
                 for call in list(self._calls):  # `run_coroutine_threadsafe` has not created its task yet
                     _close_unstarted(call.args)

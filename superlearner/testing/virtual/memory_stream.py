@@ -31,7 +31,8 @@ class StreamEnd(asyncio.Transport):
         """Return two connected ends."""
         one = cls()
         other = cls()
-        one._peer, other._peer = other, one
+        one._peer = other
+        other._peer = one
         return one, other
 
     def attach(self, loop: VirtualLoop, protocol: Any) -> None:

@@ -22,6 +22,7 @@ COPIES = {"lose_messages": 0, "duplicate_messages": 2}
 MESSAGE_VERBS = frozenset({"ask", "once", "cast", "send"})
 #: The numbers of duplicated calls begin above those of any host, which therefore ignores their replies.
 _FIRST_DUPLICATE = 2**48
+#: The bytes before each frame, which hold its length.
 _HEADER = 4
 
 
@@ -67,7 +68,10 @@ class FrameFilter:
             return data
         pending += data
         output = []
-        while len(pending) >= (end := _HEADER + int.from_bytes(pending[:_HEADER], "big")):
+        while True:
+            end = _HEADER + int.from_bytes(pending[:_HEADER], "big")
+            if len(pending) < end:
+                break
             whole = bytes(pending[:end])
             del pending[:end]
             output.append(passed(msgpack.unpackb(whole[_HEADER:], strict_map_key=False), whole))
@@ -87,14 +91,18 @@ class FrameFilter:
             self._callees[number] = target
         if copies == 1:
             copies = self._copies(self._sandbox, target)
-        if copies < 2:
-            return whole * copies
-        return whole + pack(["out", verb, number and next(self._duplicates), target, *rest])
+        if copies == 0:
+            return b""
+        if copies == 1:
+            return whole
+        duplicate_number = next(self._duplicates) if number else number  # only calls have a number
+        return whole + pack(["out", verb, duplicate_number, target, *rest])
 
     def _received(self, frame: list[Any], whole: bytes) -> bytes:
         callee = self._callees.pop(frame[1], None) if frame[0] == "in" else None
         # A caller uses only the first reply, so a duplicate would change nothing.
-        return b"" if callee is not None and not self._copies(callee, self._sandbox) else whole
+        is_lost = callee is not None and self._copies(callee, self._sandbox) == 0
+        return b"" if is_lost else whole
 
     @property
     def _sandbox(self) -> str:

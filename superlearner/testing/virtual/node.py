@@ -24,6 +24,8 @@ from superlearner.testing.virtual.world import World
 #: The nominal memory in bytes and CPU count of a simulated node.
 NODE_MEMORY = 2**30
 NODE_CPUS = 1
+#: Seconds within which a node must reach its scheduler.
+_CONNECT_TIMEOUT = 5.0
 #: Where the scheduler listens.
 SCHEDULER_PLACE = "scheduler:1"
 #: The handler of a node's stream of reports to the scheduler; the next message is the node's address.
@@ -91,7 +93,7 @@ class VirtualAgent(NodeAgent):
 async def run_node(agent: VirtualAgent, network: VirtualNetwork, place: str) -> None:
     """Run a node's agent as a Dask worker does, until its process dies or the scheduler exits."""
     address = f"{SCHEME}://{place}"
-    stream = await network.open(f"{SCHEME}://{SCHEDULER_PLACE}", 5.0)
+    stream = await network.open(f"{SCHEME}://{SCHEDULER_PLACE}", _CONNECT_TIMEOUT)
     stream.write_plain({"op": STREAM_OP})
     stream.write_plain(address)
     worker = SimpleNamespace(
@@ -111,7 +113,8 @@ async def run_node(agent: VirtualAgent, network: VirtualNetwork, place: str) -> 
     await agent.setup(worker)
     while True:
         order = await stream.read()
-        worker.stream_handlers[order.pop("op")](**order)
+        handler = worker.stream_handlers[order.pop("op")]
+        handler(**order)
 
 
 async def run_renewer(agent: VirtualAgent, network: VirtualNetwork) -> None:
@@ -122,7 +125,7 @@ async def run_renewer(agent: VirtualAgent, network: VirtualNetwork) -> None:
     asked = -math.inf
     if length is None:
         return
-    comm = await network.open(f"{SCHEME}://{SCHEDULER_PLACE}", 5.0)
+    comm = await network.open(f"{SCHEME}://{SCHEDULER_PLACE}", _CONNECT_TIMEOUT)
     comm.write_plain({"op": RENEWER_OP})
     while True:
         try:

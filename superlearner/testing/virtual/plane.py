@@ -214,5 +214,5 @@ class Nodes:
 def _on_node_done(process: SimulatedProcess, life: asyncio.Task[None]) -> None:
     """Kill the process of a node whose agent has exited: it lost the scheduler, or could not start."""
     if not life.cancelled():
-        life.exception()
+        life.exception()  # marks it as retrieved, so that asyncio does not log it
     process.die()

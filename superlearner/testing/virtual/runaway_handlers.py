@@ -65,14 +65,18 @@ def time_limit(seconds: float = 5.0, error: Exception | None = None) -> Iterator
     stopped = handlers.stopped
 
     def check(frame: FrameType | None) -> None:
-        if any(wall_clock() - start > seconds for start in began[-1:]):
-            if error:
-                began.clear()  # once, so that the block can clean up
-                raise error
-            while frame and frame.f_back and not _is_user_code(frame.f_code):
-                frame = frame.f_back
-            stopped[:] = [frame.f_code.co_qualname if frame else "A handler"]
-            raise NeverEnds(*stopped)
+        innermost = began[-1:]  # a copy, because a watchdog reads it while another thread changes it
+        if not innermost or wall_clock() - innermost[0] <= seconds:
+            return
+        if error:
+            began.clear()  # once, so that the block can clean up
+            raise error
+
+        while frame and frame.f_back and not _is_user_code(frame.f_code):
+            frame = frame.f_back
+        name = frame.f_code.co_qualname if frame else "A handler"
+        stopped[:] = [name]
+        raise NeverEnds(name)
 
     with ExitStack() as stack:
         if not error:

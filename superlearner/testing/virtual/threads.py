@@ -87,7 +87,9 @@ class SimulatedThreads:
 def as_worker_thread() -> Iterator[None]:
     """Run the block as in a new thread: it has no running event loop, and `asyncio.get_event_loop` creates none."""
     events: Any = asyncio.events
-    policy = (getattr(events, "_get_event_loop_policy", None) or events.get_event_loop_policy)()
+    # From Python 3.14 on, the public function is deprecated.
+    get_policy = getattr(events, "_get_event_loop_policy", None) or events.get_event_loop_policy
+    policy = get_policy()
     local = vars(policy._local) if hasattr(policy, "_local") else {}  # noqa: SLF001 - there is no public getter
     before = dict(local)
     local.update(_loop=None, _set_called=True)
@@ -102,6 +104,10 @@ def as_worker_thread() -> Iterator[None]:
 def _called_by_application() -> bool:
     """Return whether a stand-in was called by the application's own code; libraries manage their threads."""
     frame: Any = sys._getframe()  # noqa: SLF001 - documented
-    while (module := frame.f_globals.get("__name__", "")) in _WAITING or module.startswith(__package__):
+    while _is_intermediate(frame.f_globals.get("__name__", "")):
         frame = frame.f_back
     return is_user_file(frame.f_code.co_filename)
+
+
+def _is_intermediate(module: str) -> bool:
+    return module in _WAITING or module.startswith(__package__)
