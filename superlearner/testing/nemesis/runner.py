@@ -19,6 +19,7 @@ from typing import Any, TypeVar
 
 import dask.config
 
+from superlearner import setting
 from superlearner._util.call_mode import Async
 from superlearner.cluster.client.chaos_schedule import ScheduleRunner
 from superlearner.cluster.client.manager import Manager
@@ -111,7 +112,7 @@ def simulate_nemesis(schedule: FaultSchedule) -> NemesisReport:
         reports.append(replace(report, verdicts=verdicts))
 
     nodes: dict[str, dict[str, str]] = {name: {} for name in schedule.nodes}
-    with dask.config.set({"superlearner.lease": LEASE}):
+    with setting.overridden({"lease": LEASE}):
         failure = play(Scenario(scenario, nodes, schedule.seed, schedule.seconds + 5 * SETTLE), ()).failure
     if failure is None:
         return reports[0]
