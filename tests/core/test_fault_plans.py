@@ -56,6 +56,11 @@ def test_failing_plan_is_reduced_to_the_simplest_fault_at_the_earliest_boundary(
     )
 
 
+def test_plan_stays_if_no_simpler_one_fails():
+    plan = (Injection(CUT, THIRD),)
+    assert plans.simplify(plan, RUN, lambda other: other == plan) == plan
+
+
 def test_fault_during_recovery_stays_where_it_is():
     plan = (Injection(CUT, Moment.of("a restart", 1)),)
     assert plans.simplify(plan, RUN, bool) == plan
