@@ -154,6 +154,9 @@ def test_dask_cluster_is_accepted_unless_misconfigured():
                     cluster.adapt(interval="often")
                 with pytest.raises(sl.InvalidSpec, match="n='two' must be a non-negative integer"):
                     cluster.scale("two")
+                adaptive = cluster.adapt(minimum=1, maximum=1, interval=".5s")
+                adaptive.stop()
+                assert adaptive.interval == 0.5
 
     run(use())
 

@@ -177,7 +177,8 @@ class Cluster(Manager[Mode]):
         if self._dask is not None:
             known = {"minimum": minimum, "maximum": maximum, "interval": interval, "wait_count": wait_count}
             given = {key: value for key, value in known.items() if value is not None}
-            in_seconds(given.get("interval", 0), "interval", "nothing was changed")
+            if "interval" in given:  # passed as a number, because Dask reads ".5s" as 1.5 s
+                given["interval"] = in_seconds(interval, "interval", "nothing was changed")
             if is_gateway(self.address):  # its server decides how often to check
                 given = {key: given[key] for key in given.keys() & {"minimum", "maximum"}}
             return self._dask.adapt(**given, **options)
