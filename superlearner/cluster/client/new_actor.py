@@ -15,7 +15,7 @@ from typing import Any
 from weakref import WeakSet
 
 from superlearner._util.immutable import immutable
-from superlearner._util.signatures import options_of
+from superlearner._util.signatures import options_of, signature_of
 from superlearner.cluster.client.dask_arguments import find_futures, results_of, with_results
 from superlearner.cluster.client.validation import serialized_application
 from superlearner.cluster.wire.addresses import location
@@ -287,7 +287,7 @@ def _sort_keywords(
 def _accepts(cls: Any, args: tuple[Any, ...], keyword: str) -> bool:
     """Return whether `cls` can be called with this keyword in addition to `args`."""
     try:
-        takes = inspect.signature(cls)
+        takes = signature_of(cls)
     except (TypeError, ValueError):  # a class written in C
         return True
     try:
@@ -302,8 +302,9 @@ def _details_parameter(cls: Any, args: tuple[Any, ...], kwargs: Mapping[str, Any
     init = cls.__init__ if inspect.isclass(cls) else cls
     if not inspect.isfunction(init) or not _accepts(cls, args, "name"):
         return None
-    details = inspect.getfullargspec(init).varkw
-    if details is None or kwargs.keys() <= inspect.signature(cls).parameters.keys():
+    parameters = signature_of(init, follow_wrapped=False).parameters.values()
+    details = next((each.name for each in parameters if each.kind is each.VAR_KEYWORD), None)
+    if details is None or kwargs.keys() <= signature_of(cls).parameters.keys():
         return None
     return init, details
 
@@ -348,7 +349,7 @@ def _check_arguments(
 ) -> None:
     """Reject arguments that ``__init__`` would reject, and options that may have been meant for it."""
     try:
-        takes = inspect.signature(cls)
+        takes = signature_of(cls)
     except (TypeError, ValueError):  # a class written in C
         return
     try:

@@ -27,6 +27,7 @@ PRIVATE_NAMES = (
     "_make_skeleton_class",
     "_make_skeleton_enum",
     "_should_pickle_by_reference",
+    "Pickler._dynamic_function_reduce",
     "Pickler._function_getnewargs",
     "Pickler._function_reduce",
 )

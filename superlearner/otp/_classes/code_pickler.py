@@ -18,7 +18,7 @@ from typing import Any, ClassVar, NamedTuple
 import cloudpickle
 
 from superlearner._util.moved_modules import pickled_as_released
-from superlearner.otp._classes import variables
+from superlearner.otp._classes import lazy_annotations, variables
 from superlearner.otp._classes.cloudpickle_compat import should_pickle_by_reference
 from superlearner.otp._classes.fingerprints import CACHED, is_single_dispatch
 
@@ -64,6 +64,7 @@ class CodePickler(cloudpickle.Pickler):  # type: ignore[misc]
 
     dispatch_table: ClassVar[ChainMap[type, Function]] = ChainMap(
         {CACHED: _reduce_cache, functools.cached_property: _reduce_cached_property, CodeType: _reduce_code},
+        lazy_annotations.REDUCERS,
         *cloudpickle.Pickler.dispatch_table.maps,
     )
     before_first_class: Callable[[type], None] | None = None
@@ -99,6 +100,9 @@ class CodePickler(cloudpickle.Pickler):  # type: ignore[misc]
 
     def is_by_name(self, obj: type | FunctionType | ModuleType) -> bool:
         return bool(should_pickle_by_reference(obj))
+
+    def _dynamic_function_reduce(self, func: FunctionType) -> Any:
+        return super()._dynamic_function_reduce(lazy_annotations.evaluable(func))
 
     def _function_getnewargs(self, func: FunctionType) -> tuple[Any, ...]:
         # cloudpickle gives each function cells of its own. Share them as it shares globals, by the id of the original.

@@ -20,6 +20,7 @@ import cloudpickle
 
 from superlearner._util.code_parts import closure_cells
 from superlearner._util.user_code import is_user_file
+from superlearner.otp._classes.bytecode import outline
 from superlearner.otp._classes.read_only import has_read_only_mark
 
 #: Class attributes that Python maintains, or that `definition` covers in another way.
@@ -27,9 +28,7 @@ _MAINTAINED = frozenset({
     "__module__", "__dict__", "__weakref__", "__slots__", "__slotnames__", "_abc_impl", "__firstlineno__",
     "__static_attributes__", "__annotations__", "__annotate_func__", "__annotations_cache__",
 })  # fmt: skip
-#: Instructions and flags that depend on the layout of the source, or on the imports above it.
-_LAYOUT = frozenset({"NOP", "PUSH_NULL", "EXTENDED_ARG", "NOT_TAKEN"})
-_FLAGS = inspect.CO_VARARGS | inspect.CO_VARKEYWORDS | inspect.CO_GENERATOR | inspect.CO_COROUTINE
+_CACHED_CODES = 4096
 CACHED = type(functools.cache(len))
 SCALARS = frozenset({bool, bytes, complex, float, int, str, type(None)})
 
@@ -108,31 +107,19 @@ def is_salted(code: CodeType) -> bool:
     return code.co_name == "__hash__" and code.co_filename.startswith("<attrs generated")
 
 
-@functools.lru_cache(maxsize=4096)
-def code_hash(code: CodeType) -> bytes:
+@functools.lru_cache(maxsize=_CACHED_CODES)
+def code_hash(code: CodeType, *, as_released: bool = False) -> bytes:
     """Return a hash that is the same whether the code was compiled in a script, a module or a notebook."""
     if is_salted(code):
         return repr(code.co_names).encode()
-    steps = list(dis.get_instructions(code))
-    kept = [step for step in steps if step.opname not in _LAYOUT]
-
-    def position(offset: int) -> int:
-        return sum(step.offset < offset for step in kept)
-
-    handlers = dis.Bytecode(code).exception_entries  # type: ignore[attr-defined]
-    arguments = code.co_argcount, code.co_posonlyargcount, code.co_kwonlyargcount, code.co_flags & _FLAGS
-    body = [
-        (s.opname.replace("METHOD", "ATTR"), position(s.argval) if s.opcode in dis.hasjrel else s.argval)
-        for s in kept
-    ]
-    protected = [(position(entry.start), position(entry.end), position(entry.target)) for entry in handlers]
-    return fingerprint((arguments, code.co_varnames, body, protected), _name, portable=True)
+    return fingerprint(outline(code, as_released=as_released), _name, portable=True, as_released=as_released)
 
 
-def definition(cls: type, bases: list[str], *, with_data: bool) -> str:
+def definition(cls: type, bases: list[str], *, with_data: bool, as_released: bool = False) -> str:
     """Return a hash of a class's code, closure values, defaults and enum members; `bases` identify its bases.
 
     `with_data` adds the values that a program may change later: class attributes, and mutable closure values.
+    `as_released` gives the hash of release 0.3.0, which depends on line breaks from Python 3.13 on.
     """
     seen: dict[int, int] = {id(cls): 0}
 
@@ -146,7 +133,7 @@ def definition(cls: type, bases: list[str], *, with_data: bool) -> str:
             return _name(obj), list(obj.__bases__), body(obj)
         if is_single_dispatch(obj):
             return vars(obj)["__wrapped__"]
-        assigned = {s.argval for s in dis.get_instructions(obj) if s.opname == "STORE_DEREF"}
+        assigned = _assigned_cells(obj.__code__)
         closure = [(name, cell.cell_contents) for name, cell in cells(obj)]
         constant = [(n, v) for n, v in closure if with_data or (n not in assigned and _is_constant(v))]
         return (
@@ -167,7 +154,12 @@ def definition(cls: type, bases: list[str], *, with_data: bool) -> str:
         return type(cls), code, _members(cls), list(vars(cls).get("__slots__", ())), _fields(cls), version
 
     data = [item for item in attributes(cls).items() if with_data and not item[0].startswith("__")]
-    return fingerprint((bases, body(cls), data), refer, portable=True).hex()
+    return fingerprint((bases, body(cls), data), refer, portable=True, as_released=as_released).hex()
+
+
+@functools.lru_cache(maxsize=_CACHED_CODES)
+def _assigned_cells(code: CodeType) -> frozenset[str]:
+    return frozenset(step.argval for step in dis.get_instructions(code) if step.opname == "STORE_DEREF")
 
 
 def _fields(cls: type) -> list[str]:
@@ -192,7 +184,9 @@ def _name(obj: Any) -> str:
     return f"{module_of(obj).partition('.')[0]}.{obj.__name__}"
 
 
-def fingerprint(value: Any, refer: Callable[[Any], Any], *, portable: bool = False) -> bytes:
+def fingerprint(
+    value: Any, refer: Callable[[Any], Any], *, portable: bool = False, as_released: bool = False
+) -> bytes:
     """Return a hash of a value; ``refer(obj)`` returns what stands for a class or function in it.
 
     A `portable` hash is slower, but equal values have the same one in every process.
@@ -203,6 +197,7 @@ def fingerprint(value: Any, refer: Callable[[Any], Any], *, portable: bool = Fal
     else:
         hasher = (_PortableHasher if portable else _Hasher)(SimpleNamespace(write=digest.update), 5)
         hasher.refer = refer
+        hasher.as_released = as_released
         try:
             hasher.dump(value)
         except Exception:  # it cannot be sent either, or only by name
@@ -213,6 +208,7 @@ def fingerprint(value: Any, refer: Callable[[Any], Any], *, portable: bool = Fal
 class _Hasher(pickle.Pickler):
     dispatch_table = cloudpickle.Pickler.dispatch_table
     refer: Callable[[Any], Any]
+    as_released: bool
 
     def reducer_override(self, obj: Any) -> Any:
         kind = type(obj)  # the pickle is never loaded, so any built-in function can stand for a constructor
@@ -221,7 +217,7 @@ class _Hasher(pickle.Pickler):
         if issubclass(kind, ModuleType) or kind.__name__ == "TypeVar":
             return id, (obj.__name__,)
         if kind is CodeType:
-            return id, (code_hash(obj),)
+            return id, (code_hash(obj, as_released=self.as_released),)
         return (id, functions_in(obj)) if functions_in(obj) else NotImplemented
 
 

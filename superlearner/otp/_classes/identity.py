@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 from weakref import WeakKeyDictionary, WeakSet, WeakValueDictionary
 
 from superlearner._util.moved_modules import pickled_as_released
+from superlearner.otp._classes.bytecode import FUSES_INSTRUCTIONS
 from superlearner.otp._classes.copies import Copies, Origin, current_program, current_task
 from superlearner.otp._classes.fingerprints import (
     attributes,
@@ -55,6 +56,8 @@ class ClassRecord:
     versions: dict[Any, Any] | None = None
     #: Whether superlearner's unpickler has created it.
     from_message: bool = False
+    #: The id that release 0.3.0 gives it, if that is known and differs.
+    released_id: ClassId | None = None
 
 
 @dataclass
@@ -66,6 +69,7 @@ class Registry:
     #: Whether it shares the interpreter, whose classes are then not its own.
     simulated: bool = False
     classes: WeakValueDictionary[ClassId, type] = field(default_factory=WeakValueDictionary)
+    by_released_id: WeakValueDictionary[ClassId, type] = field(default_factory=WeakValueDictionary)
     #: The classes that cloudpickle has brought and, outside a sandbox, the copies that replies have created.
     copies: Copies = field(default_factory=Copies)
     #: By name: the `foreign` classes that are not among the `copies` yet.
@@ -78,6 +82,8 @@ class Registry:
     merged: dict[int, list[Any]] = field(default_factory=dict)
     #: The cache of `superlearner.otp._classes.pickle_cache`.
     pickles: dict[Any, Any] = field(default_factory=dict)
+    #: The cache of `superlearner.otp._classes.virtual_subclasses`, with the token of `abc` that it is valid for.
+    registrations: tuple[object, WeakKeyDictionary[type, WeakSet[type]]] | None = None
     #: The `superlearner.otp._classes.variables.Reload` in progress.
     reload: Any = None
 
@@ -141,13 +147,57 @@ def _is_named(cls: type) -> bool:
 def _record(cls: type) -> None:
     named = _is_named(cls)
     own = registry()
-    bases = [base.__name__ if is_installed(base) else str(identify(base).id) for base in cls.__bases__]
-    id = ClassId(module_of(cls), _qualname(cls), definition(cls, bases, with_data=not named))
+    id = ClassId(module_of(cls), _qualname(cls), _definition(cls, named=named))
     if not named:
         id = unused(id)
     record = records.setdefault(cls, ClassRecord(id, defined_here=not (own.sandbox and cls in foreign)))
     own.classes.setdefault(record.id, cls)
     own.current.setdefault(id[:2], cls)
+    if FUSES_INSTRUCTIONS:
+        released = _definition(cls, named=named, as_released=True)
+        _set_ids(cls, record.id, record.id._replace(definition=released))
+
+
+def _definition(cls: type, *, named: bool, as_released: bool = False) -> str:
+    def describe(base: type) -> str:
+        if is_installed(base):
+            return base.__name__
+        record = identify(base)
+        return str(record.released_id if as_released and record.released_id else record.id)
+
+    bases = [describe(base) for base in cls.__bases__]
+    return definition(cls, bases, with_data=not named, as_released=as_released)
+
+
+def _set_ids(cls: type, id: ClassId, released_id: ClassId) -> None:
+    """Make a class known by its id, and by the id that release 0.3.0 gives it."""
+    if id != released_id:
+        own = registry()
+        records[cls].id = id
+        records[cls].released_id = released_id
+        own.by_released_id.setdefault(released_id, cls)
+        own.classes.setdefault(id, cls)
+        if own.classes.get(released_id) is cls:
+            del own.classes[released_id]
+        if cls in own.copies.origins:
+            own.copies.add(id, cls, own.copies.origins[cls])
+
+
+def upgrade(cls: type) -> None:
+    """Give a complete copy that came with an id of release 0.3.0 its present id, unless it has changed since."""
+    record = records.get(cls)
+    if FUSES_INSTRUCTIONS and record is not None and record.from_message and record.released_id is None:
+        for base in cls.__bases__:
+            upgrade(base)
+        named = not record.id.number
+        if _definition(cls, named=named, as_released=True) == record.id.definition:
+            _set_ids(cls, record.id._replace(definition=_definition(cls, named=named)), record.id)
+
+
+def _present_id(id: ClassId) -> ClassId:
+    """Translate an id of release 0.3.0, if its class is known."""
+    cls = registry().by_released_id.get(id) if FUSES_INSTRUCTIONS else None
+    return id if cls is None else records[cls].id
 
 
 def unused(id: ClassId) -> ClassId:
@@ -191,10 +241,10 @@ def own_class(id: ClassId, like: type | None = None) -> type | None:
             _record_namesakes(like)
     if not id.number and not (own.sandbox and id in own.classes):
         named = defined(id.module, id.qualname)
-        if named is not None and identify(named).id == id:
-            own.classes[id] = named
+        if named is not None and id in (identify(named).id, records[named].released_id):
+            own.classes[records[named].id] = named
 
-    cls = own.classes.get(id)
+    cls = own.classes.get(_present_id(id))
     if cls is None or own.sandbox:
         return cls
     # A Dask worker may have imported the client's script, but tasks bring their own copies of its classes.
@@ -213,6 +263,7 @@ def find(id: ClassId, like: type | None = None) -> type | None:
         for copy in list(own.unidentified.pop(id.qualname.rpartition(".")[2], ())):
             if copy in foreign:
                 own.copies.add(identify(copy).id, copy, Origin(None, "own"))
+    id = _present_id(id)
     candidates = own.copies.of(id)
     if not candidates:
         return cls
@@ -223,18 +274,21 @@ def find(id: ClassId, like: type | None = None) -> type | None:
     return own.copies.lend(id, current_program()) if cls is None else cls
 
 
-def resolve(id: ClassId, new_class: Callable[[], type]) -> type:
+def resolve(id: ClassId, new_class: Callable[[], type], released_id: ClassId | None = None) -> type:
     """Return the class that a message's id stands for here; if there is none, an empty one from `new_class`."""
     own = registry()
+    if released_id is not None and (stored := own.classes.get(released_id)) is not None:
+        _set_ids(stored, id, released_id)
     if (cls := find(id)) is None:
         empty = new_class()
         program = None if own.sandbox else current_program()
         with _creating:
             if (cls := find(id, like=empty)) is None:
                 cls = empty
-                _adopt(cls, id, program)
+                _adopt(cls, _present_id(id), program)
+                _set_ids(cls, id, released_id or id)
     if not id.number and thread.conflicts is not None:
-        _compare_with_current(own, id, cls, thread.conflicts)
+        _compare_with_current(own, _present_id(id), cls, thread.conflicts)
     return cls
 
 

@@ -24,6 +24,7 @@ from superlearner.otp._classes import identity
 from superlearner.otp._classes.cloudpickle_compat import extract_code_globals
 from superlearner.otp._classes.code_pickler import WithUpdates
 from superlearner.otp._classes.fingerprints import fingerprint, is_single_dispatch
+from superlearner.otp._classes.lazy_annotations import annotations_of
 from superlearner.otp._classes.variables import global_slots
 
 #: Maximum bytes of a class that is reused; comparing a larger one would save little.
@@ -37,7 +38,7 @@ _IMMUTABLE = {
     types.CodeType, types.BuiltinFunctionType, WithUpdates,
 }  # fmt: skip
 _FUNCTION_ATTRIBUTES = operator.attrgetter(
-    "__code__", "__defaults__", "__kwdefaults__", "__annotations__", "__dict__",
+    "__code__", "__defaults__", "__kwdefaults__", "__dict__",
     "__name__", "__qualname__", "__module__", "__doc__",
 )  # fmt: skip
 _END = object()
@@ -122,6 +123,7 @@ def _contents(mutable: list[Any]) -> list[Any]:
             found.append(obj[0].get(obj[1], _END))
         elif kind is types.FunctionType:
             found += _FUNCTION_ATTRIBUTES(obj)
+            found.append(annotations_of(obj))
         elif kind is types.CellType:
             with suppress(ValueError):  # it is empty
                 found.append(obj.cell_contents)

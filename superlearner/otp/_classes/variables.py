@@ -15,7 +15,7 @@ from types import CellType, FunctionType, ModuleType
 from typing import Any, Literal, NamedTuple, cast
 
 from superlearner._util.moved_modules import pickled_as_released
-from superlearner.otp._classes import identity, models
+from superlearner.otp._classes import identity, models, virtual_subclasses
 from superlearner.otp._classes.cloudpickle_compat import class_setstate, extract_code_globals
 from superlearner.otp._classes.fingerprints import (
     CACHED,
@@ -59,6 +59,8 @@ Update = tuple[type, Any, Values]
 _VERSIONS = "__superlearner_versions__"
 #: Among the versions of a class once all its variables have one; a variable that appears later is a change.
 _USED = ""
+#: The key of `ClassRecord.released_id` in the ``extra`` argument of cloudpickle's constructors, which ignore it.
+_RELEASED_ID = "released_id"
 #: How many earlier origins a variable remembers; some values differ with every reload.
 _MAX_SUPERSEDED = 16
 
@@ -271,8 +273,10 @@ def reduce_class(
                 version._replace(source=source, since=max(time.time_ns(), version.since + 1))
             )
         values[path] = version.packed(), variable.value
+    state = virtual_subclasses.with_registrations(cls, state, by_name)
     updates.append((cls, state, values))
-    return _load_class, (tuple(record.id), make, *arguments, None, None), state, None, None, _fill_class
+    extra = None if record.released_id is None else {_RELEASED_ID: tuple(record.released_id)}
+    return _load_class, (tuple(record.id), make, *arguments, None, extra), state, None, None, _fill_class
 
 
 def constants(update: Update) -> Iterator[tuple[int, tuple[Any, ...]]]:
@@ -392,7 +396,9 @@ def unpickling(purpose: Reload | Literal["restore"]) -> Iterator[None]:
 
 @pickled_as_released
 def _load_class(id: tuple[Any, ...], make: Callable[..., type], *arguments: Any) -> type:
-    return identity.resolve(ClassId(*id), lambda: make(*arguments))
+    extra = arguments[-1]
+    released_id = ClassId(*extra[_RELEASED_ID]) if extra else None
+    return identity.resolve(ClassId(*id), lambda: make(*arguments), released_id)
 
 
 def _is_replaced(record: ClassRecord) -> bool:
@@ -427,7 +433,9 @@ def _fill_constant(obj: Any, state: dict[str, Any]) -> None:
 def apply_updates(value: Any, updates: list[Update]) -> Any:
     """Merge the variables of the classes in `value`, now that all its objects are complete; return it."""
     for cls, state, values in updates:
+        virtual_subclasses.register(cls, state)
         if _is_replaced(record := identity.records[cls]):
+            identity.upgrade(cls)
             _record(cls, values)
             record.complete = True
         elif not isinstance(thread.purpose, Reload):

@@ -19,6 +19,7 @@ from typing import Any
 
 from superlearner._util.immutable import immutable
 from superlearner._util.moved_modules import pickled_in
+from superlearner._util.signatures import signature_of
 
 #: The types of default values that every client can unpickle.
 _PLAIN = (bool, bytes, float, int, str, type(None))
@@ -101,7 +102,7 @@ def _assigns(cls: type, attribute: str) -> bool:
 def _signature(member: Callable[..., Any], *, bound: bool) -> inspect.Signature | None:
     """Return a method's signature without ``self``, and without objects that a client may not be able to import."""
     try:
-        found = inspect.signature(member)
+        found = signature_of(member)
     except (TypeError, ValueError):  # written in C, or a decorator hides it
         return None
     parameters = list(found.parameters.values())

@@ -21,6 +21,7 @@ from typing import Any, NamedTuple
 
 from superlearner._util.durations import in_seconds
 from superlearner._util.immutable import immutable
+from superlearner._util.signatures import signature_of
 from superlearner.core.retry import MAX_DEATHS
 from superlearner.errors import InvalidSpec, NotInProcess
 from superlearner.otp.lowlevel import INFO, DurableDict, Process, Sender, ServerProcess, converted, current
@@ -163,7 +164,7 @@ class Timers:
             )
         args, kwargs = arguments
         try:
-            inspect.signature(callback, follow_wrapped=False).bind(*args, **kwargs)
+            signature_of(callback, follow_wrapped=False).bind(*args, **kwargs)
         except TypeError as error:
             raise InvalidSpec(f"The arguments do not fit {name}(): {error}; no timer was set.") from None
         if running == "__init__":

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from superlearner._util.durations import in_seconds
 from superlearner._util.node_names import GREEK
+from superlearner._util.signatures import signature_of
 from superlearner.cluster.client.observer import current_observer
 from superlearner.cluster.wire.names import node_names
 from superlearner.core.checking.linearizability import Model
@@ -242,7 +243,7 @@ def _takes_only_self(method: Any) -> bool:
 
 def _accepts(function: Any, arguments: Sequence[Any]) -> bool:
     try:
-        inspect.signature(function).bind(*arguments)
+        signature_of(function).bind(*arguments)
     except TypeError:
         return False
     return True

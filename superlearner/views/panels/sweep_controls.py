@@ -11,6 +11,7 @@ from typing import Any
 import ipywidgets
 import traitlets
 
+from superlearner._util.signatures import signature_of
 from superlearner.errors import InvalidSpec, did_you_mean
 from superlearner.views.panels.sweep_point import CLUSTER_PARAMETERS, DURATIONS, accepts, takes_cluster
 from superlearner.views.widgets.base import close_widget
@@ -110,7 +111,7 @@ def _abbreviations(run: Callable[..., Any], given: Mapping[str, Any]) -> dict[st
         )
     defaults = {
         name: p.default
-        for name, p in inspect.signature(run).parameters.items()
+        for name, p in signature_of(run).parameters.items()
         if name != "cluster" and p.kind not in {p.VAR_KEYWORD, p.VAR_POSITIONAL}
     }
     implicit = CLUSTER_PARAMETERS if takes_cluster(run) else ()

@@ -18,6 +18,7 @@ from numbers import Integral
 from typing import Any, SupportsFloat
 
 from superlearner import setting
+from superlearner._util.signatures import signature_of
 from superlearner.cluster.client.manager import Manager
 from superlearner.cluster.client.observer import Observer, observed_by
 from superlearner.errors import InvalidSpec
@@ -202,12 +203,12 @@ def _runs_user_code(thread: int) -> bool:
 
 def takes_cluster(run: Callable[..., Any]) -> bool:
     """Return whether the sweep provides the function's cluster."""
-    return "cluster" in inspect.signature(run).parameters
+    return "cluster" in signature_of(run).parameters
 
 
 def accepts(run: Callable[..., Any], name: str) -> bool:
     """Return whether the function accepts a keyword argument."""
-    return any(p.name == name or p.kind is p.VAR_KEYWORD for p in inspect.signature(run).parameters.values())
+    return any(p.name == name or p.kind is p.VAR_KEYWORD for p in signature_of(run).parameters.values())
 
 
 def checked(metrics: Any) -> dict[str, Any]:

@@ -1,0 +1,187 @@
+"""A class's id does not depend on line breaks, and its pickle survives the features of newer Pythons."""
+
+from __future__ import annotations
+
+import gc
+import pickle
+import sys
+from unittest import mock
+
+import pytest
+from class_kit import Side
+
+from superlearner.otp._classes import bytecode, fingerprints, identity
+from superlearner.otp._state import snapshot
+from superlearner.testing import VirtualCluster
+
+#: Each ``~`` is a space or a line break.
+SEATS = """
+class Base:
+    def better(self, left, right):
+        return max(left,~right)
+class Seat(Base):
+    def rows(self, hall):
+        return [(row,~seat) for (row,~seat) in hall]
+    def kind(self):
+        class Kind: pass
+        return Kind
+def make():
+    class Counted:
+        count = 0
+        def better(self, left, right):
+            return max(left,~right)
+    return Counted
+Counted = make()
+"""
+ONE_LINE = SEATS.replace("~", " ")
+WRAPPED = SEATS.replace("~", "\n" + " " * 12)
+
+
+def test_wrapping_a_line_keeps_the_class():
+    sandbox = Side()
+    Side(ONE_LINE).send("Seat", sandbox, "first")
+    assert Side(WRAPPED).send("Seat", sandbox) == []
+    assert sandbox("got is first")
+    assert Side(WRAPPED.replace("(left,", "(right,")).send("Seat", sandbox) != []
+
+
+def program(source):
+    """Return a program that numbers the classes of factories from 1, as a new process does."""
+    side = Side(source)
+    with side.active(), mock.patch.object(identity, "unused", lambda new: new._replace(number=1)):
+        identity.identify(side("Counted"))
+    return side
+
+
+def released_checkpoint(source, change="pass"):
+    """Return a checkpoint with the ids of release 0.3.0."""
+    fingerprints.code_hash.cache_clear()
+    with (
+        mock.patch.object(identity, "FUSES_INSTRUCTIONS", False),
+        mock.patch.object(bytecode, "FUSES_INSTRUCTIONS", False),
+    ):
+        side = program(source)
+        side.run(change)
+        with side.active():
+            checkpoint = snapshot.dumps(side("Seat(), Counted()"))
+    fingerprints.code_hash.cache_clear()
+    return checkpoint
+
+
+@pytest.mark.parametrize(
+    ("source", "change", "restored_first"),
+    [
+        (ONE_LINE, "pass", False),
+        (ONE_LINE, "Counted.count = 5", True),
+        (WRAPPED, "pass", True),
+    ],
+    ids=["application first", "changed attribute", "reformatted"],
+)
+def test_released_ids_still_match(source, change, restored_first):
+    checkpoint = released_checkpoint(ONE_LINE, change)
+    client = program(source)
+    sandbox = Side()
+    if not restored_first:
+        client.send("Seat, Counted", sandbox, "application")
+    with sandbox.active():
+        vars(sandbox.module)["state"] = pickle.loads(checkpoint)
+    assert sandbox.send("state", client) == []
+    assert client("tuple(map(type, got)) == (Seat, Counted)")
+    assert client.send("Seat, Counted", sandbox) == []
+    assert sandbox("tuple(map(type, state)) == got")
+
+
+#: What release 0.3.0 computes for ``Seat``, by version of Python.
+RELEASED_DEFINITIONS = {
+    (3, 11): "a844a4d461c597c8abf7ebcc",
+    (3, 13): "9cd9d33dcad2ace3249fcf2a",
+    (3, 14): "03a9541fa70e3148d14d689d",
+}
+
+
+@pytest.mark.skipif(sys.version_info[:2] not in RELEASED_DEFINITIONS, reason="no id was recorded")
+def test_released_id_is_reproduced():
+    side = Side(ONE_LINE)
+    with side.active():
+        record = identity.identify(side("Seat"))
+    assert (record.released_id or record.id).definition == RELEASED_DEFINITIONS[sys.version_info[:2]]
+
+
+TILL = """
+import dataclasses, functools
+import superlearner as sl
+
+@dataclasses.dataclass
+class Sale:
+    amount: Decimal
+
+class Till:
+    last: Decimal
+
+    def __init__(self, start: Decimal, **details: Decimal):
+        self.sales = [Sale(start)]
+
+    @functools.cache
+    def fee(self, amount: Decimal) -> int:
+        return 1
+
+    def take(self, sale: Sale, tip: Decimal = 0) -> Decimal:
+        self.sales.append(sale)
+        sl.call_later(60, self.take, sale)
+        return sum(sale.amount for sale in self.sales) + self.fee(tip)
+"""
+
+
+@pytest.mark.skipif(sys.version_info < (3, 14), reason="annotations are evaluated immediately")
+def test_annotations_may_use_undefined_names():
+    names = {"__name__": "__main__"}
+    exec(compile(TILL, "till.py", "exec", dont_inherit=True), names)
+    with VirtualCluster() as cluster:
+        till = cluster.actor(names["Till"], 1, colour="red", durable=True)
+        assert [till.take(names["Sale"](2)).result() for _ in range(4)] == [4, 6, 8, 10]
+        assert till.sales[0] == names["Sale"](1)
+
+
+PAYMENTS = """
+import abc, collections.abc
+class Payable(abc.ABC): pass
+class Invoice: pass
+class Clerk:
+    def accepts(self, thing): return isinstance(thing, Payable), isinstance(thing, collections.abc.Sized)
+"""
+REGISTER = "Payable.register(Invoice); collections.abc.Sized.register(Invoice)"
+
+
+@pytest.mark.parametrize("registered_first", [False, True])
+def test_registration_reaches_an_actor_and_its_checkpoint(registered_first):
+    client = Side(PAYMENTS + (REGISTER if registered_first else ""))
+    sandbox = Side()
+    client.send("Clerk()", sandbox, "clerk")
+    sandbox.registry.pickles.clear()
+    gc.collect()
+    client.run(REGISTER)
+    client.send("Invoice()", sandbox)
+    assert sandbox("clerk.accepts(got)") == (True, True)
+
+    with sandbox.active():
+        checkpoint = snapshot.dumps(sandbox("clerk, got"))
+    with Side().active():
+        clerk, invoice = pickle.loads(checkpoint)
+    assert clerk.accepts(invoice) == (True, True)
+
+
+def test_registration_of_a_library_class_arrives_with_the_abc():
+    client = Side(PAYMENTS)
+    sandbox = Side()
+    client.send("Clerk()", sandbox, "clerk")
+    client.run("Payable.register(complex)")
+    client.send("Payable", sandbox)
+    assert sandbox("clerk.accepts(1j)") == (True, False)
+
+
+def test_registration_does_not_reach_another_client():
+    sandbox = Side()
+    other = Side(PAYMENTS)
+    Side(PAYMENTS + REGISTER).send("Clerk(), Invoice()", sandbox)
+    sandbox.send("got", other)
+    assert other("Clerk().accepts(Invoice())") == (False, False)
