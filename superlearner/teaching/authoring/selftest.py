@@ -54,9 +54,10 @@ def cases(lesson: Lesson) -> Iterator[Case]:
         if not isinstance(exercise, Exercise) or not exercise.script:
             continue
         yield Case(exercise, "starter", standalone(lesson, exercise.id, solution=False), ("not tried",))
-        yield Case(exercise, "solution", standalone(lesson, exercise.id), ("passed",))
+        solution = standalone(lesson, exercise.id)
+        yield Case(exercise, "solution", solution, ("passed",))
         for mistake in exercise.mistakes:
-            source = _example(lesson, standalone(lesson, exercise.id), mistake)
+            source = _example(lesson, solution, mistake)
             yield Case(exercise, mistake.id, source, ("wrong", "crashed"), mistake.id)
 
 

@@ -68,11 +68,10 @@ def to_rows(course: Course, recorded: Mapping[str, Mapping[str, Entry]]) -> Iter
             if is_quiz:
                 kind = "quiz"
                 done = True
-                first = entry.outcome
             else:
                 kind = type(question).__name__.lower() if question else ""
                 done = is_done(question, entry) if question else entry.outcome == "passed"
-                first = entry.first or ""
+            first = entry.outcome if is_quiz else entry.first or ""
             yield Row(
                 lesson, id, kind, done, entry.outcome, first, entry.sure or "", entry.tries, entry.hints,
                 entry.revealed, entry.mistake or "", best_steps=entry.best_steps,
