@@ -149,7 +149,7 @@ class Server:
             return False
         if name in self._names:
             return True
-        if port not in {self.port, None if self.port != 80 else 80}:
+        if port is not None and port != self.port:  # clients leave out port 80
             return False
         if name == "localhost":
             return True

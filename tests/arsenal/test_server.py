@@ -94,6 +94,12 @@ def test_foreign_origin_and_host_are_rejected(server):
     assert fetch(server.url + STATUS, token=token, headers=local).status == 200
 
 
+def test_host_without_a_port_is_accepted_on_port_80(server, monkeypatch):
+    monkeypatch.setattr(server.served, "port", 80)
+    assert server.served.accepts_host("localhost")
+    assert not server.served.accepts_host("localhost:81")
+
+
 def test_an_expired_token_and_one_that_was_removed_are_refused(server):
     path = server.served.tokens.path
     before = read(path)
