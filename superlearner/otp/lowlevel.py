@@ -9,6 +9,7 @@ Only `DurableDict` and `read_only`, which ``superlearner`` exports, are for appl
 from superlearner.otp._classes import cloudpickle_hook
 from superlearner.otp._classes import copies as class_copies
 from superlearner.otp._classes import identity as class_identity
+from superlearner.otp._classes.class_state import content_hash, is_received
 from superlearner.otp._classes.code_pickler import (
     CodePickler,
     ModulesByName,
@@ -20,7 +21,8 @@ from superlearner.otp._classes.code_pickler import (
 from superlearner.otp._classes.identity import Conflict, changed_here
 from superlearner.otp._classes.pickle_cache import dump_reusing
 from superlearner.otp._classes.read_only import is_read_only, read_only
-from superlearner.otp._classes.variables import content_hash, is_received, reloading, unpickling
+from superlearner.otp._classes.reloads import reloading
+from superlearner.otp._classes.variables import unpickling
 from superlearner.otp._pid import Pid
 from superlearner.otp._processes.class_host import ClassHost
 from superlearner.otp._processes.deadlines import Deadline, Deadlines

@@ -14,7 +14,8 @@ from program_kit import host, without_hook
 
 from superlearner.otp._classes import identity as _class_identity
 from superlearner.otp._classes.code_pickler import CodePickler
-from superlearner.otp._classes.variables import reloading, unpickling
+from superlearner.otp._classes.reloads import reloading
+from superlearner.otp._classes.variables import unpickling
 from superlearner.otp._state import snapshot as _snapshot
 from superlearner.otp._state.conversion import ConversionError, converted, converted_object, unified
 from superlearner.sandbox.pickling import payload

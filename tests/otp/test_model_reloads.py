@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 from class_kit import Side
 
-from superlearner.otp._classes.variables import reloading, unpickling
+from superlearner.otp._classes.reloads import reloading
+from superlearner.otp._classes.variables import unpickling
 from superlearner.otp._state import snapshot
 from superlearner.otp._state.conversion import ConversionError, converted_object
 from superlearner.sandbox.pickling import payload

@@ -182,7 +182,7 @@ LIMITS = {
     "from 1,000 such items": "otp._state.inline_items:_MANY",
     "of up to 64 KiB": "otp._state.inline_items:MAX_EMBEDDED",
     "from 50 of those": "otp._state.inline_items:_MANY_NESTED",
-    "last 16 replaced": "otp._classes.variables:_MAX_SUPERSEDED",
+    "last 16 replaced": "otp._classes.reloads:_MAX_SUPERSEDED",
     "16 MiB": "sandbox.state_files:MOST_SENT",
     "512 MiB": "cluster.node.replicator:MAX_LEFT_SIZE",
     "256 MiB in a simulated": "sandbox.protocol.frames:MAX_FRAME",

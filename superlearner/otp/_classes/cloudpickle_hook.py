@@ -24,10 +24,10 @@ from typing import Any
 from weakref import WeakKeyDictionary
 
 from superlearner.otp._classes import identity
+from superlearner.otp._classes.class_state import assignable
 from superlearner.otp._classes.cloudpickle_compat import internals
 from superlearner.otp._classes.copies import THIS_PROGRAM, Origin
 from superlearner.otp._classes.identity import ClassId, ClassRecord
-from superlearner.otp._classes.variables import assignable
 
 #: The key of the annotation in cloudpickle's ``extra`` argument.
 _KEY = "superlearner"

@@ -19,6 +19,7 @@ import cloudpickle
 
 from superlearner._util.moved_modules import pickled_as_released
 from superlearner.otp._classes import lazy_annotations, variables
+from superlearner.otp._classes.class_state import Update
 from superlearner.otp._classes.cloudpickle_compat import should_pickle_by_reference
 from superlearner.otp._classes.fingerprints import CACHED, is_single_dispatch
 
@@ -56,7 +57,7 @@ class WithUpdates(NamedTuple):
     """Pickles as `value`. `updates` is filled while that is pickled."""
 
     value: Any
-    updates: list[variables.Update]
+    updates: list[Update]
 
 
 class CodePickler(cloudpickle.Pickler):  # type: ignore[misc]
@@ -71,7 +72,7 @@ class CodePickler(cloudpickle.Pickler):  # type: ignore[misc]
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        self.updates: list[variables.Update] = []
+        self.updates: list[Update] = []
         #: The reductions of `superlearner.otp._classes.variables.constants`, by the object's id.
         self._constants: dict[int, Any] = {}
 

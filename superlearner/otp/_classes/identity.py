@@ -52,7 +52,7 @@ class ClassRecord:
     defined_here: bool
     #: Whether it has its attributes; a copy is created empty.
     complete: bool = True
-    #: The versions of its attributes, for `superlearner.otp._classes.variables`; None before the first use.
+    #: The versions of its attributes, for `superlearner.otp._classes.class_state`; None before the first use.
     versions: dict[Any, Any] | None = None
     #: Whether superlearner's unpickler has created it.
     from_message: bool = False
@@ -84,7 +84,7 @@ class Registry:
     pickles: dict[Any, Any] = field(default_factory=dict)
     #: The cache of `superlearner.otp._classes.virtual_subclasses`, with the token of `abc` that it is valid for.
     registrations: tuple[object, WeakKeyDictionary[type, WeakSet[type]]] | None = None
-    #: The `superlearner.otp._classes.variables.Reload` in progress.
+    #: The `superlearner.otp._classes.reloads.Reload` in progress.
     reload: Any = None
 
 

@@ -21,11 +21,11 @@ from typing import Any
 import cloudpickle
 
 from superlearner.otp._classes import identity
+from superlearner.otp._classes.class_state import global_slots
 from superlearner.otp._classes.cloudpickle_compat import extract_code_globals
 from superlearner.otp._classes.code_pickler import WithUpdates
 from superlearner.otp._classes.fingerprints import fingerprint, is_single_dispatch
 from superlearner.otp._classes.lazy_annotations import annotations_of
-from superlearner.otp._classes.variables import global_slots
 
 #: Maximum bytes of a class that is reused; comparing a larger one would save little.
 _MAX_SIZE = 2**16

@@ -18,7 +18,7 @@ from typing import Any
 from superlearner.core.childspec import AnySpec, ChildSpec, SupervisorSpec
 from superlearner.core.supervision.strategy import initial_children
 from superlearner.errors import BadReturn, CallTimeout, InvalidSpec, NoProcess, ProcessDied, ReloadFailed
-from superlearner.otp._classes.variables import current_reload
+from superlearner.otp._classes.reloads import current_reload
 from superlearner.otp._processes.attribute_check import AttributeCheck
 from superlearner.otp._processes.class_host import ClassHost
 from superlearner.otp._processes.kernel import label

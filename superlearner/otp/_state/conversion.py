@@ -22,7 +22,7 @@ from superlearner._util.moved_modules import pickled_as_released
 from superlearner.otp._classes import identity
 from superlearner.otp._classes.fingerprints import CACHED, SCALARS, is_installed, module_of
 from superlearner.otp._classes.models import is_model
-from superlearner.otp._classes.variables import current_reload
+from superlearner.otp._classes.reloads import current_reload
 from superlearner.otp._state.durable_dict import DurableDict, any_exist
 from superlearner.otp._state.model_upgrade import FieldMismatch, Upgrade, has_own_setstate, reduce_named_tuple
 

@@ -1,0 +1,104 @@
+"""Replaces the variables of a sandbox's classes with those of a reload, and restores them if the reload fails."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any
+
+from superlearner.otp._classes import identity, models
+from superlearner.otp._classes.class_state import (
+    Update,
+    Values,
+    Variable,
+    content_hash,
+    find_variables,
+    record_versions,
+    replace_attributes,
+)
+from superlearner.otp._classes.fingerprints import (
+    attributes,
+)
+from superlearner.otp._classes.identity import identify
+from superlearner.otp._classes.versions import CHANGED, RELOADED, Version
+
+#: How many earlier origins a variable remembers; some values differ with every reload.
+_MAX_SUPERSEDED = 16
+
+
+class Reload:
+    """The classes that a reload brings. Those that the sandbox already has stay unchanged until `apply`."""
+
+    def __init__(self) -> None:
+        self.updates: list[Update] = []
+        self._before: dict[type, tuple[dict[str, Any], dict[Any, Any] | None]] = {}
+
+    @property
+    def classes(self) -> list[type]:
+        """The classes, the application's own first."""
+        return [cls for cls, *_ in self.updates]
+
+    def apply(self) -> None:
+        """Replace the attributes, and with them the globals, of all the classes."""
+        for cls, state, values in self.updates:
+            if cls not in self._before:
+                self._before[cls] = attributes(cls), identity.records[cls].versions
+                reloaded = _reloaded_versions(cls, values)
+                replace_attributes(cls, state)
+                record_versions(cls, reloaded)
+
+    def undo(self) -> None:
+        """Give the classes the attributes that they had before `apply`."""
+        while self._before:
+            cls, (before, versions) = self._before.popitem()
+            for name in attributes(cls).keys() - before.keys():
+                delattr(cls, name)
+            replace_attributes(cls, (before, {}))
+            identity.records[cls].versions = versions
+
+
+def _reloaded_versions(cls: type, values: Values) -> Values:
+    """Return `values` with the versions that they have once a reload has replaced the variables of a class."""
+    before = find_variables(cls)
+    reloaded = {}
+    for path, ((origin, *_), value) in values.items():
+        earlier = _earlier_origins(before[path]) if path in before else []
+        superseded = tuple(old for old in dict.fromkeys(earlier) if old and old != origin)[-_MAX_SUPERSEDED:]
+        reloaded[path] = Version(origin, RELOADED, time.time_ns(), superseded).packed(), value
+    return reloaded
+
+
+def _earlier_origins(variable: Variable) -> list[bytes | None]:
+    """Return the initial values that programs have had for a variable, as hashes, oldest first."""
+    if variable.key not in variable.versions or models.is_generated(variable.name, variable.value):
+        return []
+    version = variable.version
+    origins = [*version.superseded, version.origin]
+    if version.source in (RELOADED, CHANGED):  # a notebook's edit is the initial value of its next run
+        origins.append(content_hash(variable.value))
+    return origins
+
+
+def current_reload() -> Reload:
+    """Return the reload that this sandbox is executing, or else one without classes."""
+    return identity.registry().reload or Reload()
+
+
+@contextmanager
+def reloading() -> Iterator[Reload]:
+    """Make the classes of the yielded reload the sandbox's own, unless the block fails."""
+    own = identity.registry()
+    reload = Reload()
+    own.reload = reload
+    try:
+        yield reload
+        reload.apply()
+        for cls in reversed(reload.classes):  # of several with one name, the first one counts
+            id = identify(cls).id
+            own.current[id.module, id.qualname] = cls
+    except BaseException:
+        reload.undo()
+        raise
+    finally:
+        own.reload = None

@@ -1,0 +1,38 @@
+"""The version of a class's variable, and the rule that decides whether a receiver takes its value."""
+
+from __future__ import annotations
+
+from typing import Any, NamedTuple
+
+#: Where a value comes from: a program's first use of the class, a reload, a program's later change, a sandbox's change.
+INITIAL, RELOADED, CHANGED, COMPUTED = range(4)
+
+
+class Version(NamedTuple):
+    """Where the value of a variable comes from."""
+
+    #: The hash of its initial value; None if that is unknown.
+    origin: bytes | None
+    source: int
+    #: When it got its value, in nanoseconds.
+    since: int
+    #: The origins that reloads have replaced. A program that still starts with one of them is out of date.
+    superseded: tuple[bytes, ...] = ()
+
+    def packed(self) -> tuple[Any, ...]:
+        """Return the plain tuple that messages and checkpoints contain."""
+        return tuple(self) if self.superseded else self[:3]
+
+
+def accepts(new: Version, own: Version, *, edited: bool, in_program: bool) -> bool:
+    """Return whether a receiver takes the value of a variable.
+
+    `edited`: it has changed its value since `own`. `in_program`: the variable is a client's, not a copy.
+    """
+    untouched = own.source == INITIAL and not edited
+    if in_program:
+        return new.source == COMPUTED and (new.since > own.since or (untouched and new.origin == own.origin))
+    sender_changed_it = new.source in (CHANGED, COMPUTED)
+    if not sender_changed_it and (own.origin in (new.origin, None) or new.origin in own.superseded):
+        return False
+    return new.since > own.since or untouched
