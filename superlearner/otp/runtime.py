@@ -152,7 +152,7 @@ class Runtime:
 
     @property
     def kernel(self) -> Kernel:
-        """The kernel, for callers on the same event loop that must avoid a task per message, such as a sandbox host."""
+        """The kernel, for callers on its event loop that must avoid a task per message, such as a sandbox's process."""
         return self._started.kernel
 
     def _new_engine(self) -> AsyncRuntime:

@@ -28,6 +28,9 @@ UNWIND_TIME = 0.05
 INTERRUPT_TIME = 1.0
 #: Seconds of failed interrupts after which code is assumed to be blocked outside Python.
 _INTERRUPT_LIMIT = 1.0
+#: Seconds that the remaining tasks have to finish before the event loop closes.
+_CANCEL_TIMEOUT = 1.0
+#: Replaces the time at which a blocking call began, once the warning about it is logged.
 _ALREADY_LOGGED = -math.inf
 _ABANDONED = (
     "%s blocks the event loop and cannot be interrupted. Its thread is abandoned until this returns:\n%s"
@@ -69,7 +72,8 @@ class LoopThread:
 
     def _run(self) -> None:
         # Not the default loop, which may be uvloop: `find_blocking` needs the frames of asyncio's own.
-        self._loop = loop = asyncio.SelectorEventLoop()
+        loop = asyncio.SelectorEventLoop()
+        self._loop = loop
         self._task = loop.create_task(self._run_main())
         try:
             while not self._task.done():
@@ -92,7 +96,7 @@ class LoopThread:
         for task in others - self._tasks:
             task.cancel()
         if others:
-            await asyncio.wait(others, timeout=1.0)
+            await asyncio.wait(others, timeout=_CANCEL_TIMEOUT)
 
     def close(self) -> None:
         with self._lock:
