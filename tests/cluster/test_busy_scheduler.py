@@ -55,7 +55,8 @@ def test_a_node_waits_for_the_scheduler_on_its_first_connection_and_after_a_rest
             try:
                 assert await locator.locate("stock", None, None) == ((NODE, 1), None)
                 scheduler.busy = 3  # longer than a client tries to reconnect
-                scheduler.comms[-1].abort()
+                for comm in scheduler.comms:
+                    comm.abort()
                 await asyncio.sleep(0)
                 assert await locator.locate("cart", None, None) == ((NODE, 1), None)
                 assert scheduler.busy < 0

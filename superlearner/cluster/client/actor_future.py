@@ -77,11 +77,11 @@ class ActorFuture(Future[T]):
     Callbacks run on the event loop of the connection, so they must not block.
     """
 
-    def __init__(self, route: ActorCalls, proxy: Any) -> None:
+    def __init__(self, way: ActorCalls, proxy: Any) -> None:
         super().__init__()
         # An unnamed actor stops with its proxy, so the future keeps that alive.
-        self._route = route
-        self._loop = route.loop
+        self._route = way
+        self._loop = way.loop
         self._proxy = proxy
         #: Identify the call at the actor, for cancellation and retries; set by the proxy.
         self._ticket = -1
@@ -185,7 +185,7 @@ class ActorFuture(Future[T]):
 
     async def _cancel(self) -> None:
         task = self._task
-        if task is not None and task in queued_tasks:
+        if task in queued_tasks and task is not None:
             task.cancel()  # before it can send the call
             self._withdraw()
         elif await self._command("cancel_call", (PROCESS, self._ticket)):
