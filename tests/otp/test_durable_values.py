@@ -118,6 +118,8 @@ def test_an_object_that_compares_by_identity_stays_shared(make):
     for wrap in WRAPPERS:
         team = make()
         state = {wrap(team): 3}, DurableDict(ann=wrap(team)), DurableDict({wrap(team): 4})
+        if wrap(team) not in state[0]:
+            continue  # since Python 3.13, two dataclasses with the same NaN differ
         points, team_of, goals = Disk().restored(state)
         assert (points.get(team_of["ann"]), goals.get(team_of["ann"])) == (3, 4)
 
@@ -259,6 +261,15 @@ def test_a_class_is_dropped_with_its_last_value(change):
         rows["second"] = 0 if change == "scalar" else lambda: 0
     disk.save(rows)
     assert rows._code.objects == {}
+
+
+def test_a_list_of_classes_from_an_earlier_release_is_pruned():
+    store = {}
+    classes, *rest = DurableDict(kept=row(1))._save(store)
+    restored = DurableDict()
+    with loading(store):
+        restored.__setstate__(([*classes.values(), type(row("deleted"))], *rest))
+    assert (restored["kept"].value, restored._code.objects) == (1, classes)
 
 
 # -- Nested dictionaries

@@ -286,7 +286,8 @@ class DurableDict(MutableMapping[K, V]):
         # Only pickles are compared: equal scalars may differ, as 1 and True do.
         if record is not old and not (type(record) is type(old) is bytes and record == old):
             self._log.put(number, record)
-        self._code.use(number, code)
+        if self._code.objects:
+            self._code.use(number, code)
         self._inline.pop(number, None)
 
     def _why_not_embedded(self) -> Reason | None:

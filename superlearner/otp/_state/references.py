@@ -105,6 +105,8 @@ def is_value(obj: Any) -> bool:
     kind: Any = type(obj)
     if kind in SCALARS:
         return bool(obj == obj)  # noqa: PLR0124 - containers find a NaN only by its identity
+    if kind is tuple:
+        return all(map(is_value, obj))
     if kind is range or issubclass(kind, _NAMED):
         return True
     if issubclass(kind, _COLLECTIONS) and not kind.__dictoffset__:
