@@ -18,6 +18,7 @@ from superlearner.otp._classes.code_pickler import (
     _new_cache,
     _new_dispatcher,
 )
+from superlearner.otp._classes.copied_modules import copying_modules
 from superlearner.otp._classes.identity import Conflict, changed_here
 from superlearner.otp._classes.pickle_cache import dump_reusing
 from superlearner.otp._classes.read_only import is_read_only, read_only

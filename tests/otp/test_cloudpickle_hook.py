@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+import importlib
 import pickle
 import subprocess
 import sys
 
+import cloudpickle
 import pytest
 from class_kit import Side
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 from program_kit import Program, Worker
+
+from superlearner.sandbox.pickling import payload
 
 MODEL = """
 import dataclasses, enum
@@ -240,3 +244,16 @@ def test_missing_private_name_is_reported():
     )
     assert "Unsupported: The installed cloudpickle" in done.stderr
     assert "lacks _make_skeleton_enum" in done.stderr
+
+
+def test_sending_a_module_does_not_affect_other_pickles(tmp_path, monkeypatch):
+    (tmp_path / "beside.py").write_text(
+        "import cloudpickle\nclass Spy:\n    def __reduce__(self): return bytes, (cloudpickle.dumps(Spy),)\n"
+    )
+    monkeypatch.syspath_prepend(tmp_path)
+    monkeypatch.setitem(sys.modules, "beside", None)  # removed afterwards
+    del sys.modules["beside"]
+    spy = importlib.import_module("beside").Spy
+    sent = payload.dumps((spy, spy()))
+    assert b"_load_class" in sent
+    assert payload.loads(sent)[1] == cloudpickle.dumps(spy)

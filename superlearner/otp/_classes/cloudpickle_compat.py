@@ -20,16 +20,18 @@ PRIVATE_NAMES = (
     "_DYNAMIC_CLASS_TRACKER_BY_ID",
     "_DYNAMIC_CLASS_TRACKER_LOCK",
     "_class_setstate",
+    "_decompose_typevar",
     "_dynamic_class_reduce",
     "_extract_code_globals",
     "_get_or_create_tracker_id",
     "_lookup_class_or_track",
     "_make_skeleton_class",
     "_make_skeleton_enum",
+    "_make_typevar",
     "_should_pickle_by_reference",
+    "dynamic_subimport",
     "Pickler._dynamic_function_reduce",
     "Pickler._function_getnewargs",
-    "Pickler._function_reduce",
 )
 
 

@@ -13,14 +13,14 @@ from collections import ChainMap
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from types import CellType, CodeType, FunctionType, ModuleType
-from typing import Any, ClassVar, NamedTuple
+from typing import Any, ClassVar, NamedTuple, TypeVar
 
 import cloudpickle
 
 from superlearner._util.moved_modules import pickled_as_released
-from superlearner.otp._classes import lazy_annotations, variables
+from superlearner.otp._classes import copied_modules, lazy_annotations, variables
 from superlearner.otp._classes.class_state import Update
-from superlearner.otp._classes.cloudpickle_compat import should_pickle_by_reference
+from superlearner.otp._classes.cloudpickle_compat import internals
 from superlearner.otp._classes.fingerprints import CACHED, is_single_dispatch
 
 Function = Callable[..., Any]
@@ -31,7 +31,7 @@ def _is_by_value(function: Any) -> bool:
     module = getattr(function, "__module__", None)
     if module in {"__main__", "__mp_main__"} or module in cloudpickle.list_registry_pickle_by_value():
         return True
-    return module is not None and module not in sys.modules
+    return copied_modules.is_copied(function) or (module is not None and module not in sys.modules)
 
 
 def _reduce_cache(cached: Any) -> Any:
@@ -65,6 +65,7 @@ class CodePickler(cloudpickle.Pickler):  # type: ignore[misc]
 
     dispatch_table: ClassVar[ChainMap[type, Function]] = ChainMap(
         {CACHED: _reduce_cache, functools.cached_property: _reduce_cached_property, CodeType: _reduce_code},
+        {ModuleType: copied_modules.reduce_module, TypeVar: copied_modules.reduce_type_variable},
         lazy_annotations.REDUCERS,
         *cloudpickle.Pickler.dispatch_table.maps,
     )
@@ -86,21 +87,29 @@ class CodePickler(cloudpickle.Pickler):  # type: ignore[misc]
         if kind is FunctionType:
             if is_single_dispatch(obj) and _is_by_value(vars(obj).get("__wrapped__")):
                 return _new_dispatcher, (), dict(obj.registry), None, None, _fill_dispatcher
-            return self._function_reduce(obj)
+            return NotImplemented if self.is_by_name(obj) else self._dynamic_function_reduce(obj)
         if kind is WithUpdates:
             return variables.apply_updates, tuple(obj)
         if not issubclass(kind, type):
             return self._constants.get(id(obj), NotImplemented)
-        reduced = super().reducer_override(obj)
-        if reduced is not NotImplemented and len(reduced) > 2:  # by value
-            if self.before_first_class is not None and not self.updates:
-                self.before_first_class(obj)
-            reduced = variables.reduce_class(obj, reduced, self.updates, self.is_by_name)
-            self._constants.update(variables.constants(self.updates[-1]))
+        return self._reduce_class(obj)
+
+    def _reduce_class(self, cls: type) -> Any:
+        reduced = super().reducer_override(cls)
+        if reduced is NotImplemented and copied_modules.is_copied(cls):
+            reduced = internals._dynamic_class_reduce(cls)  # noqa: SLF001
+        by_value = reduced is not NotImplemented and len(reduced) > 2  # it has a state
+        if not by_value:
+            return reduced
+
+        if self.before_first_class is not None and not self.updates:
+            self.before_first_class(cls)
+        reduced = variables.reduce_class(cls, reduced, self.updates, self.is_by_name)
+        self._constants.update(variables.constants(self.updates[-1]))
         return reduced
 
     def is_by_name(self, obj: type | FunctionType | ModuleType) -> bool:
-        return bool(should_pickle_by_reference(obj))
+        return copied_modules.is_by_name(obj)
 
     def _dynamic_function_reduce(self, func: FunctionType) -> Any:
         return super()._dynamic_function_reduce(lazy_annotations.evaluable(func))

@@ -20,7 +20,7 @@ from typing import Any
 
 import cloudpickle
 
-from superlearner.otp._classes import identity
+from superlearner.otp._classes import copied_modules, identity
 from superlearner.otp._classes.class_state import global_slots
 from superlearner.otp._classes.cloudpickle_compat import extract_code_globals
 from superlearner.otp._classes.code_pickler import WithUpdates
@@ -89,7 +89,8 @@ class ClassPickle:
     def _hashed(self) -> tuple[Any, ...]:
         """Add what cloudpickle consults: the imported submodules, the modules to copy, and virtual subclasses."""
         others = self._others and fingerprint(self._others, id)
-        return others, len(sys.modules), cloudpickle.list_registry_pickle_by_value(), abc.get_cache_token()
+        by_value = cloudpickle.list_registry_pickle_by_value(), copied_modules.thread.names
+        return others, len(sys.modules), by_value, abc.get_cache_token()
 
     def is_current(self) -> bool:
         """Return whether pickling the class again would give the same result."""

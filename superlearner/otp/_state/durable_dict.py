@@ -36,7 +36,7 @@ from typing import Any, ClassVar, Self, TypeVar, final
 from superlearner.core.durability.change_log import ChangeLog, Record, SavedLog, Store
 from superlearner.core.durability.code_table import CodeTable
 from superlearner.core.durability.segments import SegmentId
-from superlearner.otp._classes.cloudpickle_compat import should_pickle_by_reference
+from superlearner.otp._classes.copied_modules import is_by_name
 from superlearner.otp._classes.fingerprints import SCALARS
 from superlearner.otp._state.inline_items import MAX_EMBEDDED, Reason, warn_if_many
 from superlearner.otp._state.loadable import REDUCERS, CheckedReducers
@@ -415,7 +415,7 @@ class _RecordPickler(pickle.Pickler):
         return _code, (index,)
 
     def _new_index(self, obj: Any) -> int | None:
-        if obj.__module__ == "builtins" or should_pickle_by_reference(obj):
+        if obj.__module__ == "builtins" or is_by_name(obj):
             return None
         if type(obj) is FunctionType and "<" in obj.__qualname__:
             raise pickle.PicklingError("a closure or lambda may hold a state of its own")

@@ -22,16 +22,20 @@ import sys
 import sysconfig
 import threading
 import traceback
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from types import ModuleType
 from typing import Any
 
-import cloudpickle
-
 from superlearner._util.user_code import is_package_file
 from superlearner.errors import MessageTooLarge, NotSerializable, ProcessDied, SuperlearnerError, in_words
-from superlearner.otp.lowlevel import class_copies, class_identity, cloudpickle_hook, snapshots
+from superlearner.otp.lowlevel import (
+    class_copies,
+    class_identity,
+    cloudpickle_hook,
+    copying_modules,
+    snapshots,
+)
 from superlearner.otp.messages import explain
 from superlearner.sandbox.pickling import by_value
 from superlearner.sandbox.pickling.parcel import LARGE, Deferred, HoldsParcel, Parcel, Payload, size_of
@@ -343,13 +347,10 @@ def pickle_modules_by_reference() -> None:
 def _by_value(value: Any, what: str, *, buffers: bool = False) -> object:
     with _lock:
         _local_module_pattern()
-        # Registered for this call only: Dask uses the same registry in this process.
-        mine = [
-            m for name, m in _local_modules.items() if name not in cloudpickle.list_registry_pickle_by_value()
-        ]
+        mine = frozenset(_local_modules)
         folders = sorted({str(folder) for folder in _local_folders()}) if _by_value_enabled else []
         try:
-            with _pickled_by_value(mine):
+            with copying_modules(mine):
                 return by_value.with_code(value, _PROTOCOL, folders, buffers=buffers)
         except Exception as error:
             # A module that contains a lock cannot be copied. The same machine can import it from its folder.
@@ -357,25 +358,12 @@ def _by_value(value: Any, what: str, *, buffers: bool = False) -> object:
                 return by_value.with_code(value, _PROTOCOL, folders, modules_by_name=True, buffers=buffers)
             explain(error)
             reason = _one_line(error)
-            with _pickled_by_value(mine):
+            with copying_modules(mine):
                 attempt = functools.partial(by_value.with_code, protocol=_PROTOCOL, folders=())
                 if where := find_unpicklable(value, attempt)[0]:
                     reason += f" (it is at {where})"
             # Omit the pickler's traceback, which is long and adds nothing.
             raise NotSerializable(what, reason) from None
-
-
-@contextlib.contextmanager
-def _pickled_by_value(modules: Iterable[ModuleType]) -> Iterator[None]:
-    registered = []
-    try:
-        for module in modules:
-            cloudpickle.register_pickle_by_value(module)
-            registered.append(module)
-        yield
-    finally:
-        for module in registered:
-            cloudpickle.unregister_pickle_by_value(module)
 
 
 def _local_module_pattern() -> re.Pattern[bytes]:
