@@ -36,7 +36,7 @@ def test_plain_values_and_library_objects_go_by_reference(value):
 
 
 def test_plain_data_skips_local_module_search(monkeypatch):
-    monkeypatch.setattr(payload, "_local_module_pattern", None)
+    monkeypatch.setattr(payload, "local_modules", None)
     assert loads(dumps({"ids": [1, "__main__"]})) == {"ids": [1, "__main__"]}
 
 

@@ -9,6 +9,7 @@ from superlearner import setting
 from superlearner.core.spec import example_name
 from superlearner.errors import InvalidSpec, MessageTooLarge
 from superlearner.sandbox.pickling import payload
+from superlearner.sandbox.pickling.local_modules import local_modules
 from superlearner.sandbox.pickling.parcel import Payload
 from superlearner.sandbox.protocol.frames import MAX_FRAME
 
@@ -37,7 +38,7 @@ def serialized_message(value: Any, what: str = "the request") -> Payload:
 
 def serialized_application(value: Any) -> bytes:
     """Serialise an application for the control plane; raise as `serialized_message` does."""
-    payload.pickle_importers_by_value()
+    local_modules.add_importers()
     data = payload.dumps(value, "the application")
     # A message limit that one frame can carry also applies to applications.
     limit = message_limit()

@@ -37,7 +37,8 @@ class ReusedBuffer(bytearray):
     @classmethod
     def give_back(cls, frame: object) -> None:
         """Return a frame's buffer for reuse, if it came from `take`."""
-        if isinstance(buffer := getattr(frame, "obj", None), cls):
+        buffer = getattr(frame, "obj", None)
+        if isinstance(buffer, cls):
             cls._spare.append(buffer)
 
 

@@ -62,7 +62,8 @@ def listener(
     **options: Any,
 ) -> Any:
     """Return Dask's listener with a custom scheme and comm class; it serves the `listening` socket, if given."""
-    made = (TLSListener if encrypted else TCPListener)(*args, **options)
+    listener_class = TLSListener if encrypted else TCPListener
+    made = listener_class(*args, **options)
     made.prefix = f"{scheme}://"
     made.comm_class = make_comm
     if listening is not None:

@@ -29,6 +29,9 @@ _MAINTAINED = frozenset({
     "__static_attributes__", "__annotations__", "__annotate_func__", "__annotations_cache__",
 })  # fmt: skip
 _CACHED_CODES = 4096
+_HASH_BYTES = 12
+#: Distinguish a tuple from a set where a hash represents both as lists.
+_TUPLE, _SET = range(2)
 CACHED = type(functools.cache(len))
 SCALARS = frozenset({bool, bytes, complex, float, int, str, type(None)})
 
@@ -61,12 +64,14 @@ def is_installed(obj: Any) -> bool:
 def attributes(cls: type) -> dict[str, Any]:
     """Return the attributes that a class's own body, a decorator or later code has set."""
     found = {name: value for name, value in vars(cls).copy().items() if name not in _MAINTAINED}
-    for name in (*_members(cls), *filter(_is_sunder, found)) if issubclass(cls, enum.Enum) else ():
-        found.pop(name, None)
+    if issubclass(cls, enum.Enum):
+        for name in [*_members(cls), *filter(_is_sunder, found)]:
+            found.pop(name, None)
     return {name: found[name] for name in sorted(found) if type(found[name]) is not MemberDescriptorType}
 
 
 def _is_sunder(name: str) -> bool:
+    """Return whether `enum` maintains an attribute: those have single underscores around their names."""
     return name[0] == name[-1] == "_" and name[1:2] != "_" and name != "_missing_"
 
 
@@ -121,6 +126,7 @@ def definition(cls: type, bases: list[str], *, with_data: bool, as_released: boo
     `with_data` adds the values that a program may change later: class attributes, and mutable closure values.
     `as_released` gives the hash of release 0.3.0, which depends on line breaks from Python 3.13 on.
     """
+    #: The order in which classes and functions were first met, which stands for them afterwards.
     seen: dict[int, int] = {id(cls): 0}
 
     def refer(obj: Any) -> Any:
@@ -130,31 +136,35 @@ def definition(cls: type, bases: list[str], *, with_data: bool, as_released: boo
             return _name(obj)
         seen[id(obj)] = len(seen)
         if isinstance(obj, type):
-            return _name(obj), list(obj.__bases__), body(obj)
+            return _name(obj), list(obj.__bases__), _class_body(obj)
         if is_single_dispatch(obj):
             return vars(obj)["__wrapped__"]
-        assigned = _assigned_cells(obj.__code__)
-        closure = [(name, cell.cell_contents) for name, cell in cells(obj)]
-        constant = [(n, v) for n, v in closure if with_data or (n not in assigned and _is_constant(v))]
-        return (
-            obj.__code__,
-            obj.__defaults__,
-            obj.__kwdefaults__,
-            constant,
-            *["read_only"] * has_read_only_mark(obj),
-        )
+        return _function_parts(obj, with_data=with_data)
 
-    def body(cls: type) -> Any:
-        methods = {
-            name: [f for f in functions_in(value) if not is_installed(f)]
-            for name, value in attributes(cls).items()
-        }
-        code = [(name, type(vars(cls)[name]), found) for name, found in methods.items() if found]
-        version = vars(cls).get("version") if hasattr(cls, "code_change") else None  # of a GenServer
-        return type(cls), code, _members(cls), list(vars(cls).get("__slots__", ())), _fields(cls), version
+    data = []
+    if with_data:
+        data = [(name, value) for name, value in attributes(cls).items() if not name.startswith("__")]
+    return fingerprint((bases, _class_body(cls), data), refer, portable=True, as_released=as_released).hex()
 
-    data = [item for item in attributes(cls).items() if with_data and not item[0].startswith("__")]
-    return fingerprint((bases, body(cls), data), refer, portable=True, as_released=as_released).hex()
+
+def _class_body(cls: type) -> tuple[Any, ...]:
+    methods = []
+    for name, value in attributes(cls).items():
+        functions = [function for function in functions_in(value) if not is_installed(function)]
+        if functions:
+            methods.append((name, type(value), functions))
+    slots = list(vars(cls).get("__slots__", ()))
+    version = vars(cls).get("version") if hasattr(cls, "code_change") else None  # of a GenServer
+    return type(cls), methods, _members(cls), slots, _fields(cls), version
+
+
+def _function_parts(function: FunctionType, *, with_data: bool) -> tuple[Any, ...]:
+    closure = [(name, cell.cell_contents) for name, cell in cells(function)]
+    if not with_data:
+        assigned = _assigned_cells(function.__code__)
+        closure = [(name, value) for name, value in closure if name not in assigned and _is_constant(value)]
+    parts = function.__code__, function.__defaults__, function.__kwdefaults__, closure
+    return (*parts, "read_only") if has_read_only_mark(function) else parts
 
 
 @functools.lru_cache(maxsize=_CACHED_CODES)
@@ -195,14 +205,15 @@ def fingerprint(
     if type(value) in SCALARS and type(value) is not int:
         digest.update(repr(value).encode())
     else:
-        hasher = (_PortableHasher if portable else _Hasher)(SimpleNamespace(write=digest.update), 5)
+        hasher_class = _PortableHasher if portable else _Hasher
+        hasher = hasher_class(SimpleNamespace(write=digest.update), protocol=5)
         hasher.refer = refer
         hasher.as_released = as_released
         try:
             hasher.dump(value)
         except Exception:  # it cannot be sent either, or only by name
             return type(value).__name__.encode()
-    return digest.digest()[:12]
+    return digest.digest()[:_HASH_BYTES]
 
 
 class _Hasher(pickle.Pickler):
@@ -228,9 +239,9 @@ class _PortableHasher(_Hasher):
         if kind is str:
             return int.from_bytes(b"s" + obj.encode(errors="surrogatepass"))
         if kind is tuple:
-            return [0, *obj]
+            return [_TUPLE, *obj]
         if kind in (set, frozenset):
             # Other items may be the nodes of a graph, which would be hashed once for each path through it.
             items = filter(_is_constant, obj)
-            return [1, len(obj), *sorted(fingerprint(item, _name, portable=True) for item in items)]
+            return [_SET, len(obj), *sorted(fingerprint(item, _name, portable=True) for item in items)]
         return None

@@ -40,6 +40,11 @@ class ClassId(NamedTuple):
     #: 0 for a named class.
     number: int = 0
 
+    @property
+    def name(self) -> tuple[str, str]:
+        """What the versions of a class have in common."""
+        return self.module, self.qualname
+
 
 #: Two conflicting definitions of one name.
 Conflict = tuple[ClassId, ClassId]
@@ -127,14 +132,16 @@ def identify(cls: type) -> ClassRecord:
 
 def _qualname(cls: type) -> str:
     """Return the qualified name, which cloudpickle's copies keep only in their methods."""
-    if cls in foreign:
-        for name, value in attributes(cls).items():
-            for function in functions_in(value):
-                if function.__qualname__.endswith(f".{cls.__name__}.{name}"):
-                    return function.__qualname__.removesuffix(f".{name}")
-        for outer in foreign:
-            if outer is not cls and vars(outer).get(cls.__name__) is cls and "." not in cls.__qualname__:
-                return f"{outer.__name__}.{cls.__name__}"
+    if cls not in foreign:
+        return cls.__qualname__
+
+    for name, value in attributes(cls).items():
+        for function in functions_in(value):
+            if function.__qualname__.endswith(f".{cls.__name__}.{name}"):
+                return function.__qualname__.removesuffix(f".{name}")
+    for outer in foreign:
+        if outer is not cls and vars(outer).get(cls.__name__) is cls and "." not in cls.__qualname__:
+            return f"{outer.__name__}.{cls.__name__}"
     return cls.__qualname__
 
 
@@ -152,7 +159,7 @@ def _record(cls: type) -> None:
         id = unused(id)
     record = records.setdefault(cls, ClassRecord(id, defined_here=not (own.sandbox and cls in foreign)))
     own.classes.setdefault(record.id, cls)
-    own.current.setdefault(id[:2], cls)
+    own.current.setdefault(id.name, cls)
     if FUSES_INSTRUCTIONS:
         released = _definition(cls, named=named, as_released=True)
         _set_ids(cls, record.id, record.id._replace(definition=released))
@@ -298,22 +305,26 @@ def _adopt(copy: type, id: ClassId, program: str | None) -> None:
     copy.__qualname__ = id.qualname
     records[copy] = ClassRecord(id, defined_here=False, complete=False, from_message=True)
     own.classes[id] = copy
-    own.current.setdefault(id[:2], copy)
+    own.current.setdefault(id.name, copy)
     if not own.sandbox:
         own.copies.add(id, copy, Origin(program, "reply"))
 
 
 def _compare_with_current(own: Registry, id: ClassId, cls: type, conflicts: list[Conflict]) -> None:
+    """Add a conflict if this process uses another definition under the name of a class that has arrived."""
+
     def current_id() -> ClassId:
-        current = own.current.setdefault(id[:2], cls) if own.sandbox else defined(*id[:2]) or cls
-        return identify(current).id
+        if own.sandbox:
+            return identify(own.current.setdefault(id.name, cls)).id
+        return identify(defined(id.module, id.qualname) or cls).id
 
     if current_id().definition != id.definition:
         if own.sandbox and id not in own.confirmed:
             own.confirmed.add(id)
             own.pickles.clear()
             gc.collect()  # a class that only an earlier argument has used is in a reference cycle
-        if (other := current_id()).definition != id.definition:
+        other = current_id()
+        if other.definition != id.definition:
             conflicts.append((id, other))
 
 

@@ -41,6 +41,9 @@ _FUNCTION_ATTRIBUTES = operator.attrgetter(
     "__code__", "__defaults__", "__kwdefaults__", "__dict__",
     "__name__", "__qualname__", "__module__", "__doc__",
 )  # fmt: skip
+#: What `fingerprint` returns for a list that it cannot pickle.
+_UNHASHABLE = b"list"
+#: Separates the contents of two objects, and stands for a missing key.
 _END = object()
 
 NewPickler = Callable[..., Any]
@@ -61,9 +64,12 @@ class ClassPickle:
         self._others: list[Any] = []
         for _, obj in self._memo.values():
             self._watch(obj, pickler)
-        self._context, self._contents = self._hashed(), _contents(self._mutable)
-        if self._context[0] == b"list":
-            raise TypeError(cls)  # they have no hash
+        self._context = self._hashed()
+        self._contents = _contents(self._mutable)
+
+        hash_of_others, *_ = self._context
+        if hash_of_others == _UNHASHABLE:
+            raise TypeError(cls)
         new_pickler(_SmallFile()).dump(cls)  # versions what another thread has changed meanwhile
 
     def _watch(self, obj: Any, pickler: Any) -> None:
@@ -77,7 +83,8 @@ class ClassPickle:
             if not pickler.is_by_name(obj):
                 names = extract_code_globals(obj.__code__)
                 self._mutable += obj, vars(obj), *global_slots(obj.__globals__, names)
-                self._mutable += [obj.registry] if is_single_dispatch(obj) else []
+                if is_single_dispatch(obj):
+                    self._mutable.append(obj.registry)
         elif issubclass(kind, types.ModuleType):
             if not pickler.is_by_name(obj):
                 self._mutable += vars(obj), *global_slots(vars(obj), list(vars(obj)))
@@ -88,7 +95,7 @@ class ClassPickle:
 
     def _hashed(self) -> tuple[Any, ...]:
         """Add what cloudpickle consults: the imported submodules, the modules to copy, and virtual subclasses."""
-        others = self._others and fingerprint(self._others, id)
+        others = fingerprint(self._others, id) if self._others else None
         by_value = cloudpickle.list_registry_pickle_by_value(), copied_modules.thread.names
         return others, len(sys.modules), by_value, abc.get_cache_token()
 
@@ -121,7 +128,8 @@ def _contents(mutable: list[Any]) -> list[Any]:
             found += obj
             found += obj.values()
         elif kind is tuple:  # a dict and one of its keys
-            found.append(obj[0].get(obj[1], _END))
+            scope, key = obj
+            found.append(scope.get(key, _END))
         elif kind is types.FunctionType:
             found += _FUNCTION_ATTRIBUTES(obj)
             found.append(annotations_of(obj))
@@ -145,11 +153,12 @@ def _current(cls: type, kind: type, new_pickler: NewPickler) -> ClassPickle | No
     if known is not None and known.is_current():
         misses = 0
     else:
-        try:
-            known = ClassPickle(cls, new_pickler) if 0 < misses < _MAX_MISSES else None
-        except Exception:  # if the class cannot be pickled at all, the caller's own attempt reports that
-            known = None
-            misses = _MAX_MISSES
+        known = None
+        if 0 < misses < _MAX_MISSES:
+            try:
+                known = ClassPickle(cls, new_pickler)
+            except Exception:  # if the class cannot be pickled at all, the caller's own attempt reports that
+                misses = _MAX_MISSES
     cache[cls, kind] = known, misses + 1
     return known
 
@@ -160,12 +169,15 @@ class _Restart(BaseException):
 
 def dump_reusing(value: Any, new_pickler: NewPickler, buffers: Any, callback: Any) -> tuple[bytes, Any]:
     """Return the pickle of a value, and its pickler; the buffer `callback` puts large arrays into `buffers`."""
-    pickler = new_pickler(file := io.BytesIO(), buffer_callback=callback)
+    file = io.BytesIO()
+    pickler = new_pickler(file, buffer_callback=callback)
     kind = type(pickler)
 
     def restart(cls: type) -> None:
         # Only while the pickler has written less than a frame.
-        if not (file.tell() or buffers) and (known := _current(cls, kind, new_pickler)):
+        if file.tell() or buffers:
+            return
+        if known := _current(cls, kind, new_pickler):
             raise _Restart(known)
 
     if type(value) not in identity.records or pickler.is_by_name(type(value)):
@@ -175,7 +187,8 @@ def dump_reusing(value: Any, new_pickler: NewPickler, buffers: Any, callback: An
     try:
         pickler.dump(value)
     except _Restart as restarted:
-        pickler = new_pickler(file := io.BytesIO(), buffer_callback=callback)
+        file = io.BytesIO()
+        pickler = new_pickler(file, buffer_callback=callback)
         restarted.args[0].prime(pickler, file)
         pickler.dump(value)
     return file.getvalue(), pickler

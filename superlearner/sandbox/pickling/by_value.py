@@ -47,8 +47,8 @@ def with_code(
     large: list[pickle.PickleBuffer] = []
 
     def in_band(buffer: pickle.PickleBuffer) -> bool:
-        if small := buffer.raw().nbytes < LARGE:
-            return small
+        if buffer.raw().nbytes < LARGE:
+            return True
         large.append(buffer)
         return False
 

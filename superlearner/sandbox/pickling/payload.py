@@ -15,16 +15,11 @@ from __future__ import annotations
 import contextlib
 import contextvars
 import functools
-import os
 import pickle
-import re
 import sys
-import sysconfig
 import threading
 import traceback
-from collections.abc import Callable, Iterable, Mapping
-from pathlib import Path
-from types import ModuleType
+from collections.abc import Callable, Mapping
 from typing import Any
 
 from superlearner._util.user_code import is_package_file
@@ -38,6 +33,7 @@ from superlearner.otp.lowlevel import (
 )
 from superlearner.otp.messages import explain
 from superlearner.sandbox.pickling import by_value
+from superlearner.sandbox.pickling.local_modules import is_installed_file, local_modules
 from superlearner.sandbox.pickling.parcel import LARGE, Deferred, HoldsParcel, Parcel, Payload, size_of
 from superlearner.sandbox.pickling.pickled_imports import PickledImports
 from superlearner.sandbox.pickling.unpicklable import find_unpicklable
@@ -110,7 +106,7 @@ def dumps_large(value: Any, what: str, limit: Callable[[], int] | None = None) -
         plain = type(value) in _PLAIN_TYPES or not pickled.has_local_code()
     except Exception:
         plain = False
-    return (pickled if plain else _Pickled.of(_by_value(value, what, buffers=True))).payload(what, limit)
+    return pickled.payload(what, limit) if plain else dumps_with_code(value, what, limit)
 
 
 def dumps_with_code(value: Any, what: str, limit: Callable[[], int] | None) -> Payload:
@@ -137,7 +133,8 @@ class _Pickled:
         return pickled
 
     def _in_band(self, buffer: pickle.PickleBuffer) -> bool:
-        if (raw := buffer.raw()).nbytes < LARGE:
+        raw = buffer.raw()
+        if raw.nbytes < LARGE:
             return True
         self.buffers.append(raw)
         return False
@@ -147,19 +144,21 @@ class _Pickled:
             return has_local_code(self.pieces[0])
         # Opcodes are in pieces that begin with PROTO or FRAME; the others are the data of one object each.
         frames = [piece for piece in self.pieces if piece[:1] in (pickle.PROTO, pickle.FRAME)]
-        return any(map(_local_module_pattern().search, frames))
+        return any(map(local_modules.pattern().search, frames))
 
     def payload(self, what: str, limit: Callable[[], int] | None) -> Payload:
         size = size_of(self.pieces + self.buffers)
-        if size >= _ALWAYS_ALLOWED and limit is not None and size > (allowed := limit()):
-            raise MessageTooLarge(what, size, allowed)
+        if size >= _ALWAYS_ALLOWED and limit is not None:
+            allowed = limit()
+            if size > allowed:
+                raise MessageTooLarge(what, size, allowed)
         return b"".join(self.pieces) if size < LARGE else Parcel.of(self.pieces, self.buffers)
 
 
 def has_local_code(data: bytes) -> bool:
     """Return whether a pickle refers to a module that the other side cannot import, or contains its code."""
     # The opcode of a class or function. Most messages have none, and finding the modules takes ten milliseconds.
-    return b"\x93" in data and _local_module_pattern().search(data) is not None
+    return b"\x93" in data and local_modules.pattern().search(data) is not None
 
 
 def loads(data: Payload | memoryview, what: str = "the message") -> Any:
@@ -203,13 +202,18 @@ def dumps_error(error: BaseException, what: str = "the error") -> bytes:
     cause = error.__cause__
     # For our own errors the message suffices; a traceback of internal code would only distract.
     own_error = cause is None and isinstance(error, SuperlearnerError)
-    note = "" if own_error else _traceback_note(cause if cause is not None else error)
+    raised_first = error if cause is None else cause
+    note = "" if own_error else _traceback_note(raised_first)
+
     plain = _WithoutInit(error)
-    for candidate, its_cause in (
-        *((error, cause), (plain, cause)),
-        *((error, None), (plain, None)),
+    attempts: list[tuple[BaseException | _WithoutInit, BaseException | None]] = [
+        (error, cause),
+        (plain, cause),
+        (error, None),
+        (plain, None),
         (_as_text(error), None),
-    ):
+    ]
+    for candidate, its_cause in attempts:
         data = _try_error(candidate, its_cause, note, what)
         if data is not None:
             return data
@@ -270,7 +274,8 @@ def _traceback_note(error: BaseException) -> str:
     frames = traceback.extract_tb(error.__traceback__)
     # Skip the frames of this package before the first frame of user code.
     users = [number for number, frame in enumerate(frames) if not is_package_file(frame.filename)]
-    lines = "".join(traceback.format_list(frames[users[0] if users else -1 :]))
+    first = users[0] if users else -1
+    lines = "".join(traceback.format_list(frames[first:]))
     return cut("In the sandbox (most recent call last):\n" + lines.rstrip())
 
 
@@ -308,26 +313,6 @@ def cut(text: str, longest: int = LONGEST_TEXT) -> str:
 # -- By value -----------------------------------------------------------------------------------------
 
 _lock = threading.Lock()
-_module_count = 0
-_local_modules: dict[str, ModuleType] = {}
-_pattern = re.compile(b"")
-_by_value_enabled = True
-#: The modules, each with a trailing dot, whose import has sent an application.
-_senders: set[str] = set()
-
-
-def pickle_importers_by_value() -> None:
-    """From now on, pickle by value the modules that this thread is importing, even if they are installed.
-
-    They are sending an application, and would send it again if its sandbox imported them.
-    """
-    global _module_count  # noqa: PLW0603 - renews the cache
-    for frame, _ in traceback.walk_stack(sys._getframe()):  # noqa: SLF001 - documented
-        name = frame.f_globals.get("__name__", "")
-        is_module = getattr(sys.modules.get(name), "__dict__", None) is frame.f_globals
-        if frame.f_code.co_name == "<module>" and is_module and f"{name}." not in _senders:
-            _senders.add(f"{name}.")
-            _module_count = 0
 
 
 def pickle_modules_by_reference() -> None:
@@ -335,112 +320,31 @@ def pickle_modules_by_reference() -> None:
 
     Code that the host received by value is still pickled by value, as plain pickle does not find it.
     """
-    global _by_value_enabled, _module_count  # set once for the whole OS process
-    _by_value_enabled, _module_count = False, 0
+    local_modules.disable()
     class_identity.registry().sandbox = True
     cloudpickle_hook.install()  # for old checkpoints, and for actors that submit Dask tasks
-    installed = _prefixes(_INSTALLED)
     picklers = dumps, dumps_snapshot, dumps_message, _Pickled.of, snapshots.dumps
-    sys.meta_path.insert(0, PickledImports(picklers, lambda file: file.startswith(installed)))
+    sys.meta_path.insert(0, PickledImports(picklers, is_installed_file))
 
 
 def _by_value(value: Any, what: str, *, buffers: bool = False) -> object:
     with _lock:
-        _local_module_pattern()
-        mine = frozenset(_local_modules)
-        folders = sorted({str(folder) for folder in _local_folders()}) if _by_value_enabled else []
+        modules = local_modules.names()
+        folders = local_modules.folders()
         try:
-            with copying_modules(mine):
+            with copying_modules(modules):
                 return by_value.with_code(value, _PROTOCOL, folders, buffers=buffers)
         except Exception as error:
             # A module that contains a lock cannot be copied. The same machine can import it from its folder.
             with contextlib.suppress(Exception):
                 return by_value.with_code(value, _PROTOCOL, folders, modules_by_name=True, buffers=buffers)
+
             explain(error)
             reason = _one_line(error)
-            with copying_modules(mine):
+            with copying_modules(modules):
                 attempt = functools.partial(by_value.with_code, protocol=_PROTOCOL, folders=())
-                if where := find_unpicklable(value, attempt)[0]:
-                    reason += f" (it is at {where})"
+                where = find_unpicklable(value, attempt)[0]
+            if where:
+                reason += f" (it is at {where})"
             # Omit the pickler's traceback, which is long and adds nothing.
             raise NotSerializable(what, reason) from None
-
-
-def _local_module_pattern() -> re.Pattern[bytes]:
-    """Return a pattern that matches the names of modules that the other side cannot import, in a pickle."""
-    global _module_count, _pattern  # noqa: PLW0603 - a cache, renewed when modules were imported
-    if len(sys.modules) != _module_count:
-        modules = dict(sys.modules)
-        _local_modules.clear()
-        _local_modules.update(_find_local_modules(modules) if _by_value_enabled else {})
-        names = (name.encode() for name in ("__main__", "__mp_main__", *_local_modules))
-        # pickle writes a module's name as an opcode, its length and its text; other data rarely matches.
-        _pattern = re.compile(
-            b"|".join(re.escape(b"\x8c%c%s" % (len(name), name)) for name in names if len(name) < 256)
-        )
-        _module_count = len(modules)
-    return _pattern
-
-
-def _find_local_modules(modules: Mapping[str, ModuleType]) -> dict[str, ModuleType]:
-    folders = _local_folders()
-    # If the notebook itself is inside an environment, the environment's prefix does not mark modules as installed.
-    roots = (root for root in _PREFIXES if not any(_is_below(here, (root,)) for here in folders))
-    # Compare strings: with thousands of modules, creating path objects would take most of the time.
-    local, installed = _prefixes(folders), _prefixes((*_INSTALLED, *roots))
-    found, senders = {}, tuple(_senders)
-    for name, module in modules.items():
-        file = getattr(module, "__file__", None)
-        here = isinstance(file, str) and file.startswith(local) and not file.startswith(installed)
-        here = here or (isinstance(file, str) and f"{name}.".startswith(senders))
-        if here and name.split(".", maxsplit=1)[0] not in ("superlearner", "__main__", "__mp_main__"):
-            found[name] = module
-    return found
-
-
-def _prefixes(folders: Iterable[Path]) -> tuple[str, ...]:
-    return tuple(str(folder).rstrip(os.sep) + os.sep for folder in folders)
-
-
-def _local_folders() -> tuple[Path, ...]:
-    main = getattr(sys.modules.get("__main__"), "__file__", None)
-    here = None
-    # The folder may have been deleted: then no module is below it.
-    with contextlib.suppress(FileNotFoundError):
-        here = os.getcwd()  # noqa: PTH109 - needed for each message with code; making paths takes longer
-    return _folders_of(here, main if isinstance(main, str) else None, tuple(sys.path))
-
-
-@functools.lru_cache(maxsize=1)
-def _folders_of(here: str | None, main: str | None, path: tuple[str, ...]) -> tuple[Path, ...]:
-    folders = (*([Path(here)] if here else []), *([Path(main).resolve().parent] if main else []))
-    # Folders that this process has added to its path are missing from a node's path.
-    installed = (*_INSTALLED, *_PREFIXES)
-    entries = (Path(entry) for entry in path if entry)
-    added = (e for e in entries if e not in _configured_folders() and not _is_below(e / "module", installed))
-    return (*folders, *added)
-
-
-@functools.cache
-def _configured_folders() -> frozenset[Path]:
-    """Return the folders on the path of every Python in this environment, including editable installations."""
-    named = os.environ.get("PYTHONPATH", "").split(os.pathsep)
-    for folder in {sysconfig.get_path("purelib"), sysconfig.get_path("platlib")}:
-        for file in Path(folder).glob("*.pth"):
-            named += file.read_text(encoding="utf-8", errors="replace").splitlines()
-    return frozenset(Path(line) for line in named if line and Path(line).is_absolute())
-
-
-def _is_below(path: Path, roots: tuple[Path, ...]) -> bool:
-    return any(root in path.parents for root in roots)
-
-
-_INSTALLED = tuple(
-    Path(folder)
-    for folder in {
-        *(sysconfig.get_path(key) for key in ("stdlib", "platstdlib", "purelib", "platlib")),
-        *(str(Path(p)) for p in sys.path if "site-packages" in p or "dist-packages" in p),
-    }
-    if folder
-)
-_PREFIXES = tuple({Path(sys.prefix), Path(sys.base_prefix)})

@@ -70,8 +70,11 @@ def _parts(value: Any) -> Iterator[tuple[str, Any]]:
         yield from ((f".{field.name}", getattr(value, field.name)) for field in dataclasses.fields(value))
     elif hasattr(value, "__dict__") and not _has_own_reduce(type(value)):
         yield from ((f".{name}", part) for name, part in vars(value).items() if not name.startswith("__"))
-    elif hasattr(type(value), "__slots__") and isinstance(state := object.__getstate__(value), tuple):
-        yield from ((f".{name}", part) for name, part in state[1].items())
+    elif hasattr(type(value), "__slots__"):
+        state = object.__getstate__(value)
+        if isinstance(state, tuple):
+            _, slots = state
+            yield from ((f".{name}", part) for name, part in slots.items())
 
 
 def _function_parts(function: Any) -> Iterator[tuple[str, Any]]:
