@@ -150,7 +150,7 @@ def _classes_in(value: Any) -> set[type]:
     """Return the classes that a value's pickle would contain; no array is copied."""
     found: set[type] = set()
 
-    class Collector(cloudpickle.Pickler):  # type: ignore[misc]
+    class Collector(cloudpickle.Pickler):
         def reducer_override(self, obj: Any) -> Any:
             if issubclass(type(obj), type):
                 found.add(obj)
