@@ -42,8 +42,10 @@ def read_only(method: Method) -> Method:
 def is_read_only(member: Any) -> bool:
     """Return whether an attribute of a class was itself decorated with `read_only`."""
     function = _function_of(member)
-    marks = _marks(function)
-    return marks > 0 and marks > _wrapped_marks(function)
+    attributes: Any = getattr(function, "__dict__", ()) if callable(function) else ()
+    if _MARK not in attributes:
+        return False
+    return "__wrapped__" not in attributes or attributes[_MARK] > _wrapped_marks(function)
 
 
 def has_read_only_mark(member: Any) -> bool:
