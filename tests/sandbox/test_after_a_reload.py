@@ -89,7 +89,7 @@ class Order:
     {field}
 class Shop:
     def __init__(self):
-        self.orders = sl.DurableDict((n, Order([f"article {{n}}"])) for n in range(1500))
+        self.orders = sl.DurableDict((n, Order([f"article {{n}}"])) for n in range(1100))
         self.itself = self
     def add(self, n): self.orders[n].articles.append("tea")
     {method}

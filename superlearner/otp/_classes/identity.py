@@ -83,7 +83,7 @@ class Registry:
     current: WeakValueDictionary[tuple[str, str], type] = field(default_factory=WeakValueDictionary)
     #: The changed classes whose older version was found to be in use.
     confirmed: set[ClassId] = field(default_factory=set)
-    #: The versions of the variables in each class's latest message, until any variable gets a new version.
+    #: The versions of the variables in each class's latest messages, until any variable gets a new version.
     merged: dict[int, list[Any]] = field(default_factory=dict)
     #: The cache of `superlearner.otp._classes.pickle_cache`.
     pickles: dict[Any, Any] = field(default_factory=dict)

@@ -32,19 +32,25 @@ def merge(cls: type, state: Any, values: Values) -> None:
             thread.conflicts.append((record.id, record.id))
         return
 
+    in_program = is_in_program(record)
     taken: dict[str, _Change] = {}
     for path, (packed, value) in values.items():
         version = Version(*packed)
         if path in own:
             variable = own[path]
-            wanted = _wants(variable, version, in_program=is_in_program(record))
-            version = version._replace(superseded=variable.version.superseded)
+            wanted = _wants(variable, version, in_program=in_program)
         else:
             variable = Variable(cls, path, None, cast("Any", record.versions), path)
-            wanted = path in namespace and _wants_new(variable, version, in_program=is_in_program(record))
-        keeps_own = models.is_generated(variable.name, value) or (record.defined_here and is_code(value))
-        if wanted and not keeps_own:
-            taken[path] = _Change(variable, version, value)
+            wanted = path in namespace and _wants_new(variable, version, in_program=in_program)
+        if (
+            not wanted
+            or models.is_generated(variable.name, value)
+            or (record.defined_here and is_code(value))
+        ):
+            continue
+        if path in own:
+            version = version._replace(superseded=variable.version.superseded)
+        taken[path] = _Change(variable, version, value)
 
     if all(change.applies_in_place(cls) for change in taken.values()):
         for variable, version, value in taken.values():
@@ -82,10 +88,10 @@ def _declares_otherwise(cls: type, sent: Mapping[str, Any], values: Values, own:
 
 def _wants(variable: Variable, version: Version, *, in_program: bool) -> bool:
     known = variable.version
-    if version[:3] == known[:3]:
-        return False
     # Detecting an edit is slow, and can only rule the value out.
     if not accepts(version, known, edited=False, in_program=in_program):
+        return False
+    if (version.origin, version.source, version.since) == (known.origin, known.source, known.since):
         return False
     return accepts(version, known, edited=variable.is_edited(), in_program=in_program)
 

@@ -31,6 +31,8 @@ from superlearner.otp._classes.versions import CHANGED, COMPUTED, INITIAL, RELOA
 
 #: The key of `ClassRecord.released_id` in the ``extra`` argument of cloudpickle's constructors, which ignore it.
 _RELEASED_ID = "released_id"
+#: For how many senders a class remembers that it has merged their variables.
+_MAX_MERGED = 8
 
 
 def reduce_class(
@@ -144,9 +146,9 @@ def apply_updates(value: Any, updates: list[Update]) -> Any:
         elif not isinstance(thread.purpose, Reload):
             merged = identity.registry().merged
             versions = [version for version, _ in values.values()]
-            if merged.get(id(cls)) != versions:
+            if versions not in merged.get(id(cls), ()):
                 merge(cls, state, values)
-                merged[id(cls)] = versions
+                merged[id(cls)] = [versions, *merged.get(id(cls), ())][:_MAX_MERGED]
     if isinstance(thread.purpose, Reload):
         thread.purpose.updates += updates
     return value
