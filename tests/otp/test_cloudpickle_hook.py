@@ -257,3 +257,12 @@ def test_sending_a_module_does_not_affect_other_pickles(tmp_path, monkeypatch):
     sent = payload.dumps((spy, spy()))
     assert b"_load_class" in sent
     assert payload.loads(sent)[1] == cloudpickle.dumps(spy)
+
+
+def test_many_classes_of_a_factory_are_not_identified():
+    program = Program(
+        "import collections\nrows = [collections.namedtuple('ManyRows', 'a')(n) for n in range(150)]"
+    )
+    assert b"superlearner" not in program.dumps("rows")
+    program.send("rows[0]", Side())
+    assert b"superlearner" in program.dumps("rows[0]")

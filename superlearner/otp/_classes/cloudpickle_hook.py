@@ -18,6 +18,7 @@ import itertools
 import os
 import threading
 import uuid
+from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
@@ -31,6 +32,11 @@ from superlearner.otp._classes.identity import ClassId, ClassRecord
 
 #: The key of the annotation in cloudpickle's ``extra`` argument.
 _KEY = "superlearner"
+#: How many classes of one factory are identified for the sake of an annotation alone. That takes longer than pickling
+#: them, and some programs create thousands.
+_MAX_OF_ONE_FACTORY = 100
+#: By module and name.
+_identified: Counter[tuple[str, str]] = Counter()
 _lock = threading.Lock()
 _installed = False
 #: The `Origin.serial` of this program's classes.
@@ -104,9 +110,21 @@ def _annotation(cls: type) -> tuple[Any, ...] | None:
     origin = identity.registry().copies.origins.get(cls)
     if cls in identity.foreign and (origin is None or origin.role == "own"):
         return None  # it came without one
+    if cls not in identity.records and not _may_identify(cls):
+        return None
     if origin is None or origin.program == THIS_PROGRAM:
         origin = Origin(_this_program(), "own", _serials.setdefault(cls, next(_next_serial)))
     return tuple(identity.identify(cls).id), tuple(origin)
+
+
+def _may_identify(cls: type) -> bool:
+    """Return whether to identify a class that has not been exchanged with any sandbox."""
+    if identity.is_named(cls):
+        return True
+    factory = cls.__module__, cls.__name__
+    if _identified[factory] <= _MAX_OF_ONE_FACTORY:
+        _identified[factory] += len(identity.unrecorded_namesakes(cls, also=cls))
+    return _identified[factory] <= _MAX_OF_ONE_FACTORY
 
 
 # -- Unpickling

@@ -66,9 +66,10 @@ class Copies:
 
     def of(self, id: Hashable) -> list[type]:
         """Return the copies of a definition, the latest first."""
-        if id not in self._by_id:
+        same = self._by_id.get(id)
+        if same is None:
             return []
-        found = (reference() for reference in reversed(self._by_id.get(id, WeakKeyDictionary()).keyrefs()))
+        found = (reference() for reference in reversed(same.keyrefs()))
         return [cls for cls in found if cls is not None]
 
     def of_program(self, id: Hashable, program: str | None) -> list[type]:

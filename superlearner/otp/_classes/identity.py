@@ -78,7 +78,9 @@ class Registry:
     #: The classes that cloudpickle has brought and, outside a sandbox, the copies that replies have created.
     copies: Copies = field(default_factory=Copies)
     #: By name: the `foreign` classes that are not among the `copies` yet.
-    unidentified: dict[str, WeakKeyDictionary[type, None]] = field(default_factory=dict)
+    unidentified: defaultdict[str, WeakKeyDictionary[type, None]] = field(
+        default_factory=lambda: defaultdict(WeakKeyDictionary)
+    )
     #: By name: the class that a sandbox's application uses, or else the first to arrive.
     current: WeakValueDictionary[tuple[str, str], type] = field(default_factory=WeakValueDictionary)
     #: The changed classes whose older version was found to be in use.
@@ -119,7 +121,7 @@ def registry() -> Registry:
 def identify(cls: type) -> ClassRecord:
     """Return the record of a class. Its id is computed once, so later changes to the class do not affect it."""
     if cls not in records:
-        if _is_named(cls):
+        if is_named(cls):
             _record(cls)
         else:
             _record_namesakes(cls, also=cls)
@@ -145,14 +147,15 @@ def _qualname(cls: type) -> str:
     return cls.__qualname__
 
 
-def _is_named(cls: type) -> bool:
+def is_named(cls: type) -> bool:
+    """Return whether a class's module holds it by name, or did so in the process that it came from."""
     if cls in foreign:
         return "<locals>" not in _qualname(cls)
     return lookup(cls.__module__, cls.__qualname__) is cls
 
 
 def _record(cls: type) -> None:
-    named = _is_named(cls)
+    named = is_named(cls)
     own = registry()
     id = ClassId(module_of(cls), _qualname(cls), _definition(cls, named=named))
     if not named:
@@ -215,11 +218,17 @@ def unused(id: ClassId) -> ClassId:
 
 def _record_namesakes(like: type, also: type | None = None) -> None:
     """Identify the classes with the name and the first base of `like`, in the order of their creation."""
-    siblings: list[type] = type.__subclasses__(like.__bases__[0])
-    for cls in siblings:
-        namesake = cls.__name__ == like.__name__ and module_of(cls) == module_of(like)
-        if namesake and cls not in records and (cls is also or cls not in discarded):
+    for cls in unrecorded_namesakes(like, also):
+        if cls not in records:  # it may be the base of an earlier one
             _record(cls)
+
+
+def unrecorded_namesakes(like: type, also: type | None = None) -> list[type]:
+    """Return the classes that are identified together with `like`; `also` counts even if it was discarded."""
+    siblings: list[type] = type.__subclasses__(like.__bases__[0])
+    name = like.__name__
+    namesakes = [cls for cls in siblings if cls.__name__ == name and module_of(cls) == module_of(like)]
+    return [cls for cls in namesakes if cls not in records and (cls is also or cls not in discarded)]
 
 
 def defined(module: str, qualname: str) -> type | None:
@@ -233,7 +242,7 @@ def add_foreign(cls: type) -> None:
     foreign[cls] = None
     own = registry()
     if not own.sandbox:
-        own.unidentified.setdefault(cls.__name__, WeakKeyDictionary())[cls] = None
+        own.unidentified[cls.__name__][cls] = None
 
 
 def own_class(id: ClassId, like: type | None = None) -> type | None:
@@ -248,8 +257,12 @@ def own_class(id: ClassId, like: type | None = None) -> type | None:
             _record_namesakes(like)
     if not id.number and not (own.sandbox and id in own.classes):
         named = defined(id.module, id.qualname)
-        if named is not None and id in (identify(named).id, records[named].released_id):
-            own.classes[records[named].id] = named
+        if named is not None:
+            record = identify(named)
+            if id in (record.id, record.released_id):
+                own.classes[record.id] = named
+                if named.__module__ != "__mp_main__":
+                    return named
 
     cls = own.classes.get(_present_id(id))
     if cls is None or own.sandbox:
@@ -318,7 +331,8 @@ def _compare_with_current(own: Registry, id: ClassId, cls: type, conflicts: list
             return identify(own.current.setdefault(id.name, cls)).id
         return identify(defined(id.module, id.qualname) or cls).id
 
-    if current_id().definition != id.definition:
+    in_use = own.current.get(id.name) if own.sandbox else lookup(id.module, id.qualname)
+    if in_use is not cls and current_id().definition != id.definition:
         if own.sandbox and id not in own.confirmed:
             own.confirmed.add(id)
             own.pickles.clear()

@@ -15,7 +15,10 @@ from typing import Any
 REDUCERS: dict[type, Callable[[Any], Any]] = {}
 
 if sys.version_info < (3, 14):
-    annotations_of = operator.attrgetter("__annotations__")
+
+    def attributes_and_annotations(*names: str) -> Callable[[FunctionType], tuple[Any, ...]]:
+        """Return a getter for these attributes of a function, and its annotations."""
+        return operator.attrgetter(*names, "__annotations__")
 
     def evaluable(function: FunctionType) -> FunctionType:
         """Return the function: its annotations were evaluated when it was defined."""
@@ -24,7 +27,12 @@ if sys.version_info < (3, 14):
 else:
     import annotationlib
 
-    def annotations_of(function: FunctionType) -> Any:
+    def attributes_and_annotations(*names: str) -> Callable[[FunctionType], tuple[Any, ...]]:
+        """Return a getter for these attributes of a function, and what determines its annotations."""
+        attributes = operator.attrgetter(*names)
+        return lambda function: (*attributes(function), _annotations_of(function))
+
+    def _annotations_of(function: FunctionType) -> Any:
         """Return the annotations of a function or, if they cannot be evaluated, the function that computes them."""
         try:
             return function.__annotations__
@@ -33,7 +41,7 @@ else:
 
     def evaluable(function: FunctionType) -> FunctionType:
         """Return the function or, if its annotations cannot be evaluated, a twin that has them as strings."""
-        if isinstance(annotations_of(function), dict):
+        if isinstance(_annotations_of(function), dict):
             return function
         twin = FunctionType(function.__code__, function.__globals__, closure=function.__closure__)
         for name in ("__name__", "__qualname__", "__module__", "__doc__", "__defaults__", "__kwdefaults__"):

@@ -25,7 +25,7 @@ from superlearner.otp._classes.class_state import global_slots
 from superlearner.otp._classes.cloudpickle_compat import extract_code_globals
 from superlearner.otp._classes.code_pickler import WithUpdates
 from superlearner.otp._classes.fingerprints import fingerprint, is_single_dispatch
-from superlearner.otp._classes.lazy_annotations import annotations_of
+from superlearner.otp._classes.lazy_annotations import attributes_and_annotations
 
 #: Maximum bytes of a class that is reused; comparing a larger one would save little.
 _MAX_SIZE = 2**16
@@ -37,7 +37,7 @@ _IMMUTABLE = {
     str, bytes, tuple, frozenset, property, classmethod, staticmethod,
     types.CodeType, types.BuiltinFunctionType, WithUpdates,
 }  # fmt: skip
-_FUNCTION_ATTRIBUTES = operator.attrgetter(
+_function_attributes = attributes_and_annotations(
     "__code__", "__defaults__", "__kwdefaults__", "__dict__",
     "__name__", "__qualname__", "__module__", "__doc__",
 )  # fmt: skip
@@ -131,8 +131,7 @@ def _contents(mutable: list[Any]) -> list[Any]:
             scope, key = obj
             found.append(scope.get(key, _END))
         elif kind is types.FunctionType:
-            found += _FUNCTION_ATTRIBUTES(obj)
-            found.append(annotations_of(obj))
+            found += _function_attributes(obj)
         elif kind is types.CellType:
             with suppress(ValueError):  # it is empty
                 found.append(obj.cell_contents)
