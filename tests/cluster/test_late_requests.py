@@ -64,7 +64,8 @@ class LateBucket(Bucket):
 
     def delete(self, keys):
         if chosen := list(keys):
-            self._apply("delete", lambda: [self.objects.pop(key, None) for key in chosen])
+            kind = "delete segments" if chosen[0].endswith(".segment") else "delete"
+            self._apply(kind, lambda: [self.objects.pop(key, None) for key in chosen])
 
 
 def start(bucket, epoch):
@@ -85,7 +86,7 @@ FAILING = st.sampled_from([(), (), ("upload",), ("swap",)])
 STEPS = st.one_of(
     st.tuples(st.just("put"), st.lists(st.sampled_from([b"a", b"b", b"c"]), unique=True), FAILING),
     st.tuples(st.just("retry"), st.integers(1, 4), FAILING),
-    st.tuples(st.just("sync"), st.none(), st.sampled_from([(), ("delete",)])),
+    st.tuples(st.just("sync"), st.none(), st.sampled_from([(), ("delete",), ("delete segments",)])),
     st.tuples(st.sampled_from(["catch up", "fail over"]), st.none(), st.just(())),
 )
 
@@ -96,8 +97,16 @@ STEPS = st.one_of(
         (("put", [b"a"], ()), 1),
         (("put", [b"b"], ()), 1),
         (("sync", None, ("delete",)), 1),
+        (("retry", 2, ()), 3),  # uploads the state of the first version again
+        (("catch up", None, ()), 1),
+    ]
+)
+@example(
+    [
+        (("put", [b"a"], ()), 1),
+        (("put", [b"b"], ()), 1),
+        (("sync", None, ("delete segments",)), 1),
         (("put", [b"a"], ()), 1),  # needs the segment again
-        (("retry", 3, ()), 3),  # uploads the state of the first version again
         (("catch up", None, ()), 1),
     ]
 )
