@@ -165,7 +165,9 @@ class _Search:
             return
         if type(value) is CACHED and self._by_name(sys.modules.get(value.__module__, value.__wrapped__)):
             return
-        parts = (value,) if type(value) is ModuleType else functions_in(value)
+        parts: tuple[ModuleType | FunctionType, ...] = (
+            (value,) if type(value) is ModuleType else functions_in(value)
+        )
         for number, part in enumerate(parts):
             # A dispatcher's closure is not sent.
             if id(part) in self._entered or self._by_name(part) or is_single_dispatch(part):
