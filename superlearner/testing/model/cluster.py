@@ -71,7 +71,7 @@ class SimulatedCluster:
         self.parts = parts or Parts()
         self.virtual_time = VirtualTime()
         self.network = Connections(self.virtual_time, schedule.seed)
-        #: By sandbox: its instances with a live host.
+        #: By sandbox: its instances with a live OS process.
         self.hosts: dict[str, dict[SimulatedInstance, None]] = {}
         #: Sandboxes with several such instances.
         self.duplicated: dict[str, None] = {}
@@ -155,14 +155,14 @@ class SimulatedCluster:
         return node if node.address == address and node.process.alive else None
 
     def add_host(self, instance: SimulatedInstance) -> None:
-        """Record that an instance has started a host."""
+        """Record that an instance has started an OS process."""
         hosts = self.hosts.setdefault(instance.spec.id, {})
         hosts[instance] = None
         if len(hosts) > 1:
             self.duplicated[instance.spec.id] = None
 
     def remove_host(self, instance: SimulatedInstance) -> None:
-        """Record that an instance's host has exited."""
+        """Record that an instance's OS process has exited."""
         hosts = self.hosts.get(instance.spec.id, {})
         hosts.pop(instance, None)
         if len(hosts) < 2:
