@@ -226,7 +226,7 @@ def test_wrapped_unraisable_hook_stays(monkeypatch):
 def test_browser_sleep_is_patched_once_and_simulated(monkeypatch):
     waits = []
     monkeypatch.setattr(time, "sleep", waits.append)
-    monkeypatch.setattr(interrupts._INTERRUPTIBLE_SLEEP, "applied", False)
+    monkeypatch.setattr(interrupts._INTERRUPTIBLE_SLEEP, "active", False)
     monkeypatch.setitem(
         sys.modules, "pyodide_js", SimpleNamespace(checkInterrupt=lambda: waits.append("check"))
     )

@@ -27,6 +27,7 @@ from weakref import WeakValueDictionary
 from cloudpickle import cloudpickle
 
 from superlearner.otp.lowlevel import class_identity
+from superlearner.testing.virtual import patches
 from superlearner.testing.virtual.patches import Attribute, Entry, FunctionStandIn, Patch, Place, StandIn
 
 if TYPE_CHECKING:
@@ -287,8 +288,7 @@ def installed() -> Iterator[None]:
     try:
         with _lock:
             _blocks.add(block)
-            for patch in _PATCHES:
-                patch.apply()
+            patches.apply(_PATCHES)
         current.installed = True
         yield
     finally:
@@ -296,8 +296,7 @@ def installed() -> Iterator[None]:
         with _lock:
             _blocks.discard(block)
             if not _blocks:
-                for patch in _PATCHES:
-                    patch.restore()
+                patches.restore(_PATCHES)
 
 
 @contextmanager

@@ -13,7 +13,7 @@ from functools import partial
 from types import FrameType
 from typing import Any
 
-from superlearner.testing.virtual.patches import Attribute, SignalHandler, hook
+from superlearner.testing.virtual.patches import Attribute, Hook, SignalHandler
 from superlearner.testing.virtual.runaway_handlers import busy_for
 
 #: Seconds after which a handler is suspected of never returning.
@@ -61,16 +61,16 @@ def between_steps() -> Iterator[Callable[[], None]]:
             deliver = held.pop()
             deliver()
 
-    with hook(_SIGINT, on_interrupt):
+    with Hook(_SIGINT, on_interrupt):
         yield let_through
     let_through()
 
 
 def interrupt_cells() -> None:
     """In a browser, make an interrupt stop only the running cell from now on, even while it sleeps."""
-    if sys.platform == "emscripten" and not _INTERRUPTIBLE_SLEEP.applied:
+    if sys.platform == "emscripten" and not _INTERRUPTIBLE_SLEEP.active:
         signal.signal(signal.SIGINT, _interrupted)
-        _INTERRUPTIBLE_SLEEP.apply()
+        _INTERRUPTIBLE_SLEEP.install()
 
 
 def _interrupted(_number: int, frame: FrameType | None) -> None:
@@ -101,4 +101,4 @@ def _sleep(wait: Callable[[float], Any], seconds: float) -> None:
         _asleep.pop()
 
 
-_INTERRUPTIBLE_SLEEP = hook(Attribute(time, "sleep"), _sleep)
+_INTERRUPTIBLE_SLEEP = Hook(Attribute(time, "sleep"), _sleep)

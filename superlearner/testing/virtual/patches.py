@@ -12,13 +12,14 @@ from __future__ import annotations
 import _signal  # type: ignore[import-not-found]
 import pkgutil
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any, Protocol
 
 #: Held while a simulation changes something that cannot differ between threads: the program's globals, during a step
 #: of a `Network`, and the garbage collector, during a run of a search.
 exclusive = threading.RLock()
+_NOTHING = object()
 
 
 class Place(Protocol):
@@ -97,56 +98,79 @@ class FunctionStandIn(StandIn):
         return pkgutil.resolve_name, (self._patch.place.path,)
 
 
-class _Hook(FunctionStandIn):
-    def __call__(self, /, *args: Any) -> Any:
-        if self._patch.applied:
-            return self._replacement(self.original, *args)
-        return self.original(*args) if callable(self.original) else None  # a signal's may be SIG_DFL
-
-
 class Patch:
-    """Replaces the value in a `place` by ``create(patch, original)``, from `apply` to `restore`, or in a block."""
+    """Describes how to replace the value in a `place`: by ``create(patch, original)``. See `apply` and `restore`."""
 
     def __init__(self, place: Place, create: Callable[[Patch, Any], StandIn]) -> None:
         self.place = place
+        self.get = place.get
+        self.set = place.set
         self._create = create
-        self.applied = False
+        self.renew(place.get())
+
+    def renew(self, original: Any) -> None:
+        """Create the stand-in for another original."""
         #: The newest stand-in. It is kept after use, also because `print` holds no reference to its stream.
-        self.stand_in = create(self, place.get())
+        self.stand_in = self._create(self, original)
+        #: The value that this stand-in may replace; never None.
+        self.replaces = _NOTHING if original is None else original
 
-    def apply(self) -> None:
-        """Put a stand-in in place, unless one is there already."""
-        self.applied = True
-        found = self.place.get()
-        if found is None or (isinstance(found, StandIn) and found._patch is self):  # noqa: SLF001
-            return
-        if found is not self.stand_in.original:
-            self.stand_in = self._create(self, found)
-        self.place.set(self.stand_in)
-
-    def restore(self) -> None:
-        """Put the original back, unless something else has replaced or wrapped the stand-in."""
-        found = self.place.get()
-        if isinstance(found, StandIn) and found._patch is self:  # noqa: SLF001
-            self.place.set(found.original)
-        self.applied = False
-
-    def __enter__(self) -> None:
-        self.apply()
-
-    def __exit__(self, *_: object) -> None:
-        self.restore()
+    def owns(self, value: Any) -> bool:
+        """Return whether a value is one of its stand-ins, old or new."""
+        return isinstance(value, StandIn) and value._patch is self  # noqa: SLF001
 
 
-def hook(place: Place, replacement: Callable[..., Any]) -> Patch:
-    """Return a patch of a function that calls ``replacement(original, *args)`` instead, while it is applied.
+def apply(patches: Iterable[Patch]) -> None:
+    """Put a stand-in in the place of each patch, unless one is there already."""
+    for patch in patches:
+        if patch.get() is not patch.replaces:
+            found = patch.get()
+            if found is None or patch.owns(found):
+                continue
+            patch.renew(found)
+        patch.set(patch.stand_in)
+
+
+def restore(patches: Iterable[Patch]) -> None:
+    """Put each original back, unless something else has replaced or wrapped its stand-in."""
+    for patch in patches:
+        found = patch.get()
+        if found is patch.stand_in or patch.owns(found):
+            patch.set(found.original)
+
+
+class Hook(Patch):
+    """A patch of a function that calls ``replacement(original, *args)`` instead, during a block or after `install`.
 
     >>> import math
-    >>> with hook(Attribute(math, "sqrt"), lambda original, x: -original(x)):
+    >>> with Hook(Attribute(math, "sqrt"), lambda original, x: -original(x)):
     ...     kept = math.sqrt
     ...     kept(4)
     -2.0
     >>> kept(4), math.sqrt(4)
     (2.0, 2.0)
     """
-    return Patch(place, partial(_Hook, replacement))
+
+    def __init__(self, place: Place, replacement: Callable[..., Any]) -> None:
+        super().__init__(place, partial(_HookStandIn, replacement))
+        self.active = False
+
+    def install(self) -> None:
+        """Put the hook in place."""
+        self.active = True
+        apply([self])
+
+    __enter__ = install
+
+    def __exit__(self, *_: object) -> None:
+        restore([self])
+        self.active = False
+
+
+class _HookStandIn(FunctionStandIn):
+    _patch: Hook
+
+    def __call__(self, /, *args: Any) -> Any:
+        if self._patch.active:
+            return self._replacement(self.original, *args)
+        return self.original(*args) if callable(self.original) else None  # a signal's may be SIG_DFL

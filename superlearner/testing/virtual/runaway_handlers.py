@@ -16,7 +16,7 @@ from types import CodeType, FrameType
 from typing import Any
 
 from superlearner._util.user_code import is_user_file
-from superlearner.testing.virtual.patches import Attribute, SignalHandler, hook
+from superlearner.testing.virtual.patches import Attribute, Hook, SignalHandler
 
 #: Seconds that a handler may take. Waiting does not count: time is simulated.
 LIMIT = 10.0
@@ -107,8 +107,8 @@ def _check_on_signals(
         if not isinstance(ignored.exc_value, NeverEnds):
             report(ignored)
 
-    stack.enter_context(hook(_UNRAISABLE_HOOK, on_unraisable))
-    stack.enter_context(hook(SignalHandler(number), on_signal))
+    stack.enter_context(Hook(_UNRAISABLE_HOOK, on_unraisable))
+    stack.enter_context(Hook(SignalHandler(number), on_signal))
     stack.callback(signal.setitimer, timer, delay, interval)
     signal.setitimer(timer, _INTERVAL, _INTERVAL)
 
