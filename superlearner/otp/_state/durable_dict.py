@@ -370,9 +370,9 @@ class _Encoder:
         try:
             if sharing.is_shared(item):
                 return Reason.SHARED if is_value(item[0]) else Reason.KEY
-            nested: DurableDict[Any, Any]
             for nested in sharing.skipped:
-                if reason := nested._why_not_embedded():  # noqa: SLF001
+                reason: Reason | None = nested._why_not_embedded()  # noqa: SLF001
+                if reason is not None:
                     return reason
             return pickler.record(item)
         except Exception:  # the state's own pickler may succeed, and otherwise reports it
