@@ -23,6 +23,7 @@ from superlearner.testing import Network, VirtualCluster, explore
 from superlearner.testing.virtual import interrupts
 from superlearner.testing.virtual.environment import installed
 from superlearner.testing.virtual.interrupts import between_steps
+from superlearner.testing.virtual.patches import exclusive
 from superlearner.testing.virtual.runaway_handlers import time_limit
 
 SEEN = ["program"]
@@ -255,6 +256,22 @@ def test_networks_in_two_threads():
     assert SEEN is own
     assert SEEN == ["program"]
     assert not hasattr(Ticker, "last")
+
+
+def test_action_keeps_its_turn_between_steps():
+    def take_turn():
+        taken = exclusive.acquire(blocking=False)
+        if taken:
+            exclusive.release()
+        return taken
+
+    run = Network(Ticker).run()
+    turns = []
+    with ThreadPoolExecutor(1) as other_thread:
+        run._world.on_step = lambda: turns.append(other_thread.submit(take_turn).result())
+        run.sleep(0.05)
+        assert other_thread.submit(take_turn).result()
+    assert set(turns) == {False}
 
 
 def test_searches_in_two_threads():

@@ -24,7 +24,6 @@ from superlearner.testing.network.timeline import Timeline
 from superlearner.testing.network.variables import text_of
 from superlearner.testing.network.violations import name_of
 from superlearner.testing.network.world import MAX_WARNINGS, SEED_STRIDE, World
-from superlearner.testing.virtual.patches import exclusive
 
 Script = tuple[NetworkStep, ...]
 #: The first runs of a search are played twice, to check that they are deterministic.
@@ -339,5 +338,5 @@ def _message_texts(world: World) -> dict[MessageId, str]:
 @contextmanager
 def _playing(world: World) -> Iterator[None]:
     """Play a run without collections: they would promote its objects, and so cause full collections."""
-    with exclusive, world.active(), closing(world), gc_paused():
+    with world.active(), closing(world), gc_paused():
         yield

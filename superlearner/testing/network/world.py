@@ -170,7 +170,7 @@ class World:
         if instance is None or instance.server.status != "running":
             raise NoProcess(member)
         if self._turns is None:  # the caller is not a property, so an exception does not fail the run
-            with exclusive, self.active():
+            with self.active():
                 return instance.ask(request)
         try:
             return instance.ask(request)
@@ -207,13 +207,16 @@ class World:
 
     @contextmanager
     def active(self) -> Iterator[None]:
-        """Take steps in this block. It guards against endless loops, and holds an interrupt until a step has ended."""
+        """Take steps in this block. It guards against endless loops, and holds an interrupt until a step has ended.
+
+        It has one turn among the threads for all its steps: otherwise each could wait for a whole run of a search.
+        """
         if self._turns is not None:
             yield
             return
         outer = current.environment
-        self.globals.refresh()
-        with installed(), outside_loops(), time_limit(), between_steps() as self._let_through:
+        with exclusive, installed(), outside_loops(), time_limit(), between_steps() as self._let_through:
+            self.globals.refresh()
             self._turns = handlers.began
             current.environment = None
             try:
@@ -344,16 +347,15 @@ class World:
 
         if self.recorder is not None:
             self.recorder.begin_step(self, step)
-        with exclusive:  # waiting for another thread's step does not count towards the time limit
-            self._turns.append(wall_clock())
-            try:
-                ACTIONS[step.kind](self, step)
-                if self.violation is None:
-                    violations.check(self, self._turns)
-            finally:
-                self._turns.pop()
-                if self.recorder is not None:
-                    self.recorder.end_step(self)
+        self._turns.append(wall_clock())
+        try:
+            ACTIONS[step.kind](self, step)
+            if self.violation is None:
+                violations.check(self, self._turns)
+        finally:
+            self._turns.pop()
+            if self.recorder is not None:
+                self.recorder.end_step(self)
 
     # -- What members do
 

@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any, Protocol
 
-#: Held while a simulation changes something that cannot differ between threads: the program's globals, during a step
+#: Held while a simulation changes something that cannot differ between threads: the program's globals, during an action
 #: of a `Network`, and the garbage collector, during a run of a search.
 exclusive = threading.RLock()
 _NOTHING = object()
