@@ -331,8 +331,8 @@ def _compare_with_current(own: Registry, id: ClassId, cls: type, conflicts: list
             return identify(own.current.setdefault(id.name, cls)).id
         return identify(defined(id.module, id.qualname) or cls).id
 
-    in_use = own.current.get(id.name) if own.sandbox else lookup(id.module, id.qualname)
-    if in_use is not cls and current_id().definition != id.definition:
+    is_current = cls is (own.current.get(id.name) if own.sandbox else lookup(id.module, id.qualname))
+    if not is_current and current_id().definition != id.definition:
         if own.sandbox and id not in own.confirmed:
             own.confirmed.add(id)
             own.pickles.clear()
