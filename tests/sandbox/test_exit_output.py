@@ -41,6 +41,15 @@ def test_the_crashed_thread_is_kept_among_many():
     assert len(output) < MAX_LAST_OUTPUT + MAX_STACK_DUMP + 100
 
 
+def test_a_childs_earlier_dump_does_not_displace_the_last_output():
+    child = FATAL + b'Current thread 0x02 (most recent call first):\n  File "child.py", line 7 in crash\n'
+
+    output = exit_output(b"noise\n" * 1000 + child + b"noise\n" * 1000 + b"last words\n")
+
+    assert output.endswith("noise\nlast words\n")
+    assert len(output) <= MAX_LAST_OUTPUT + len(child)
+
+
 def test_a_short_dump_is_kept_whole():
     assert exit_output(b"last words\n" + FATAL) == (b"last words\n" + FATAL).decode()
 

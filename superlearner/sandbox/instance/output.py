@@ -6,6 +6,7 @@ import asyncio
 import codecs
 import contextlib
 import os
+import re
 from collections import deque
 from collections.abc import Callable
 from typing import cast
@@ -32,6 +33,11 @@ _REPORT_OVERHEAD = 100
 #: Maximum characters of the line that explains an exit.
 _MAX_LINE = 500
 _READ_SIZE = 2**16
+#: A fatal error, and the lines that `faulthandler` writes after it: empty ones, indented frames and headings.
+_STACK_DUMP = re.compile(
+    re.escape(FATAL_ERROR.encode())
+    + rb".*\n?(?:\n|(?:  |Thread 0x|Current thread|Stack \(|Python runtime state|Extension modules|\.\.\.).*\n?)*"
+)
 
 
 class Output(asyncio.Protocol):
@@ -159,14 +165,18 @@ def exit_output(output: bytes) -> str:
 
     Each has its own limit, so that a deep stack or long paths displace neither the last lines nor the fatal error.
 
-    >>> exit_output(b"bye\nFatal Python error: Aborted\n" + b"a frame\n" * 1000)[:40]
-    'bye\nFatal Python error: Aborted\na frame\n'
+    >>> exit_output(b"bye\nFatal Python error: Aborted\n" + b"  a frame\n" * 1000)[:42]
+    'bye\nFatal Python error: Aborted\n  a frame\n'
     """
-    dump_at = output.rfind(FATAL_ERROR.encode())
-    if dump_at < 0:
+    dump = _STACK_DUMP.match(output, max(output.rfind(FATAL_ERROR.encode()), 0))
+    if dump is None:
         return output[-MAX_LAST_OUTPUT:].decode(errors="replace")
-    last_lines = output[:dump_at][-MAX_LAST_OUTPUT:]
-    return (last_lines + _shortened_dump(output[dump_at:])).decode(errors="replace")
+
+    # Output follows the dump if it is that of a child process.
+    after = output[dump.end() :][-MAX_LAST_OUTPUT:]
+    room = MAX_LAST_OUTPUT - len(after)
+    before = output[max(dump.start() - room, 0) : dump.start()]
+    return (before + _shortened_dump(dump[0]) + after).decode(errors="replace")
 
 
 def _shortened_dump(dump: bytes) -> bytes:
