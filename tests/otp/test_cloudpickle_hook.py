@@ -14,6 +14,8 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 from program_kit import Program, Worker
 
+from superlearner.cluster.dask_compat import tasks as dask_tasks
+from superlearner.otp._classes import copies
 from superlearner.sandbox.pickling import payload
 
 MODEL = """
@@ -160,6 +162,17 @@ def test_reply_matches_a_client_without_the_hook(actor):
         worker.start(Program(MODEL, hooked=False), "lambda reply: reply == (Status.OPEN, Order())")
         actor.send("held[:2]", worker)
         assert worker("task(got)")
+
+
+def test_reply_matches_a_task_that_connects_its_worker(actor):
+    worker = Worker(hooked=False)
+    worker.start(Program(MODEL), "lambda reply: reply == (Status.OPEN, Order())")
+    worker.hooked = True
+    with worker.active():
+        copies.find_task = None
+        dask_tasks.install_on_worker()
+    actor.send("held[:2]", worker)
+    assert worker("task(got)")
 
 
 @pytest.mark.parametrize("classes_first", [False, True])

@@ -49,6 +49,8 @@ def install_on_scheduler(scheduler: Scheduler) -> None:
 def install_on_worker() -> None:
     """From now on, choose the classes of an actor's reply by the task that has called it."""
     cloudpickle_hook.install()
+    if class_copies.find_task is None:
+        cloudpickle_hook.note_earlier_copies()
     class_copies.find_task = _find_task if TASK_INPUTS.available else lambda: None
 
 

@@ -69,6 +69,17 @@ def install() -> None:
             _installed = True
 
 
+def note_earlier_copies() -> None:
+    """In a Dask worker: let replies use the classes that tasks have brought before the hook was installed."""
+    for reference in internals._DYNAMIC_CLASS_TRACKER_BY_ID.valuerefs():
+        cls = reference()
+        if not isinstance(cls, type) or cls in identity.records or cls in identity.foreign:
+            continue
+        # cloudpickle also tracks this process's own classes; its copies lose their qualified names.
+        if not identity.is_named(cls) and "<locals>" not in cls.__qualname__:
+            identity.add_foreign(cls)
+
+
 def _wrapped(original: Callable[..., Any], wrapper: Callable[..., Any]) -> Callable[..., Any]:
     @functools.wraps(original)  # pickles refer to it by the original's name
     def call(*arguments: Any) -> Any:
