@@ -6,7 +6,7 @@ import inspect
 import itertools
 import pickle
 import weakref
-from collections import defaultdict
+from collections import Counter, defaultdict
 from contextlib import contextmanager, nullcontext
 
 import cloudpickle
@@ -39,6 +39,7 @@ class Program(Side):
         self._ids = weakref.WeakKeyDictionary()
         self._classes = weakref.WeakValueDictionary()
         self._numbers = defaultdict(lambda: itertools.count(1))
+        self._identified = Counter()
         super().__init__(source)
 
     def run(self, source):
@@ -55,6 +56,7 @@ class Program(Side):
             patch.setattr(internals, "_DYNAMIC_CLASS_TRACKER_BY_CLASS", self._ids)
             patch.setattr(internals, "_DYNAMIC_CLASS_TRACKER_BY_ID", self._classes)
             patch.setattr(cloudpickle_hook, "_this_program", lambda: self.name)
+            patch.setattr(cloudpickle_hook, "_identified", self._identified)
             patch.setattr(identity, "_numbers", self._numbers)
             patch.setattr(copies, "find_task", self.find_task)
             with nullcontext() if self.hooked else without_hook():

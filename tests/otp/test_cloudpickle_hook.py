@@ -279,3 +279,10 @@ def test_many_classes_of_a_factory_are_not_identified():
     assert b"superlearner" not in program.dumps("rows")
     program.send("rows[0]", Side())
     assert b"superlearner" in program.dumps("rows[0]")
+
+
+def test_many_classes_with_generated_names_are_not_identified():
+    program = Program("rows = [type(f'Row{n}', (), {})() for n in range(150)]")
+    program.dumps("rows")
+    assert b"superlearner" in program.dumps("rows[0]")
+    assert b"superlearner" not in program.dumps("rows[-1]")

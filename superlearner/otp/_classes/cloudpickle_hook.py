@@ -35,6 +35,8 @@ _KEY = "superlearner"
 #: How many classes of one factory are identified for the sake of an annotation alone. That takes longer than pickling
 #: them, and some programs create thousands.
 _MAX_OF_ONE_FACTORY = 100
+#: For how many factories that is done; some programs give each class a name of its own.
+_MAX_FACTORIES = 100
 #: By module and name.
 _identified: Counter[tuple[str, str]] = Counter()
 _lock = threading.Lock()
@@ -133,6 +135,8 @@ def _may_identify(cls: type) -> bool:
     if identity.is_named(cls):
         return True
     factory = cls.__module__, cls.__name__
+    if factory not in _identified and len(_identified) >= _MAX_FACTORIES:
+        return False
     if _identified[factory] <= _MAX_OF_ONE_FACTORY:
         _identified[factory] += len(identity.unrecorded_namesakes(cls, also=cls))
     return _identified[factory] <= _MAX_OF_ONE_FACTORY
