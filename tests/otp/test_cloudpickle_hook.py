@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 from program_kit import Program, Worker
 
 from superlearner.cluster.dask_compat import tasks as dask_tasks
-from superlearner.otp._classes import copies
+from superlearner.otp._classes import class_state, copies
 from superlearner.sandbox.pickling import payload
 
 MODEL = """
@@ -234,6 +234,24 @@ def test_actor_keeps_its_class_when_dask_brings_one(actor):
     with actor.active():
         arrived = pickle.loads(pickled)
     assert (arrived, arrived.fee) == (actor("held[1]"), 1)
+
+
+def test_task_that_arrives_during_a_call_does_not_change_the_actors_class(actor):
+    worker = Worker()
+    task = Program(MODEL).dumps("Order()")
+    worker.loads(task, "order")
+    arriving = [task]
+
+    def receive_meanwhile(obj):
+        if arriving:
+            pickle.loads(arriving.pop())
+        return False
+
+    with worker.active():
+        class_state.versioned_variables(worker("type(order)"), by_name=receive_meanwhile)
+    actor.run("type(held[1]).fee = 7")
+    worker.send("order", actor)
+    assert actor("held[1].fee") == 7
 
 
 def run(source):

@@ -135,10 +135,7 @@ def content_hash(value: Any) -> bytes:
 
 def find_variables(cls: type, by_name: Callable[[Any], bool] = is_installed) -> dict[str, Variable]:
     """Return the variables of a class by path; other classes, and code that is pickled `by_name`, are not entered."""
-    search = _Search(cls, by_name)
-    for name, value in attributes(cls).items():
-        search.add(name, Variable(cls, name, value, search.versions, name))
-    return search.found
+    return _Search(cls, by_name).run()
 
 
 class _Search:
@@ -154,6 +151,11 @@ class _Search:
         self._cls = cls
         self._by_name = by_name
         self._entered: set[int] = set()
+
+    def run(self) -> dict[str, Variable]:
+        for name, value in attributes(self._cls).items():
+            self.add(name, Variable(self._cls, name, value, self.versions, name))
+        return self.found
 
     def add(self, path: str, variable: Variable) -> None:
         value = variable.value
@@ -247,10 +249,11 @@ def versioned_variables(
     cls: type, by_name: Callable[[Any], bool] = is_installed, only: Container[str] | None = None
 ) -> dict[str, Variable]:
     """Return the attributes of a class and its other variables, or `only` some; give each a version if it has none."""
-    record = identity.records[cls]
-    used = _USED in (record.versions or ())
-    program = is_in_program(record)
-    variables = find_variables(cls, by_name)
+    program = is_in_program(identity.records[cls])
+    # Only the search's versions are used: in a Dask worker, each arriving task replaces those of the record.
+    search = _Search(cls, by_name)
+    used = _USED in search.versions
+    variables = search.run()
     if only is not None:
         variables = {path: one for path, one in variables.items() if path in only or one.owner is cls}
 
@@ -263,7 +266,7 @@ def versioned_variables(
             variable.record(Version(None, RELOADED, 0))
         else:
             variable.record(Version(content_hash(variable.value), INITIAL, time.time_ns()))
-    cast("Any", record.versions)[_USED] = True
+    search.versions[_USED] = True
     return variables
 
 
