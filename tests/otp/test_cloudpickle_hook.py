@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 from program_kit import Program, Worker
 
 from superlearner.cluster.dask_compat import tasks as dask_tasks
-from superlearner.otp._classes import class_state, copies
+from superlearner.otp._classes import class_state, copies, identity
 from superlearner.sandbox.pickling import payload
 
 MODEL = """
@@ -162,6 +162,21 @@ def test_reply_matches_a_client_without_the_hook(actor):
         worker.start(Program(MODEL, hooked=False), "lambda reply: reply == (Status.OPEN, Order())")
         actor.send("held[:2]", worker)
         assert worker("task(got)")
+
+
+def test_reply_matches_while_another_reply_is_identifying_the_class(actor, monkeypatch):
+    worker = Worker()
+    worker.start(Program(MODEL, hooked=False), "lambda reply: reply == Order()")
+    record = identity._record
+
+    def record_after_another_reply(cls):
+        monkeypatch.setattr(identity, "_record", record)
+        actor.send("held[1]", worker, "other")
+        record(cls)
+
+    monkeypatch.setattr(identity, "_record", record_after_another_reply)
+    actor.send("held[1]", worker)
+    assert worker("task(got), task(other)") == (True, True)
 
 
 def test_reply_matches_a_task_that_connects_its_worker(actor):

@@ -7,6 +7,7 @@ task. If there is none yet, superlearner's unpickler creates one, which that pro
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Callable, Hashable
 from contextvars import ContextVar
 from typing import Literal, NamedTuple, Protocol
@@ -47,30 +48,54 @@ class Origin(NamedTuple):
         return program in (None, THIS_PROGRAM) or self.program in (program, None, THIS_PROGRAM)
 
 
+class ClassIndex:
+    """Classes by a key, for several threads. It keeps none of them alive."""
+
+    def __init__(self) -> None:
+        self._classes: dict[Hashable, WeakKeyDictionary[type, None]] = {}
+        self._prune_at = 0
+        self._lock = threading.RLock()
+
+    def add(self, key: Hashable, cls: type) -> None:
+        """Record a class as the latest with a key."""
+        with self._lock:
+            if len(self._classes) > self._prune_at:
+                self._classes = {other: same for other, same in self._classes.items() if same}
+                self._prune_at = 2 * len(self._classes)
+            same = self._classes.setdefault(key, WeakKeyDictionary())
+            same.pop(cls, None)
+            same[cls] = None
+
+    def discard(self, key: Hashable, cls: type) -> None:
+        with self._lock:
+            if key in self._classes:
+                self._classes[key].pop(cls, None)
+
+    def of(self, key: Hashable) -> list[type]:
+        """Return the classes with a key, the latest first."""
+        if key not in self._classes:
+            return []
+        with self._lock:
+            references = self._classes[key].keyrefs() if key in self._classes else []
+        found = (reference() for reference in reversed(references))
+        return [cls for cls in found if cls is not None]
+
+
 class Copies:
     """The copies in one process, by the id of their definition. It keeps none of them alive."""
 
     def __init__(self) -> None:
         self.origins: WeakKeyDictionary[type, Origin] = WeakKeyDictionary()
-        self._by_id: dict[Hashable, WeakKeyDictionary[type, None]] = {}
-        self._prune_at = 0
+        self._by_id = ClassIndex()
 
     def add(self, id: Hashable, cls: type, origin: Origin) -> None:
         """Record a copy as the latest of its definition."""
-        if len(self._by_id) > self._prune_at:
-            self._prune()
-        same = self._by_id.setdefault(id, WeakKeyDictionary())
-        same.pop(cls, None)
-        same[cls] = None
-        self.origins[cls] = origin
+        self.origins[cls] = origin  # before another thread can find the copy
+        self._by_id.add(id, cls)
 
     def of(self, id: Hashable) -> list[type]:
         """Return the copies of a definition, the latest first."""
-        same = self._by_id.get(id)
-        if same is None:
-            return []
-        found = (reference() for reference in reversed(same.keyrefs()))
-        return [cls for cls in found if cls is not None]
+        return self._by_id.of(id)
 
     def of_program(self, id: Hashable, program: str | None) -> list[type]:
         """Return the copies that may serve a program: first its own, from the newest to the oldest."""
@@ -85,12 +110,6 @@ class Copies:
         if cls is not None and self.origins[cls].role == "own":
             self.origins[cls] = self.origins[cls]._replace(role="lent")
         return cls
-
-    def _prune(self) -> None:
-        for id, same in list(self._by_id.items()):
-            if not same:
-                self._by_id.pop(id, None)
-        self._prune_at = 2 * len(self._by_id)
 
 
 #: The task whose reply is being unpickled, possibly by the thread of its connection.

@@ -18,7 +18,7 @@ from weakref import WeakKeyDictionary, WeakSet, WeakValueDictionary
 
 from superlearner._util.moved_modules import pickled_as_released
 from superlearner.otp._classes.bytecode import FUSES_INSTRUCTIONS
-from superlearner.otp._classes.copies import Copies, Origin, current_program, current_task
+from superlearner.otp._classes.copies import ClassIndex, Copies, Origin, current_program, current_task
 from superlearner.otp._classes.fingerprints import (
     attributes,
     definition,
@@ -78,9 +78,7 @@ class Registry:
     #: The classes that cloudpickle has brought and, outside a sandbox, the copies that replies have created.
     copies: Copies = field(default_factory=Copies)
     #: By name: the `foreign` classes that are not among the `copies` yet.
-    unidentified: defaultdict[str, WeakKeyDictionary[type, None]] = field(
-        default_factory=lambda: defaultdict(WeakKeyDictionary)
-    )
+    unidentified: ClassIndex = field(default_factory=ClassIndex)
     #: By name: the class that a sandbox's application uses, or else the first to arrive.
     current: WeakValueDictionary[tuple[str, str], type] = field(default_factory=WeakValueDictionary)
     #: The changed classes whose older version was found to be in use.
@@ -141,8 +139,11 @@ def _qualname(cls: type) -> str:
         for function in functions_in(value):
             if function.__qualname__.endswith(f".{cls.__name__}.{name}"):
                 return function.__qualname__.removesuffix(f".{name}")
-    for outer in foreign:
-        if outer is not cls and vars(outer).get(cls.__name__) is cls and "." not in cls.__qualname__:
+    others = (reference() for reference in foreign.keyrefs())  # another thread may add some
+    for outer in others:
+        if outer is None or outer is cls:
+            continue
+        if vars(outer).get(cls.__name__) is cls and "." not in cls.__qualname__:
             return f"{outer.__name__}.{cls.__name__}"
     return cls.__qualname__
 
@@ -242,7 +243,7 @@ def add_foreign(cls: type) -> None:
     foreign[cls] = None
     own = registry()
     if not own.sandbox:
-        own.unidentified[cls.__name__][cls] = None
+        own.unidentified.add(cls.__name__, cls)
 
 
 def own_class(id: ClassId, like: type | None = None) -> type | None:
@@ -279,10 +280,12 @@ def find(id: ClassId, like: type | None = None) -> type | None:
     if own.sandbox:
         return cls
 
-    if own.unidentified:
-        for copy in list(own.unidentified.pop(id.qualname.rpartition(".")[2], ())):
-            if copy in foreign:
-                own.copies.add(identify(copy).id, copy, Origin(None, "own"))
+    name = id.qualname.rpartition(".")[2]
+    for copy in reversed(own.unidentified.of(name)):
+        if copy in foreign:
+            own.copies.add(identify(copy).id, copy, Origin(None, "own"))
+        own.unidentified.discard(name, copy)  # only now, or another thread's reply would miss it
+
     id = _present_id(id)
     candidates = own.copies.of(id)
     if not candidates:
