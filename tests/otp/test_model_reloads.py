@@ -8,7 +8,7 @@ from class_kit import Side
 from superlearner.otp._classes.reloads import reloading
 from superlearner.otp._classes.variables import unpickling
 from superlearner.otp._state import snapshot
-from superlearner.otp._state.conversion import ConversionError, converted_object
+from superlearner.otp._state.conversion import ConversionError, converted, converted_object
 from superlearner.sandbox.pickling import payload
 
 IMPORTS = """
@@ -147,6 +147,19 @@ def test_a_renamed_slot_is_refused(kind):
     sandbox = start(model(kind, QUANTITY, NOTE))
     with pytest.raises(ConversionError, match=r"would lose Line\.note and gain remark"):
         reload(sandbox, model(kind, QUANTITY, "remark: str = ''"))
+
+
+@pytest.mark.parametrize("kind", ["slots", "attrs"])
+def test_an_attribute_without_a_slot_is_refused(kind):
+    cached = "@functools.cached_property\n    def double(self): return 2 * self.quantity"
+    line = program(model("dataclass", QUANTITY, cached))("Line(1)")
+    classes = {type(line): program(model(kind, QUANTITY))("Line")}
+    assert line.double == 2
+    assert converted(line, lambda cls: classes.get(cls, cls)).quantity == 1
+
+    line.note = "urgent"
+    with pytest.raises(ConversionError, match=r"would lose Line\.note, which has no slot"):
+        converted(line, lambda cls: classes.get(cls, cls))
 
 
 @pytest.mark.parametrize("kind", ["dataclass", "attrs-dict", "pydantic"])

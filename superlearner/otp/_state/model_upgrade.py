@@ -12,7 +12,7 @@ import dataclasses
 import inspect
 import sys
 from collections.abc import Callable, Iterator
-from functools import partial
+from functools import cached_property, partial
 from types import FunctionType, MemberDescriptorType
 from typing import Any, NamedTuple
 
@@ -106,6 +106,11 @@ class Upgrade:
                 object.__setattr__(obj, name, value)
             elif hasattr(obj, "__dict__"):
                 vars(obj)[name] = value
+            elif name != _CACHED_HASH and not isinstance(getattr(self._old, name, None), cached_property):
+                raise FieldMismatch(
+                    f"stored objects would lose {self._new.__name__}.{name}, which has no slot; make it a field, or "
+                    "drop it in __setstate__"
+                )
 
     def _without_removed_fields(self, values: dict[str, Any]) -> dict[str, Any]:
         """Drop the fields that have no slot any more; refuse what may be a rename, as no rollback would undo it."""
