@@ -179,13 +179,14 @@ def test_reply_matches_while_another_reply_is_identifying_the_class(actor, monke
     assert worker("task(got), task(other)") == (True, True)
 
 
-def test_reply_matches_a_task_that_connects_its_worker(actor):
+def test_reply_matches_a_task_that_connects_its_worker(actor, monkeypatch):
+    monkeypatch.setattr("distributed.get_worker", object)
     worker = Worker(hooked=False)
     worker.start(Program(MODEL), "lambda reply: reply == (Status.OPEN, Order())")
     worker.hooked = True
     with worker.active():
         copies.find_task = None
-        dask_tasks.install_on_worker()
+        dask_tasks.install_in_client()
     actor.send("held[:2]", worker)
     assert worker("task(got)")
 

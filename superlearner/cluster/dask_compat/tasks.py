@@ -24,6 +24,8 @@ _SUBMITTER_OP = "superlearner_submitter"
 _UUID_LENGTH = 36
 #: Begins the id of a client that a task has opened; it works for the program of that task, which is unknown.
 _WORKER_CLIENT = "Client-worker-"
+#: False in a worker of another Dask cluster, whose scheduler would log the question as an error.
+_scheduler_knows_submitters = False
 
 
 def install_in_client() -> None:
@@ -33,7 +35,7 @@ def install_in_client() -> None:
     cloudpickle_hook.install()
     with suppress(ValueError):
         get_worker()
-        install_on_worker()
+        _follow_tasks()
 
 
 def install_on_scheduler(scheduler: Scheduler) -> None:
@@ -47,6 +49,13 @@ def install_on_scheduler(scheduler: Scheduler) -> None:
 
 
 def install_on_worker() -> None:
+    """Follow the tasks of a worker whose scheduler has run `install_on_scheduler`."""
+    global _scheduler_knows_submitters  # noqa: PLW0603 - set once for the whole OS process
+    _scheduler_knows_submitters = True
+    _follow_tasks()
+
+
+def _follow_tasks() -> None:
     """From now on, choose the classes of an actor's reply by the task that has called it."""
     cloudpickle_hook.install()
     if class_copies.find_task is None:
@@ -113,6 +122,8 @@ class RunningTask:
         self._lock = threading.RLock()
         self._classes: set[type] = set()
         self._unsearched = self._parts()
+        #: Held while a thread waits for the worker's event loop, which therefore must not take it.
+        self._asking = threading.Lock()
         self._asked = False
         self._program: str | None = None
 
@@ -128,11 +139,13 @@ class RunningTask:
 
     def program(self) -> str | None:
         """Ask the scheduler which program submitted the task. A coroutine cannot wait for that, and gets None."""
-        with self._lock:
-            if not self._asked and not _on_loop_of(self._worker):
+        if not _scheduler_knows_submitters or _on_loop_of(self._worker):
+            return self._program
+        with self._asking:
+            if not self._asked:
                 self._asked = True
                 asking = asyncio.run_coroutine_threadsafe(self._ask(), self._worker.loop.asyncio_loop)
-                with suppress(Exception):  # the scheduler is unreachable, or runs an earlier release
+                with suppress(Exception):  # the scheduler is unreachable
                     self._program = asking.result(setting.get("connect-timeout"))
             return self._program
 
