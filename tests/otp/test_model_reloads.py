@@ -5,14 +5,15 @@ from __future__ import annotations
 import pytest
 from class_kit import Side
 
+from superlearner.otp._classes.identity import ClassId
 from superlearner.otp._classes.reloads import reloading
 from superlearner.otp._classes.variables import unpickling
 from superlearner.otp._state import snapshot
 from superlearner.otp._state.conversion import ConversionError, converted, converted_object
-from superlearner.sandbox.pickling import payload
+from superlearner.sandbox.pickling import changed_classes, payload
 
 IMPORTS = """
-import dataclasses, functools, typing, attrs, pydantic
+import collections, dataclasses, functools, typing, attrs, pydantic
 from superlearner import DurableDict
 """
 DATACLASS_LIST = "dataclasses.field(default_factory=list, compare=False)"
@@ -240,6 +241,82 @@ def test_a_named_tuple_keeps_its_fields_by_name():
     assert sandbox("shop.first") == ("none", 1)
 
 
+def named_tuple(names):
+    return f"Line = collections.namedtuple('Line', {names!r}, defaults={names.split()!r})"
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "expected"),
+    [
+        ("quantity a", "quantity", (1,)),
+        ("a quantity b", "b quantity", ("b", 1)),
+        ("quantity a", "quantity renamed", (1, "a")),
+    ],
+)
+def test_a_named_tuple_can_lose_or_rename_a_field(old, new, expected):
+    sandbox = start(named_tuple(old))
+    reload(sandbox, named_tuple(new))
+    assert restored(sandbox)("shop.first, type(shop.first) is type(shop.make(1))") == (expected, True)
+
+
+def test_a_named_tuple_does_not_shift_values_into_other_fields():
+    sandbox = start(named_tuple("a quantity"))
+    with pytest.raises(ConversionError, match=r"would lose Line\.a and gain b"):
+        reload(sandbox, named_tuple("quantity b"))
+
+
+ALLOW = "model_config = {'extra': 'allow'}"
+SETSTATE = "def __setstate__(self, state): pydantic.BaseModel.__setstate__(self, state)"
+
+
+@pytest.mark.parametrize("hook", ["", SETSTATE], ids=["plain", "setstate"])
+def test_stored_objects_accept_extra_values_once_their_model_does(hook):
+    sandbox = start(model("pydantic", QUANTITY, hook))
+    reload(sandbox, model("pydantic", QUANTITY, hook, ALLOW))
+    for side in (restored(sandbox), sandbox):
+        side.run("shop.first.colour = 'red'")
+        assert side("shop.lines['tea'].model_dump(exclude_unset=True)") == {"quantity": 1, "colour": "red"}
+
+
+@pytest.mark.parametrize("extra", ["ignore", "forbid"])
+def test_extra_values_are_set_aside_for_a_rollback(extra):
+    sandbox = start(model("pydantic", QUANTITY, ALLOW))
+    sandbox.run("shop.first.colour = 'red'")
+    reload(sandbox, model("pydantic", QUANTITY, ALLOW.replace("allow", extra)))
+    assert sandbox("shop.lines['jam'] == shop.make(2)")
+    assert sandbox("shop.first.model_dump(), shop.first.model_extra") == ({"quantity": 1}, None)
+    with pytest.raises(ValueError, match="size"):
+        sandbox.run("shop.first.size = 1")
+    reload(sandbox, model("pydantic", QUANTITY, ALLOW))
+    assert sandbox("shop.first.model_dump()") == {"quantity": 1, "colour": "red"}
+
+
+@pytest.mark.parametrize("private", ["_views = 0", "_views: int = 0"])
+def test_a_private_attribute_can_be_added_removed_and_recovered(private):
+    sandbox = start(model("pydantic", QUANTITY))
+    reload(sandbox, model("pydantic", QUANTITY, private))
+    sandbox.run("shop.first._views += 5")
+    reload(sandbox, model("pydantic", QUANTITY))
+    assert sandbox("shop.first == shop.make(1)")
+    reload(sandbox, model("pydantic", QUANTITY, private))
+    assert restored(sandbox)("shop.first._views") == 5
+
+
+@pytest.mark.parametrize(
+    "frozen",
+    [(QUANTITY, "model_config = {'frozen': True}"), ("quantity: int = pydantic.Field(0, frozen=True)",)],
+)
+def test_stored_objects_can_be_frozen_and_unfrozen(frozen):
+    sandbox = start(model("pydantic", QUANTITY))
+    sandbox.run("shop.first.quantity = 2")
+    reload(sandbox, model("pydantic", *frozen))
+    with pytest.raises(ValueError, match="frozen"):
+        sandbox.run("shop.first.quantity = 3")
+    reload(sandbox, model("pydantic", QUANTITY))
+    sandbox.run("shop.first.quantity += 2")
+    assert sandbox("shop.first.quantity") == 4
+
+
 CHECK = "def check(n):\n    if n > {0}: raise ValueError(n)\n    return n\n"
 CHECK_GLOBAL = "LIMIT = {0}\n" + CHECK.format("LIMIT")
 VALIDATOR = ("@pydantic.field_validator('quantity')", "@classmethod", "def valid(cls, n): return check(n)")
@@ -322,3 +399,12 @@ def test_a_default_factory_works_after_new_helper_code_has_arrived():
     sandbox = start(source.format(10))
     program(source.format(20)).send("Line()", sandbox)
     assert sandbox("shop.make(15).tags") == []
+
+
+def test_an_old_client_is_warned_against_reloading(monkeypatch):
+    monkeypatch.setattr(changed_classes, "_warned", set())
+    conflict = ClassId("__main__", "Line", "old"), ClassId("__main__", "Line", "new")
+    with pytest.warns(
+        UserWarning, match="If the actor has the newer version, update this program: .* downgrade"
+    ):
+        changed_classes.warn_once("shop", [conflict])

@@ -21,10 +21,16 @@ import cloudpickle
 from superlearner._util.moved_modules import pickled_as_released
 from superlearner.otp._classes import identity
 from superlearner.otp._classes.fingerprints import CACHED, SCALARS, is_installed, module_of
-from superlearner.otp._classes.models import is_model
+from superlearner.otp._classes.models import is_model, is_pydantic
 from superlearner.otp._classes.reloads import current_reload
 from superlearner.otp._state.durable_dict import DurableDict, any_exist
-from superlearner.otp._state.model_upgrade import FieldMismatch, Upgrade, has_own_setstate, reduce_named_tuple
+from superlearner.otp._state.model_upgrade import (
+    FieldMismatch,
+    Upgrade,
+    has_own_setstate,
+    is_outdated,
+    reduce_named_tuple,
+)
 
 #: Returns the replacement of a class, possibly the class itself.
 Successor = Callable[[type], type]
@@ -49,7 +55,7 @@ class _Survey(NamedTuple):
     objects: dict[int, Any]
     #: By an object's id: the ids of the objects that refer to it.
     holders: dict[int, list[int]]
-    #: The successor of each class that has one.
+    #: The successor of each class whose objects need converting, which may be the class itself.
     classes: dict[type, type]
 
 
@@ -261,7 +267,16 @@ def _survey(state: Any, successor: Successor, also: Mapping[type, type] | None =
                     pending.append(obj)
     classes = {cls: successor(cls) for cls in set(map(_class_of, objects.values()))}
     changed = {old: new for old, new in classes.items() if new is not old}
-    return _Survey(objects, holders, {**changed, **(also or {})})
+    updated = {cls: cls for cls in _updated_in_place(objects.values())}
+    return _Survey(objects, holders, {**updated, **changed, **(also or {})})
+
+
+def _updated_in_place(objects: Iterable[Any]) -> set[type]:
+    """Return the classes that the current reload keeps, but that some of these objects no longer fit."""
+    models = set(filter(is_pydantic, current_reload().classes))
+    if not models:
+        return set()
+    return {type(obj) for obj in objects if type(obj) in models and is_outdated(obj)}
 
 
 def _contents(obj: Any) -> Iterable[Any]:

@@ -128,18 +128,19 @@ class Upgrade:
         values = self._by_name(state)
         if is_pydantic(self._old):
             explicit = state["__pydantic_fields_set__"]
-            old_extra = state.get("__pydantic_extra__") or ()
-            old_private = state.get("__pydantic_private__") or ()
+            old_extra = state.get("__pydantic_extra__")
+            if old_extra is None:
+                old_extra = list(filter(self._was_set_aside, values))
         else:
             explicit = values.keys()
-            old_extra = old_private = ()
+            old_extra = ()
 
         fields = {}
         extra = {}
         private = {}
-        allows_extra = cls.model_config.get("extra") == "allow"
+        allows_extra = _allows_extra(cls)
         for name, value in values.items():
-            if name in cls.__private_attributes__ or name in old_private:
+            if name in cls.__private_attributes__:
                 private[name] = value
             elif allows_extra and name in old_extra and name not in self._names:
                 extra[name] = value
@@ -151,12 +152,19 @@ class Upgrade:
                 "__dict__": fields,
                 "__pydantic_fields_set__": set(explicit),
                 "__pydantic_extra__": extra if allows_extra else None,
-                "__pydantic_private__": private if private or cls.__private_attributes__ else None,
+                "__pydantic_private__": private if cls.__private_attributes__ else None,
             }
         )
 
+    def _was_set_aside(self, name: str) -> bool:
+        """Return whether an earlier reload has kept a value for a rollback; a cached property is not one."""
+        return not (name in self._old_names or name.startswith("_") or hasattr(self._old, name))
+
     def add_defaults(self, obj: Any) -> None:
         """Set the fields that an object lacks; raise `FieldMismatch` if one that it needs has no default."""
+        if _allows_extra(self._new) and getattr(obj, "__pydantic_extra__", None) is None:
+            object.__setattr__(obj, "__pydantic_extra__", {})  # its own __setstate__ has loaded it
+
         added = []
         for field in self._fields:
             if _is_set(obj, field.name):
@@ -173,15 +181,44 @@ class Upgrade:
             _finish_pydantic(obj, added)
 
 
+def is_outdated(obj: Any) -> bool:
+    """Return whether a pydantic object does not fit the private attributes or the ``extra`` setting of its class.
+
+    These can change while the id of a class stays the same, and a reload then updates the class in place.
+    """
+    cls = type(obj)
+    has_extra = getattr(obj, "__pydantic_extra__", None) is not None
+    stored = set(getattr(obj, "__pydantic_private__", None) or ())
+    declared = cls.__private_attributes__
+    lacks_default = any(_has_private_default(declared[name]) for name in declared.keys() - stored)
+    return has_extra != _allows_extra(cls) or lacks_default or not stored <= declared.keys()
+
+
 def reduce_named_tuple(obj: Any, new: Any) -> Any:
-    """Reduce a named tuple by the names of its fields if `new` has moved some; else return `NotImplemented`."""
+    """Reduce a named tuple by the names of its fields, or return `NotImplemented` if their positions still fit `new`.
+
+    As in a class with slots, the value of a removed field is dropped.
+    """
     if not (isinstance(obj, tuple) and hasattr(obj, "_asdict") and hasattr(new, "_fields")):
         return NotImplemented
-    names = tuple(obj._asdict())
-    moved = set(names) <= set(new._fields) and new._fields[: len(names)] != names
-    if not moved:
-        return NotImplemented
-    return _NEW_WITH_KEYWORDS, (type(obj), (), obj._asdict()), getattr(obj, "__dict__", None) or None
+    values = obj._asdict()
+    kept = {name: value for name, value in values.items() if name in new._fields}
+    moved = any(name in kept and new._fields.index(name) != index for index, name in enumerate(values))
+    if not moved and len(values) <= len(new._fields):
+        return NotImplemented  # fields were at most renamed or appended
+
+    removed = [name for name in values if name not in kept]
+    added = [name for name in new._fields if name not in kept]
+    if removed and added:
+        raise FieldMismatch(
+            f"stored objects would lose {new.__name__}.{removed[0]} and gain {added[0]}; rename, add and remove "
+            "fields in separate reloads"
+        )
+    return _NEW_WITH_KEYWORDS, (type(obj), (), kept), getattr(obj, "__dict__", None) or None
+
+
+def _allows_extra(cls: Any) -> bool:
+    return is_pydantic(cls) and cls.model_config.get("extra") == "allow"
 
 
 def _caches_hash(cls: type) -> bool:
@@ -261,10 +298,14 @@ def _pydantic_fields(cls: Any) -> Iterator[_Field]:
             default = None if field.is_required() else partial(_pydantic_default, field)
             yield _Field(name, field.init is not False, default)
 
-    undefined = sys.modules["pydantic_core"].PydanticUndefined
     for name, attribute in getattr(cls, "__private_attributes__", {}).items():
-        has_default = attribute.default is not undefined or attribute.default_factory is not None
-        yield _Field(name, init=False, default=partial(_private_default, attribute) if has_default else None)
+        default = partial(_private_default, attribute) if _has_private_default(attribute) else None
+        yield _Field(name, init=False, default=default)
+
+
+def _has_private_default(attribute: Any) -> bool:
+    undefined = sys.modules["pydantic_core"].PydanticUndefined
+    return attribute.default is not undefined or attribute.default_factory is not None
 
 
 def _pydantic_default(field: Any, obj: Any) -> Any:
