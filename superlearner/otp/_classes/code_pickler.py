@@ -12,6 +12,7 @@ import sys
 from collections import ChainMap
 from collections.abc import Callable, Mapping
 from contextlib import suppress
+from operator import attrgetter
 from types import CellType, CodeType, FunctionType, ModuleType
 from typing import Any, ClassVar, NamedTuple, TypeVar
 
@@ -34,8 +35,21 @@ def _is_by_value(function: Any) -> bool:
     return copied_modules.is_copied(function) or (module is not None and module not in sys.modules)
 
 
+def _is_importable(wrapper: Any) -> bool:
+    """Return whether a wrapper from `functools` can be pickled by name.
+
+    The name of a copy leads to the original, as in a simulated host, which shares its modules with the client.
+    """
+    if _is_by_value(vars(wrapper).get("__wrapped__")):
+        return False
+    try:
+        return attrgetter(wrapper.__qualname__)(sys.modules[wrapper.__module__]) is wrapper
+    except (AttributeError, KeyError):
+        return False
+
+
 def _reduce_cache(cached: Any) -> Any:
-    if not _is_by_value(cached.__wrapped__):
+    if _is_importable(cached):
         return cached.__reduce__()
     # Created empty and filled afterwards, as a function may call itself.
     return _new_cache, (cached.cache_parameters(),), cached.__wrapped__, None, None, _fill_cache
@@ -85,7 +99,7 @@ class CodePickler(cloudpickle.Pickler):  # type: ignore[misc]
         """Reduce classes and functions; this runs for every object that is not of a built-in type."""
         kind = type(obj)
         if kind is FunctionType:
-            if is_single_dispatch(obj) and _is_by_value(vars(obj).get("__wrapped__")):
+            if is_single_dispatch(obj) and not _is_importable(obj):
                 return _new_dispatcher, (), dict(obj.registry), None, None, _fill_dispatcher
             return NotImplemented if self.is_by_name(obj) else self._dynamic_function_reduce(obj)
         if kind is WithUpdates:
