@@ -403,10 +403,15 @@ class _Attribute(ActorFuture[Any]):
         self._name = name
 
     def __call__(self, *_: Any, **__: Any) -> NoReturn:
+        if self._name in self._proxy._described.attributes:  # noqa: SLF001
+            raise AttributeError(
+                f"Only the actor can tell whether {self._name!r} is a method; nothing was called. Await the "
+                f"attribute first: method = await actor.{self._name}."
+            )
         raise AttributeError(self._no_method())
 
     def _finish(self, outcome: MethodResult) -> None:
-        if outcome[0] == "method":  # a function assigned in __init__
+        if outcome[0] == "method":  # assigned in __init__, or bound by a descriptor
             self._succeed(self._proxy._method(self._name))  # noqa: SLF001 - its own proxy
         else:
             super()._finish(outcome)

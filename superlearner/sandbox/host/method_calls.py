@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextvars
+import functools
 import inspect
 import sys
 import types
@@ -95,7 +96,26 @@ def _public(state: Any, name: str) -> Any:
 def read(state: Any, name: str) -> MethodResult:
     """Return the reply to a request for an attribute."""
     value = _public(state, name)
-    return ("method", b"") if inspect.isroutine(value) else ("value", dumps_large(value, "the attribute"))
+    if _is_method(state, name, value):
+        return "method", b""
+    return "value", dumps_large(value, "the attribute")
+
+
+def _is_method(state: Any, name: str, value: Any) -> bool:
+    """Return whether the value of an attribute must be called in the actor: a copy would act on a copy of `state`."""
+    if inspect.isroutine(value):
+        return True
+    if not callable(value) or inspect.isclass(value):
+        return False
+    if isinstance(value, functools.partial):
+        bound = (getattr(value.func, "__self__", None), *value.args, *value.keywords.values())
+        if any(each is state for each in bound):
+            return True
+
+    # Like a function, a method's decorator has ``__get__`` but no ``__set__``. A property has both, and a cached
+    # property is hidden by the value that it has just stored in the object.
+    member = inspect.getattr_static(state, name, None)
+    return member is not value and inspect.ismethoddescriptor(member)
 
 
 def invoke(state: Any, name: str, arguments: Payload, begins: Callable[[], object] | None = None) -> Any:
