@@ -17,7 +17,8 @@ import traceback
 from collections import deque
 from collections.abc import Awaitable, Callable, Mapping, MutableMapping
 from functools import partial
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar
+from weakref import WeakKeyDictionary
 
 from superlearner._util.durations import in_seconds
 from superlearner._util.immutable import immutable
@@ -28,6 +29,7 @@ from superlearner.otp.lowlevel import INFO, DurableDict, Process, Sender, Server
 from superlearner.otp.messages import one_line
 from superlearner.sandbox.pickling.payload import dumps, loads
 
+T = TypeVar("T")
 #: The message that makes an actor run its earliest timer.
 TIMER_DUE = "timer due"
 #: Bounds of one sleep in seconds; the wall clock may be adjusted meanwhile.
@@ -40,6 +42,10 @@ Entry = tuple[str, Any, Any]
 Table = MutableMapping[Key, Entry]
 #: How many removed keys the heap may hold, beyond as many as there are timers.
 _HEAP_SLACK = 100
+#: Simulated actors share an OS process. For each of their threads, this has a function that makes a call as the actor.
+simulated_threads: WeakKeyDictionary[threading.Thread, Callable[[Callable[[], Any]], Any]] = (
+    WeakKeyDictionary()
+)
 
 
 def call_later(delay: Any, callback: Callable[..., Any], /, *args: Any, **kwargs: Any) -> TimerHandle:
@@ -75,7 +81,11 @@ def call_later(delay: Any, callback: Callable[..., Any], /, *args: Any, **kwargs
     ...     def expire(self):
     ...         self.article = None
     """
-    timers = _timers_here()
+    return _as_actor(partial(_set_timer, delay, callback, args, kwargs))
+
+
+def _set_timer(delay: Any, callback: Callable[..., Any], args: Any, kwargs: Any) -> TimerHandle:
+    timers = timers_here()
     if timers is None:
         error = NotInProcess("call_later() works only inside an actor; no timer was set.")
         error.advice = "Create the object with cluster.actor(); in a GenServer, use send_after()."
@@ -99,7 +109,10 @@ class TimerHandle:
 
     def cancel(self) -> bool:
         """Cancel the timer; return False if it has already started or was cancelled."""
-        timers = _timers_here()
+        return _as_actor(self._cancel)
+
+    def _cancel(self) -> bool:
+        timers = timers_here()
         if timers is None or timers.actor != self.actor:
             error = NotInProcess(
                 f"Only the actor {self.actor!r} can cancel its timer; the timer is unchanged."
@@ -337,7 +350,16 @@ async def _without_result(value: Awaitable[Any]) -> None:
     await value
 
 
-def _timers_here() -> Timers | None:
+def _as_actor(work: Callable[[], T]) -> T:
+    """Call `work`; in a thread of a simulated actor, as that actor."""
+    if timers_here() is None and (run := simulated_threads.get(threading.current_thread())):
+        result: T = run(work)
+        return result
+    return work()
+
+
+def timers_here() -> Timers | None:
+    """Return the timers of the actor that runs the calling code, if any."""
     server = getattr(current.get(None), "server", None)
     timers = getattr(server, "timers", None)
     return timers if isinstance(timers, Timers) else Timers.hosted

@@ -18,6 +18,7 @@ import uuid
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from contextvars import Context, copy_context
 from functools import cached_property, partial
 from operator import methodcaller
 from types import BuiltinFunctionType, MethodType
@@ -26,7 +27,9 @@ from weakref import WeakValueDictionary
 
 from cloudpickle import cloudpickle
 
+from superlearner.errors import Unsupported
 from superlearner.otp.lowlevel import class_identity
+from superlearner.sandbox.host.timers import simulated_threads
 from superlearner.testing.virtual import patches
 from superlearner.testing.virtual.patches import Attribute, Entry, FunctionStandIn, Patch, Place, StandIn
 
@@ -97,6 +100,37 @@ class _Thread(threading.local):
 current = _Thread()
 
 
+class ActorTurn:
+    """The current turn of a simulated actor, in which its threads may make calls on its behalf, one at a time."""
+
+    def __init__(self) -> None:
+        #: The actor's context and environment; None after the turn.
+        self._actor: tuple[Context, Environment | None] | None = (copy_context(), current.environment)
+        self._lock = threading.RLock()
+
+    def __call__(self, work: Callable[[], Any], late: Callable[[], Any] | None = None) -> Any:
+        """Call `work` as the actor. After the turn, call `late` instead, or refuse."""
+        with self._lock:
+            if self._actor is not None:
+                before = current.environment
+                context, current.environment = self._actor
+                try:
+                    return context.copy().run(work)
+                finally:
+                    current.environment = before
+        if late is not None:
+            return late()
+        raise Unsupported(
+            "The simulation cannot set or cancel a timer in a thread that outlives its method; the timers are "
+            "unchanged. Join the thread in the method, or test this on a real Cluster."
+        )
+
+    def end(self) -> None:
+        """End the turn: the simulation moves on, and is not thread-safe."""
+        with self._lock:
+            self._actor = None
+
+
 # -- Stand-ins
 
 _Original = Callable[..., Any]
@@ -117,6 +151,18 @@ class _Method(_Function):
 
     def __get__(self, instance: Any, owner: type | None = None) -> Any:
         return self if instance is None else MethodType(self, instance)
+
+
+class _ThreadStarter(_Method):
+    """Stands in for a method that hands work to a thread; the threads of an actor's threads are its own too."""
+
+    def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
+        call = partial(super().__call__, *args, **kwargs)
+        if current.environment is None and simulated_threads:
+            turn = simulated_threads.get(threading.current_thread())
+            if isinstance(turn, ActorTurn):
+                return turn(call, late=call)
+        return call()
 
 
 class _Stream(StandIn):
@@ -217,8 +263,17 @@ def _start_thread(environment: SimulatedEnvironment, start: _Original, thread: t
     start(thread)
 
 
-def _submit_job(environment: SimulatedEnvironment, submit: _Original, /, *args: Any, **kwargs: Any) -> Any:
-    job = submit(*args, **kwargs)
+def _submit_job(
+    environment: SimulatedEnvironment,
+    submit: _Original,
+    pool: ThreadPoolExecutor,
+    /,
+    *args: Any,
+    **kwargs: Any,
+) -> Any:
+    if environment.threads is not None:
+        environment.threads.submitting(pool)
+    job = submit(pool, *args, **kwargs)
     if environment.threads is not None:
         environment.threads.submitted(job)
     return job
@@ -242,8 +297,8 @@ def _new_loop(environment: SimulatedEnvironment, original: _Original) -> Any:
 _DRAWS = ("random", "getrandbits", "gauss", "seed", "getstate", "setstate")
 _generator: random.Random = random.randint.__self__  # type: ignore[attr-defined]
 _FUNCTIONS = [
-    _function(threading.Thread, "start", _start_thread),
-    _function(ThreadPoolExecutor, "submit", _submit_job),
+    Patch(Attribute(threading.Thread, "start"), partial(_ThreadStarter, _start_thread)),
+    Patch(Attribute(ThreadPoolExecutor, "submit"), partial(_ThreadStarter, _submit_job)),
     _function(threading.Condition, "wait", _wait_on),
     _function(asyncio, "new_event_loop", _new_loop),
     _function(asyncio.events, "new_event_loop", _new_loop),

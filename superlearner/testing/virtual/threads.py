@@ -6,12 +6,14 @@ import asyncio
 import selectors
 import sys
 import threading
-from collections.abc import Callable, Iterator
-from concurrent.futures import Future
+from collections.abc import Callable, Iterable, Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
 from superlearner._util.user_code import is_user_file
+from superlearner.sandbox.host.timers import simulated_threads, timers_here
+from superlearner.testing.virtual.environment import ActorTurn
 from superlearner.testing.virtual.event_loop import outside_loops
 
 if TYPE_CHECKING:
@@ -33,14 +35,28 @@ class SimulatedThreads:
         self._has_started_any = False
         #: For each thread or pool job of this turn, a function that returns whether it still runs.
         self._running: list[Callable[[], bool]] = []
+        #: What lets the threads of this turn set timers; None if it has used no threads.
+        self._turn: ActorTurn | None = None
 
     def start(self, thread: threading.Thread) -> None:
         """Record a thread that is about to start."""
         self._has_started_any = True
         self._world.host_threads[thread] = self._loop
+        self._share_turn([thread])
         if _called_by_application():
             thread.daemon = True  # it would die with the host's OS process
             self._running.append(thread.is_alive)
+
+    def submitting(self, pool: ThreadPoolExecutor) -> None:
+        """Prepare the existing threads of a pool for a job."""
+        self._share_turn(list(getattr(pool, "_threads", ())))
+
+    def _share_turn(self, threads: Iterable[threading.Thread]) -> None:
+        if timers_here() is None:
+            return
+        self._turn = self._turn or ActorTurn()
+        for thread in threads:
+            simulated_threads[thread] = self._turn
 
     def submitted(self, job: Future[Any]) -> None:
         """Record a job for a thread pool."""
@@ -61,6 +77,9 @@ class SimulatedThreads:
 
     def end_turn(self) -> None:
         """Report the threads that still run."""
+        if self._turn is not None:
+            self._turn.end()
+            self._turn = None
         running = self._running
         self._running = []
         if any(is_running() for is_running in running):
