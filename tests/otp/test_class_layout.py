@@ -185,3 +185,22 @@ def test_registration_does_not_reach_another_client():
     Side(PAYMENTS + REGISTER).send("Clerk(), Invoice()", sandbox)
     sandbox.send("got", other)
     assert other("Clerk().accepts(Invoice())") == (False, False)
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        "@dataclasses.dataclass(slots=True)\nclass Guest:\n    name: str",
+        "@dataclasses.dataclass(slots=True, frozen=True)\nclass Guest:\n    name: str",
+        "@attrs.define\nclass Guest:\n    name: str",
+        "class Guest:\n    __slots__ = ('name',)\n    def __init__(self, name): self.name = name",
+        "@dataclasses.dataclass(slots=True)\nclass Base:\n    name: str\nclass Guest(Base):\n    __slots__ = ()",
+    ],
+    ids=["dataclass", "frozen", "attrs", "plain", "inherited"],
+)
+def test_an_object_with_slots_returns_to_its_program(source):
+    client = Side("import attrs, dataclasses\n" + source)
+    sandbox = Side()
+    client.send("Guest('Ann')", sandbox)
+    sandbox.send("got, type(got)('Bob')", client)
+    assert client("[(type(guest) is Guest, guest.name) for guest in got]") == [(True, "Ann"), (True, "Bob")]

@@ -9,7 +9,8 @@ from __future__ import annotations
 import io
 import pickle
 import sys
-from collections.abc import Collection
+from collections import ChainMap
+from collections.abc import Callable, Collection
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -97,8 +98,29 @@ def _reduce_file(file: io.TextIOWrapper) -> Any:
     return CodePickler.dispatch_table[io.TextIOWrapper](file)
 
 
+def _reduce_with_slots(obj: Any) -> Any:
+    """Send each slot only as a slot.
+
+    A copy of a class keeps its slots in a ``__dict__``, which the objects of the original class do not have.
+    """
+    reduced = obj.__reduce_ex__(5)
+    match reduced:
+        case (make, arguments, (dict(attributes), dict(slots)), *rest):
+            others = {name: value for name, value in attributes.items() if name not in slots}
+            return make, arguments, (others or None, slots), *rest
+    return reduced
+
+
+class _Reducers(ChainMap[type, Callable[..., Any]]):
+    def __missing__(self, cls: type) -> Callable[..., Any]:
+        has_both = cls.__dictoffset__ and "__slots__" in vars(cls)
+        if has_both and not hasattr(cls, "__setstate__") and not issubclass(cls, type):
+            return _reduce_with_slots
+        raise KeyError(cls)
+
+
 class _Pickler(CodePickler):
-    dispatch_table = CodePickler.dispatch_table.new_child({io.TextIOWrapper: _reduce_file})
+    dispatch_table = _Reducers({io.TextIOWrapper: _reduce_file}, *CodePickler.dispatch_table.maps)
 
 
 class _PicklerByName(_Pickler, ModulesByName):
