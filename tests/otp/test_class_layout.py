@@ -204,3 +204,15 @@ def test_an_object_with_slots_returns_to_its_program(source):
     client.send("Guest('Ann')", sandbox)
     sandbox.send("got, type(got)('Bob')", client)
     assert client("[(type(guest) is Guest, guest.name) for guest in got]") == [(True, "Ann"), (True, "Bob")]
+
+
+def test_a_global_can_be_a_mock():
+    client = Side(
+        "from unittest import mock\n"
+        "fetch = mock.MagicMock(return_value=2)\n"
+        "class Shop:\n    def price(self): return fetch()"
+    )
+    sandbox = Side()
+    client.send("Shop()", sandbox)
+    with sandbox.active():
+        assert pickle.loads(snapshot.dumps(sandbox("got"))).price() == 2

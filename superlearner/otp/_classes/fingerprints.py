@@ -61,6 +61,14 @@ def is_installed(obj: Any) -> bool:
     return name.startswith("superlearner.") or not is_user_file(file)
 
 
+def special_method(cls: type, name: str) -> Any:
+    """Return a method of a class without running its descriptor; that of a MagicMock would create another mock."""
+    for base in cls.__mro__:
+        if name in vars(base):
+            return vars(base)[name]
+    return None
+
+
 def attributes(cls: type) -> dict[str, Any]:
     """Return the attributes that a class's own body, a decorator or later code has set."""
     found = {name: value for name, value in vars(cls).copy().items() if name not in _MAINTAINED}

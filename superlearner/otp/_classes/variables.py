@@ -21,9 +21,7 @@ from superlearner.otp._classes.class_state import (
     replace_attributes,
     versioned_variables,
 )
-from superlearner.otp._classes.fingerprints import (
-    is_installed,
-)
+from superlearner.otp._classes.fingerprints import is_installed, special_method
 from superlearner.otp._classes.identity import ClassId, ClassRecord, identify, thread
 from superlearner.otp._classes.merging import merge
 from superlearner.otp._classes.reloads import Reload
@@ -68,7 +66,7 @@ def constants(update: Update) -> Iterator[tuple[int, tuple[Any, ...]]]:
         kind: Any = type(value)
         if source not in (INITIAL, RELOADED) or kind is FunctionType:
             continue
-        if kind.__eq__ is object.__eq__ and _is_plain(kind):
+        if special_method(kind, "__eq__") is object.__eq__ and _is_plain(kind):
             arguments = tuple(identity.records[cls].id), path, origin, kind
             state = getattr(value, "__dict__", {})
             yield id(value), (_load_constant, arguments, state, None, None, _fill_constant)

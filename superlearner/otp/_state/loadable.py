@@ -21,6 +21,8 @@ from types import FunctionType, ModuleType
 from typing import Any, NamedTuple
 from weakref import WeakKeyDictionary
 
+from superlearner.otp._classes.fingerprints import special_method
+
 Reducer = Callable[[Any], Any]
 _REDUCE: Reducer = methodcaller("__reduce_ex__", 5)
 _NEW = copyreg.__newobj__  # type: ignore[attr-defined]
@@ -216,7 +218,7 @@ def _empty_instance(cls: Any) -> Any:
 
 
 def _is_node(cls: type, state: Any) -> bool:
-    if not inspect.isfunction(cls.__hash__) or type(state) is not dict:
+    if type(state) is not dict or not inspect.isfunction(special_method(cls, "__hash__")):
         return False
     if any(isinstance(value, set | dict) for value in state.values()):
         try:
