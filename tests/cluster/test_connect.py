@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import inspect
 import subprocess
 import sys
@@ -15,6 +16,7 @@ from distributed import Client, LocalCluster
 
 import superlearner as sl
 from superlearner import config, errors
+from superlearner.cluster.wire.channel import INSTALLED_TOPIC
 
 
 def test_dasks_client_takes_a_cluster(cluster):
@@ -61,6 +63,19 @@ def test_an_asynchronous_client_used_synchronously_is_refused_at_once(cluster):
                 sl.connect(client)
 
     run(mistake())
+
+
+@pytest.mark.slow
+def test_concurrent_first_connections_start_one_control_plane(tmp_path):
+    async def connect_twice(address):
+        connections = await asyncio.gather(*(sl.connect(address, asynchronous=True) for _ in range(2)))
+        for connection in connections:
+            await connection.close()
+
+    with dask_by_hand(tmp_path, ["alpha"]) as address, Client(address, set_as_default=False) as client:
+        client.wait_for_workers(1)
+        run(connect_twice(address))
+        assert len(client.get_events(INSTALLED_TOPIC)) == 1
 
 
 @pytest.mark.slow

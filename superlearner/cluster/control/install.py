@@ -8,6 +8,7 @@ import logging
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
+from weakref import WeakKeyDictionary
 
 from distributed import Client, Security
 
@@ -15,7 +16,7 @@ from superlearner import setting
 from superlearner.cluster.control import versions
 from superlearner.cluster.dask_compat import features
 from superlearner.cluster.dask_compat.helpers import get_backend, parse_address
-from superlearner.cluster.dask_compat.servers import has_preload
+from superlearner.cluster.dask_compat.servers import has_preload, register_plugin
 from superlearner.cluster.storage import probe
 from superlearner.cluster.storage.bucket import Bucket, state_location
 from superlearner.cluster.storage.connection_file import SchedulerAddress
@@ -24,6 +25,8 @@ from superlearner.errors import ClusterNotFound, InvalidSpec, Unsupported
 
 logger = logging.getLogger(__name__)
 _EXAMPLE = 'pass an address such as "tls://host:8786", or a Dask client'
+#: By scheduler: held while a client starts its control plane.
+_start_locks: WeakKeyDictionary[Any, asyncio.Lock] = WeakKeyDictionary()
 
 
 def check_address(address: Any, security: Security) -> str:
@@ -102,13 +105,13 @@ async def install(
                     await check_bucket(client, workers, state_dir)
                 elif state_dir is not None:
                     await check_directory(client, workers, state_dir)
-            elif state_dir is not None and used != str(state_dir):
+                used = await client.run_on_scheduler(_start_once, ControlPlane(state=state_dir))
+            if state_dir is not None and used != str(state_dir):
                 raise InvalidSpec(
                     f"The control plane at {address} is already running "
                     f"{'without a state directory' if used is None else f'with state_dir={used!r}'}; nothing was "
                     "changed. Omit state_dir, or restart the scheduler first."
                 )
-            await client.register_plugin(ControlPlane(state=state_dir))
             await client.run_on_scheduler(_wait_for_agents, timeout=timeout)
             dashboard = _dashboard(client)
     except (OSError, TimeoutError) as error:
@@ -150,6 +153,19 @@ async def plane_state(dask_scheduler: Any) -> tuple[bool, str | None]:
     await asyncio.gather(*starting)
     plane = dask_scheduler.plugins.get(PLUGIN_NAME)
     return plane is not None, None if plane is None or plane.state_path is None else str(plane.state_path)
+
+
+async def _start_once(plane: Any, dask_scheduler: Any) -> str | None:
+    """Start a control plane unless another client just has; return the state directory of the one that runs.
+
+    Dask lists a plugin only once it has started, so on its own it would start one for each concurrent client.
+    """
+    async with _start_locks.setdefault(dask_scheduler, asyncio.Lock()):
+        running, used = await plane_state(dask_scheduler)
+        if not running:
+            await register_plugin(dask_scheduler, plane)
+            _, used = await plane_state(dask_scheduler)
+        return used
 
 
 def _preloads_bucket() -> bool:
