@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import threading
+from contextlib import suppress
 from pathlib import Path
 
 import numpy as np
@@ -180,7 +181,11 @@ def test_promotion_from_local_manager_to_cluster(cluster, fresh):
 
 
 def segment_bytes(state_dir):
-    return sum(path.stat().st_size for path in state_dir.rglob("*.segment"))
+    total = 0
+    for path in state_dir.rglob("*.segment"):
+        with suppress(FileNotFoundError):  # deleted since it was listed
+            total += path.stat().st_size
+    return total
 
 
 @pytest.mark.slow
