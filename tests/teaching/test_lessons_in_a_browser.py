@@ -28,16 +28,18 @@ each_lesson = pytest.mark.parametrize(
     "lesson",
     [pytest.param(one, id=one.name, marks=pytest.mark.full if one.part > 1 else ()) for one in LESSONS],
 )
-#: The starter of each exercise, and one wrong solution for each mistake. The worked solutions run under nbval.
-CASES = [
-    pytest.param(
-        case,
-        id=f"{lesson.name}-{case.exercise.id}-{case.name}",
-        marks=pytest.mark.full if case.name == "solution" else (),
-    )
-    for lesson in COURSE
-    for case in cases(lesson)
-]
+
+
+def exercise_cases():
+    """Yield each exercise's starter, worked solution and one wrong solution for each of its mistakes.
+
+    The standard run has the starter and the first mistake; it runs the worked solutions under nbval.
+    """
+    for lesson in COURSE:
+        for case in cases(lesson):
+            standard = ["starter", *(mistake.id for mistake in case.exercise.mistakes[:1])]
+            marks = () if case.name in standard else pytest.mark.full
+            yield pytest.param(case, id=f"{lesson.name}-{case.exercise.id}-{case.name}", marks=marks)
 
 
 #: A hall of lesson 9 keeps an open file in its state, and here it is in this interpreter.
@@ -55,7 +57,7 @@ def cluster():
         yield cluster
 
 
-@pytest.mark.parametrize("case", CASES)
+@pytest.mark.parametrize("case", list(exercise_cases()))
 def test_solution_gets_expected_verdict(case, cluster):
     unshrunk = replace(case.exercise, simpler=lambda _steps: ())  # it takes longer; the corpus is shrunk
     seen = replace(case, exercise=unshrunk).observe(cluster)
