@@ -201,6 +201,7 @@ def test_a_jupyter_server_shows_the_cluster_too(jupyter, world):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_page_opened_after_shutdown_shows_last_or_next_run(tmp_path):
     clusters, found = [], iter((True, False, True))
 
@@ -234,6 +235,7 @@ def test_page_opened_after_shutdown_shows_last_or_next_run(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.browser
 @pytest.mark.skipif(lab.chromium() is None and not os.environ.get("CI"), reason="there is no Chromium here")
 @pytest.mark.filterwarnings(

@@ -57,6 +57,7 @@ def is_right(attempt: Attempt, statuses: list[int]) -> bool:
             return statuses == []
 
 
+@pytest.mark.full
 def test_server_survives_ten_thousand_malformed_requests(cluster):
     with serving() as (process, where):
         url = where["url"].removesuffix("/api/v1")

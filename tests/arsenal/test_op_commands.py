@@ -167,6 +167,7 @@ def test_new_writes_a_module_that_works(run, cluster, tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_the_test_that_new_writes_passes(run, tmp_path):
     written = json.loads(run("op", "new", "count_all", "--folder", str(tmp_path), "--json").stdout)
     command = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", written["test"]]

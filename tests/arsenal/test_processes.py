@@ -110,6 +110,7 @@ def ended_of(sandbox: sl.Sandbox) -> threading.Event:
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_unresponsive_sandbox_is_reported_within_five_seconds(world):
     with sl.Cluster(nodes=3) as cluster:
         here = cluster.create_sandbox("here", Clerk, node="alpha")

@@ -67,6 +67,7 @@ def shop(cluster):
     sandbox.stop()
 
 
+@pytest.mark.full
 def test_standalone_server_matches_openapi(shop, server, tmp_path):
     keeps_to_its_document(tmp_path, server.url, f"Bearer {server.tokens['admin']}")
 

@@ -23,6 +23,7 @@ from superlearner.server.standalone import serve_path
 
 
 @pytest.mark.slow
+@pytest.mark.full_after(1)
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_serve_runs_until_stopped_and_leaks_nothing(number, tmp_path, monkeypatch):
     """With a cluster of its own, which it takes along, and with an operation of somebody else's module."""
@@ -70,6 +71,7 @@ def test_startup_failure_is_reported(cluster):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_ctrl_c_cancels_waiting_operation(cluster):
     heard = threading.Event()
     stop = cluster.subscribe(lambda _: heard.set(), kind="fault_injected")

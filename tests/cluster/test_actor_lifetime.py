@@ -129,6 +129,7 @@ def test_all_actors_of_a_client_that_vanishes_are_destroyed():
             cluster.actor(writers[1]._sandbox)
 
 
+@pytest.mark.full
 def test_children_live_exactly_as_long_as_their_parent_holds_them(cluster, fresh):
     parent = cluster.actor(Parent, cluster.address, cluster.security, name=fresh, durable=True)
     first, second = parent.children["first"], parent.create("second").result()
@@ -148,6 +149,7 @@ def test_children_live_exactly_as_long_as_their_parent_holds_them(cluster, fresh
         first.add().result()
 
 
+@pytest.mark.full
 def test_after_a_crash_the_parent_holds_the_children_of_its_checkpoint(cluster, fresh):
     manual = sl.Checkpoint(every=None)
     parent = cluster.actor(Parent, cluster.address, cluster.security, name=fresh, checkpoint=manual)
@@ -162,6 +164,7 @@ def test_after_a_crash_the_parent_holds_the_children_of_its_checkpoint(cluster, 
     assert parent.children == {}  # no dangling proxy is restored
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("migrate", [False, True])
 def test_calls_that_an_actor_sent_to_a_temporary_child_complete(cluster, tmp_path, migrate):
     parent = cluster.actor(Parent, cluster.address, cluster.security)

@@ -437,6 +437,7 @@ def test_an_actor_migrates_after_calls_have_contended_for_its_lock(cluster, kind
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_explore_finds_that_pipelined_calls_need_a_durable_actor():
     def scenario(cluster, durable):
         counter = cluster.actor(Counter, name="counter", durable=durable)

@@ -270,6 +270,7 @@ def test_an_actor_without_timers_stores_its_bare_object(simulated, monkeypatch):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_the_effect_of_a_durable_timer_happens_once_under_faults():
     def scenario(cluster):
         clock = cluster.actor(Clock, name="it", durable=True)
@@ -284,6 +285,7 @@ def test_the_effect_of_a_durable_timer_happens_once_under_faults():
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.parametrize("bug", [None, "forgets", "repeats"])
 def test_the_nemesis_counts_the_effects_of_timers(monkeypatch, bug):
     if bug == "forgets":

@@ -84,6 +84,7 @@ class SlowToSave(Counter):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_a_retired_worker_keeps_its_lease_until_all_is_saved(tmp_path):
     with (
         dask_by_hand(tmp_path, ["a", "b"]) as address,
@@ -115,6 +116,7 @@ def test_large_acknowledged_state_survives_the_only_worker(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_replaced_unnamed_workers_leave_the_quorum(tmp_path):
     with dask_by_hand(tmp_path, [None, None]) as address, sl.connect(address) as cluster:
         wait_for_nodes(cluster, 2)
@@ -130,6 +132,7 @@ def test_replaced_unnamed_workers_leave_the_quorum(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_a_worker_that_is_busy_when_a_sandbox_starts_can_be_retired(tmp_path):
     async def holds_actor(dask_scheduler):
         # There is no event for it.
@@ -182,6 +185,7 @@ class Stream:
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_busy_worker_restarts_lose_no_acknowledged_call(tmp_path):
     with (
         dask_by_hand(tmp_path, ["a", "b", "c"]) as address,
@@ -205,6 +209,7 @@ def test_busy_worker_restarts_lose_no_acknowledged_call(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_actor_without_worker_shows_saved_state_and_requests_one(tmp_path):
     async def asks_for_worker(dask_scheduler):
         # There is no event for it. An adaptive cluster looks at the same figure.

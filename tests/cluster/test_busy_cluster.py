@@ -67,6 +67,7 @@ def local():
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_a_blocked_worker_or_scheduler_restarts_nothing(tmp_path):
     with (
         dask_by_hand(tmp_path, ["only"], env={"DASK_SUPERLEARNER__LEASE": str(LEASE)}) as address,
@@ -107,6 +108,7 @@ def test_calls_wait_in_order_while_a_blocked_scheduler_suspends_their_actor(loca
 
 
 @pytest.mark.slow
+@pytest.mark.full_after(1)
 @pytest.mark.parametrize("fault", ["pause_node", "cut while blocked"])
 def test_the_threads_and_children_of_an_actor_never_overlap_with_its_successor(local, fresh, tmp_path, fault):
     cluster, client = local
@@ -144,6 +146,7 @@ ProcessWatcher.watch = lambda *_: False
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_quorum_returns_after_all_hosts_are_replaced_under_new_names(tmp_path):
     env = {"DASK_SUPERLEARNER__LEASE": str(scaled(1.5))}
     with ExitStack() as stack:

@@ -73,6 +73,7 @@ print(sandbox.call(sandbox.tree().children[0].pid, "increment"))
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_stale_cluster_files_are_ignored_and_cleaned_up():
     connection = sl.connect(nodes=1)
     found = find_connection()
@@ -141,7 +142,7 @@ except KeyboardInterrupt:
 @pytest.mark.slow
 @pytest.mark.parametrize("start", ["Cluster(nodes=1)", "connect(nodes=1)"])
 @pytest.mark.parametrize("seconds", ["0.1", pytest.param("0.7", marks=pytest.mark.slow)])
-@pytest.mark.full_after(2)
+@pytest.mark.full
 def test_an_interrupted_start_leaves_nothing_behind(start, seconds):
     command = [sys.executable, "-c", INTERRUPTED.format(start=start), seconds]
     assert subprocess.run(command, check=True, capture_output=True, text=True).stdout == "0 None\n"
@@ -176,6 +177,7 @@ def test_unreachable_address_is_reported(unused_port):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_manually_started_dask_cluster_runs_sandboxes(tmp_path):
     """`dask scheduler` and `dask worker`, with their nannies, on loopback."""
     with dask_by_hand(tmp_path, ["left", "middle", "right"]) as address, sl.connect(address) as cluster:
@@ -209,6 +211,7 @@ def test_stop_for_restart_saves_latest_state(monkeypatch, tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_concurrent_starts_share_one_cluster(tmp_path):
     connected = []
     threads = [threading.Thread(target=lambda: connected.append(sl.connect(nodes=1))) for _ in range(2)]
@@ -293,6 +296,7 @@ def dask_that_has(folder, scheduler_has, workers_have):
 
 
 @pytest.mark.slow
+@pytest.mark.full_after(1)
 @pytest.mark.parametrize(
     ("scheduler_has", "workers_have", "says"),
     [
@@ -320,6 +324,7 @@ def test_dask_cluster_without_superlearner_is_unchanged(tmp_path, scheduler_has,
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_workers_without_a_compatible_superlearner_run_tasks_and_raise_alerts(tmp_path, caplog):
     workers = {"good": "compatible", "bare": "missing", "old": "old"}
     with dask_that_has(tmp_path, "it", workers) as address, Client(address) as client:

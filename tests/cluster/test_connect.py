@@ -79,6 +79,7 @@ def test_concurrent_first_connections_start_one_control_plane(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_local_cluster_honours_dashboard_link_but_not_scheduler_timeouts(
     monkeypatch,
 ):
@@ -122,6 +123,7 @@ def test_conflicting_node_count_options_are_rejected():
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_the_first_sandbox_waits_for_the_first_worker(tmp_path):
     with dask_by_hand(tmp_path, []) as address, sl.connect(address) as cluster:
         with pytest.raises(errors.Unsupported, match="Use the tool that started them"):
@@ -191,6 +193,7 @@ if __name__ == "__main__":
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_unclosed_client_exits_quietly_with_its_cluster(tmp_path):
     script = tmp_path / "unclosed.py"
     script.write_text(_UNCLOSED)

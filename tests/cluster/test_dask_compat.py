@@ -269,6 +269,7 @@ def test_a_local_cluster_names_the_missing_internal_and_the_tested_versions(at_s
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_a_local_cluster_fails_over_with_every_optional_feature_off(at_startup):
     class Counter:
         count = 0

@@ -318,6 +318,7 @@ manager.promote({id!r})
 
 
 @pytest.mark.slow
+@pytest.mark.full_after(1)
 @pytest.mark.parametrize("arrives", [True, False])
 def test_crash_during_promotion_leaves_one_sandbox(cluster, fresh, tmp_path, arrives):
     keys = ("tls_ca_file", "tls_client_key", "tls_client_cert")
@@ -345,6 +346,7 @@ def test_crash_during_promotion_leaves_one_sandbox(cluster, fresh, tmp_path, arr
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_cluster_loss_affects_only_remote_sandboxes():
     with sl.Cluster(nodes=1) as own, sl.DualSandboxManager(own) as manager:
         away = manager.create_sandbox("away", shop())

@@ -11,6 +11,7 @@ from superlearner.errors import Unsupported
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_unsupported_transport_names_the_alternative(tmp_path):
     with dask_by_hand(tmp_path, ["left", "right"]) as address, sl.connect(address) as cluster:
         wait_for_nodes(cluster, 2)
@@ -22,6 +23,7 @@ def test_unsupported_transport_names_the_alternative(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_faulty_transport_allows_link_faults(tmp_path):
     preload = ("--preload", "superlearner.cluster.preload")
     with (

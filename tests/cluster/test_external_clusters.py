@@ -62,6 +62,7 @@ def test_a_local_dask_cluster_with_temporary_keys():
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_commands_with_keys_in_files(tmp_path):
     keys = Security.temporary()
     files = {
@@ -130,6 +131,7 @@ def count_by_ssh(options):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.skipif(
     not (shutil.which("sshd", path="/usr/sbin") and _SEPARATION.is_dir()), reason="there is no SSH server"
 )

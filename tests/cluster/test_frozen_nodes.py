@@ -73,6 +73,7 @@ def test_a_frozen_node_is_replaced_and_fenced_when_it_wakes(cluster, fresh):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_node_recovers_fully_after_long_partition(fresh):
     lease = scaled(0.5)  # nodes that have to wait for a processor lose shorter ones
     with dask.config.set({"superlearner.lease": lease}), sl.Cluster(nodes=3) as parted:
@@ -91,6 +92,7 @@ def test_node_recovers_fully_after_long_partition(fresh):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_requests_to_lost_sandbox_time_out_without_quorum(fresh):
     settings = {"superlearner.lease": scaled(0.5), "superlearner.call-timeout": 0.5}
     with dask.config.set(settings), sl.Cluster(nodes=2) as parted:
@@ -152,6 +154,7 @@ def test_decisions_pause_without_quorum_and_then_resume(cluster, fresh):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_both_sides_continue_under_availability(fresh):
     settings = {"superlearner.lease": LEASE, "superlearner.partition": "availability"}
     with dask.config.set(settings), sl.Cluster(nodes=3) as cluster:

@@ -38,6 +38,7 @@ def plugins(client):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_environment_logs_scaling_down_and_uninstalling(tmp_path):
     env = {"TEAM_DATABASE": "orders", "JUPYTERHUB_API_TOKEN": "secret"}
     with (

@@ -144,6 +144,7 @@ def breed_and_leave():
     os._exit(number)
 
 
+@pytest.mark.full
 def test_twenty_hostile_sandboxes_leave_nothing_behind_on_their_node(cluster, neighbour):
     (node,) = [node for node in cluster.nodes() if node.name == "beta"]
     server, folder = fork_server_of(neighbour)

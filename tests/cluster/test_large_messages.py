@@ -119,6 +119,7 @@ def test_arguments_are_copies_and_results_are_writable(client):
 
 
 @pytest.mark.slow
+@pytest.mark.full_after(1)
 def test_large_values_of_every_kind_arrive_in_order(client):
     store, matrix = client.actor(Store), np.random.default_rng(0).random((1000, 700))
     values = [os.urandom(3 * MIB), "é" * MIB, 1, bytearray(MIB), list(range(10**5)), b"\x95" * MIB]
@@ -133,6 +134,7 @@ def test_large_values_of_every_kind_arrive_in_order(client):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.parametrize("node", ["alpha", "beta"])
 @pytest.mark.parametrize("durable", [False, True])
 def test_actors_send_each_other_large_messages(cluster, node, durable):
@@ -177,6 +179,7 @@ def test_only_messages_to_the_same_sandbox_wait_for_a_large_one(scheme):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_200_mib_need_two_copies_per_process_and_none_in_the_node(cluster, fresh):
     def peak(pid):
         return 1024 * int(Path(f"/proc/{pid}/status").read_text().partition("VmHWM:")[2].split()[0])
@@ -211,6 +214,7 @@ def test_shared_memory_is_private_sealed_and_released(cluster, fresh):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.parametrize("limits", [{"open_files": 64}, {"disk": MIB}], ids=["open files", "disk"])
 def test_large_messages_work_within_a_sandboxs_limits(cluster, limits):
     store = cluster.actor(Store, resources=sl.Resources(**limits))
@@ -226,6 +230,7 @@ def test_an_actor_without_a_free_descriptor_takes_and_returns_large_values(clust
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.parametrize("descriptors", [True, False])
 def test_300_mb_arrive_in_both_directions(cluster, descriptors):
     store = cluster.actor(Store, resources=sl.Resources(open_files=64), checkpoint=sl.Checkpoint(every=None))
@@ -236,6 +241,7 @@ def test_300_mb_arrive_in_both_directions(cluster, descriptors):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_a_client_without_a_free_descriptor_gets_every_durable_reply(cluster):
     store = cluster.actor(Store, durable=True)
     store.echo(None).result()
@@ -264,6 +270,7 @@ os.kill(os.getpid(), signal.SIGSTOP)
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_a_stopped_client_does_not_hold_up_large_replies_to_others(cluster, fresh):
     """Linux limits the descriptors that a user has in transit, unless that is root."""
     first, second = cluster.actor(Store, name=fresh, node="alpha"), cluster.actor(Store, node="alpha")

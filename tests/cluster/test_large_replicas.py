@@ -214,6 +214,7 @@ def test_a_copy_whose_source_has_gone_is_not_stored(tmp_path, far_apart):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.parametrize("trouble", ["lost", "full", "source"])
 def test_the_file_of_a_dropped_state_is_deleted_at_once_after_trouble(
     tmp_path, far_apart, no_collections, monkeypatch, trouble
@@ -265,6 +266,7 @@ def test_the_file_of_a_dropped_state_is_deleted_at_once_after_a_failed_write(
 
 
 @pytest.mark.slow
+@pytest.mark.full_after(1)
 @pytest.mark.parametrize("reachable", [True, False])
 def test_state_directory_stores_unreplicated_state(tmp_path, reachable):
     async def work():

@@ -215,6 +215,7 @@ class TestStateDirectory:
         assert not (broken / ".new-left").exists()
 
     @pytest.mark.slow
+    @pytest.mark.full
     @pytest.mark.parametrize("damage", [Path.unlink, lambda spec: spec.write_bytes(b"half a fi")])
     def test_keeps_a_new_sandbox_apart_from_the_state_of_an_unreadable_one(self, tmp_path, damage):
         counted(tmp_path, 1)
@@ -256,6 +257,7 @@ class TestStateDirectory:
                 firing()
 
     @pytest.mark.slow
+    @pytest.mark.full
     def test_keeps_the_state_of_a_sandbox_that_cannot_start_for_now(self, tmp_path, monkeypatch):
         modules = tmp_path / "modules"
         modules.mkdir()
@@ -358,6 +360,7 @@ class TestStateDirectory:
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_an_interrupted_start_leaves_nothing_behind():
     code = """
 import signal, threading, psutil

@@ -121,6 +121,7 @@ def test_each_nanny_and_each_cluster_has_its_own_folder(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_dask_deletes_the_folder_only_after_its_nanny_is_killed(folder):
     code = "import sys, superlearner.cluster.storage.nanny_folder as n; n.ReplicaFolder(sys.argv[1]); input('locked')"
     with subprocess.Popen(
@@ -135,6 +136,7 @@ def test_dask_deletes_the_folder_only_after_its_nanny_is_killed(folder):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_replies_survive_a_restart_of_all_workers(tmp_path):
     def files():
         return list(tmp_path.glob("*/superlearner-replicas-*/*"))

@@ -50,6 +50,7 @@ def test_large_state_keeps_lease_and_survives_its_node(cluster, fresh, kind, siz
     assert shop.call("shop", "sum", timeout=60, idempotent=True) == content
 
 
+@pytest.mark.full
 def test_stop_for_restart_waits_for_large_states(monkeypatch, tmp_path):
     monkeypatch.setenv("SUPERLEARNER_STATE_DIR", str(tmp_path / "state"))
     monkeypatch.setenv("SUPERLEARNER_RUNTIME_DIR", str(tmp_path))

@@ -211,7 +211,7 @@ def test_an_outage_gives_not_durable_and_an_alert_and_credentials_stay_private(d
     assert not any(secret in repr(shown) for secret in (KEY, SECRET))
 
 
-@pytest.mark.full_after(1)
+@pytest.mark.full
 @pytest.mark.parametrize("place", ["directory", "bucket"])
 def test_stored_checkpoints_are_listed_when_no_node_has_them(dask, url, s3_endpoint, tmp_path, place):
     class Fragile:
@@ -246,6 +246,7 @@ def test_stored_checkpoints_are_listed_when_no_node_has_them(dask, url, s3_endpo
         assert all(one.epoch > 1 for one in cluster.sandbox("reset").checkpoints().found)
 
 
+@pytest.mark.full
 def test_a_long_outage_suspends_sandboxes_and_they_resume_with_their_memory(dask, url, s3_endpoint):
     with (
         Proxy(s3_endpoint) as proxy,
@@ -272,6 +273,7 @@ def test_a_long_outage_suspends_sandboxes_and_they_resume_with_their_memory(dask
         assert actor.read().result()[0] == ["before", "during"]
 
 
+@pytest.mark.full
 def test_a_long_restore_reports_its_progress(dask, url, s3_endpoint):
     with (
         Proxy(s3_endpoint) as proxy,
@@ -294,6 +296,7 @@ def test_a_long_restore_reports_its_progress(dask, url, s3_endpoint):
         assert (0 < progress["bytes"] < progress["total"], sandbox.info().reason) == (True, None)
 
 
+@pytest.mark.full
 def test_the_preload_refuses_a_store_that_ignores_conditions(dask, url, s3_endpoint):
     with Proxy(s3_endpoint) as proxy:
         proxy.fault = lambda *_: "ignore conditions"
@@ -305,6 +308,7 @@ def test_the_preload_refuses_a_store_that_ignores_conditions(dask, url, s3_endpo
     assert "does not enforce conditional writes" in running.log.read_text()
 
 
+@pytest.mark.full
 def test_a_worker_that_starts_during_an_outage_runs_tasks_and_joins_afterwards(dask, url, s3_endpoint):
     running = dask(env={"DASK_SUPERLEARNER__STORE_LEASE": "60"})
     with (

@@ -94,6 +94,7 @@ def test_waiter_is_notified_when_provider_disconnects(cluster, other):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_offer_is_renewed_after_scheduler_restart():
     with sl.Cluster(nodes=1) as cluster, sl.connect(cluster.address, security=cluster.security) as other:
         add(cluster, SHOUT)

@@ -243,6 +243,7 @@ def test_a_stalled_or_failed_sync_is_reported(disk, monkeypatch):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_a_reboot_during_a_run_is_reported_even_if_no_file_is_damaged(tmp_path, monkeypatch):
     def warned():
         with sl.LocalSandboxManager(tmp_path) as manager:
@@ -279,6 +280,7 @@ def own_cluster(tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_start_reports_what_it_really_restored(own_cluster):
     with sl.connect(nodes=1) as cluster:
         for id in ("intact", "older", "empty"):
@@ -306,6 +308,7 @@ def kill_cluster():
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.parametrize("unsynced", ["torn", "missing"])
 def test_start_and_an_alert_report_the_state_lost_in_a_power_cut(own_cluster, unsynced):
     policies, files = {"reply": REPLY, "fsync": FSYNC}, CheckpointFiles(own_cluster)
@@ -337,6 +340,7 @@ def test_start_and_an_alert_report_the_state_lost_in_a_power_cut(own_cluster, un
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_a_power_cut_on_ext4(tmp_path, own_cluster):
     image, mount = tmp_path / "disk", tmp_path / "mount"
     mount.mkdir()

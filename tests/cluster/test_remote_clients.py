@@ -123,6 +123,7 @@ def test_relayed_calls_keep_their_order_and_guarantees(no_route):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.parametrize("same_machine", [True, False])
 def test_a_client_uses_each_workers_own_unix_socket_if_it_can(same_machine, request):
     if not same_machine:
@@ -142,6 +143,7 @@ def test_a_client_uses_each_workers_own_unix_socket_if_it_can(same_machine, requ
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_calls_never_reach_an_actor_of_the_same_name_in_another_cluster(monkeypatch):
     async def work():
         async with (
@@ -186,6 +188,7 @@ def test_calls_never_reach_an_actor_of_the_same_name_in_another_cluster(monkeypa
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_long_waits_are_explained(no_route, monkeypatch, caplog):
     async def logged(text):
         async with asyncio.timeout(scaled(20)):

@@ -24,6 +24,7 @@ def run(*words):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_commands_operate_a_cluster_from_outside(tmp_path):
     keys, cert, key = new_keys(), tmp_path / "cert.pem", tmp_path / "key.pem"
     cert.write_text(keys["tls_client_cert"])

@@ -74,6 +74,7 @@ def name(cluster, fresh):
         cluster.destroy_sandbox(sandbox.id)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("cls", [Ledger, Wrapper])
 def test_migration_and_drain_roll_back_if_the_state_does_not_load(cluster, name, tmp_path, cls):
     actor = cluster.actor(cls, tmp_path, name=name, node="alpha")
@@ -85,6 +86,7 @@ def test_migration_and_drain_roll_back_if_the_state_does_not_load(cluster, name,
     assert (add(actor), cluster.sandbox(name).info().node) == (11, "alpha")
 
 
+@pytest.mark.full
 def test_promotion_rolls_back_if_the_state_does_not_load(cluster, name, tmp_path):
     with sl.DualSandboxManager(cluster) as manager:
         actor = manager.actor(Ledger, tmp_path, name=name, node="local")
@@ -122,6 +124,7 @@ def test_durable_sandbox_falls_back_only_on_request(cluster, name):
     assert actor.n == 1
 
 
+@pytest.mark.full
 def test_unpicklable_attribute_does_not_erase_acknowledged_state(cluster, name):
     actor = cluster.actor(Counter, name=name, durable=True)
     add(actor, 3)
@@ -132,6 +135,7 @@ def test_unpicklable_attribute_does_not_erase_acknowledged_state(cluster, name):
     assert add(actor) == 4
 
 
+@pytest.mark.full
 def test_promoted_state_survives_an_immediate_scheduler_crash(cluster, name):
     with sl.DualSandboxManager(cluster) as manager:
         add(manager.actor(Counter, name=name, node="local", durable=True), 3)
@@ -146,6 +150,7 @@ def restart_scheduler(cluster):
         reconnected()
 
 
+@pytest.mark.full
 def test_lost_state_and_its_reset_outlive_the_scheduler(cluster, name):
     actor = cluster.actor(Counter, name=name, durable=True)
     add(actor, 3)
@@ -165,6 +170,7 @@ def test_lost_state_and_its_reset_outlive_the_scheduler(cluster, name):
     assert add(actor) == 1
 
 
+@pytest.mark.full
 def test_durable_actor_fails_until_reset_when_all_replicas_are_gone(tmp_path):
     with dask_by_hand(tmp_path, ["a", "b"], worker=["--no-nanny"]) as address, sl.connect(address) as cluster:
         with awaiting(cluster, "node_joined", 60) as joined:
@@ -193,6 +199,7 @@ def test_durable_actor_fails_until_reset_when_all_replicas_are_gone(tmp_path):
             end([replacement])
 
 
+@pytest.mark.full
 def test_durable_actor_survives_tasks_that_exhaust_the_memory_of_all_workers(tmp_path):
     def hungry(_number):
         data = b"x" * 300 * 2**20

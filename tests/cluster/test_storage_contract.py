@@ -321,6 +321,7 @@ def test_an_option_that_cannot_be_honoured_is_refused_by_name(given, name):
     assert (repr(name) in why, SECRET in why) == (True, False)
 
 
+@pytest.mark.full
 @slow
 @pytest.mark.parametrize("allow_http", [True, False])
 def test_http_options_apply_without_a_panic_in_obstore(s3_endpoint, allow_http):
@@ -335,6 +336,7 @@ def test_the_environment_does_not_alter_an_explicit_endpoint_or_keys(store, s3_e
     assert (Bucket(store.location.url, options(s3_endpoint)).why_unusable(), proxy.requests) == (None, [])
 
 
+@pytest.mark.full
 @slow
 @pytest.mark.parametrize(
     ("status", "cause"),
@@ -345,6 +347,7 @@ def test_a_wrong_region_or_server_is_not_reported_as_unreachable(store, proxy, s
     assert cause in store.location.why_unusable()
 
 
+@pytest.mark.full
 @slow
 @pytest.mark.parametrize("upload", ["slow", "rejected"])
 def test_one_upload_neither_stops_renewals_nor_outlives_its_sandbox(store, proxy, upload):
@@ -406,6 +409,7 @@ def test_a_commit_survives_each_fault_and_takes_effect_once(store, proxy, short_
         assert (left, [version.seq for version in files.others("shop", ())]) == ([], [*range(seq, 0, -1)])
 
 
+@pytest.mark.full
 @slow
 def test_throttling_is_retried_for_half_of_the_lease(store, proxy):
     proxy.fault = lambda *_: "throttle"
@@ -417,6 +421,7 @@ def test_throttling_is_retried_for_half_of_the_lease(store, proxy):
     assert 1 < len(proxy.requests) < 7
 
 
+@pytest.mark.full
 @slow
 @pytest.mark.parametrize("page", ["no route", "maintenance page"])
 def test_a_page_of_a_proxy_is_neither_a_missing_object_nor_a_takeover(store, proxy, short_timeouts, page):
@@ -437,6 +442,7 @@ def test_a_page_of_a_proxy_is_neither_a_missing_object_nor_a_takeover(store, pro
     assert contents(files.others("shop", ())) == contents([version])
 
 
+@pytest.mark.full
 @slow
 def test_a_download_resumes_by_range_and_outlasts_an_outage(store, proxy, short_timeouts):
     files, version, progress = store.start(store.registry(), 1), store.version(1, 1, 4 * 2**20), []
@@ -448,6 +454,7 @@ def test_a_download_resumes_by_range_and_outlasts_an_outage(store, proxy, short_
     assert len(set(proxy.ranges)) >= 2
 
 
+@pytest.mark.full
 @slow
 def test_a_store_that_takes_one_write_per_key_at_a_time_passes_the_probe(store, proxy):
     written, lock = {}, threading.Lock()
@@ -463,6 +470,7 @@ def test_a_store_that_takes_one_write_per_key_at_a_time_passes_the_probe(store, 
     assert store.location.why_unusable(race=True) is None
 
 
+@pytest.mark.full
 @slow
 @pytest.mark.parametrize(
     ("size", "request_part"), [(200_000, ".checkpoint"), (9 * 2**20, "partNumber=2"), (9 * 2**20, "POST")]
@@ -474,6 +482,7 @@ def test_an_upload_survives_conflicts(store, proxy, size, request_part):
     assert (left, contents(files.others("shop", ()))) == ([], contents([version]))
 
 
+@pytest.mark.full
 @slow
 def test_an_upload_retries_a_silent_part_after_the_short_timeout(store, proxy, monkeypatch):
     monkeypatch.setattr("superlearner.cluster.storage.bucket._MULTIPART", (scaled(3), 3600))
@@ -483,6 +492,7 @@ def test_an_upload_retries_a_silent_part_after_the_short_timeout(store, proxy, m
     assert (left, contents(files.others("shop", ()))) == ([], contents([version]))
 
 
+@pytest.mark.full
 @slow
 def test_an_upload_whose_parts_are_too_slow_is_repeated_with_the_long_timeout(store, proxy, monkeypatch):
     monkeypatch.setattr("superlearner.cluster.storage.bucket._MULTIPART", (0.2, 3600))
@@ -510,6 +520,7 @@ def test_a_failed_upload_commits_nothing_and_old_objects_are_deleted(store, prox
     wait_until(lambda: store.names() == [])
 
 
+@pytest.mark.full
 @slow
 def test_a_takeover_deletes_more_than_a_page_of_orphans_and_nothing_else(store, s3_endpoint):
     first, direct = store.registry(), Bucket(store.location.url, options(s3_endpoint))
@@ -543,6 +554,7 @@ def test_missing_objects_are_reported_and_never_pass_for_an_empty_state(store):
         store.registry()
 
 
+@pytest.mark.full
 @slow
 def test_a_scheduler_that_was_cut_off_is_waited_out_and_can_commit_nothing(store, proxy, s3_endpoint):
     old = store.registry()
@@ -571,6 +583,7 @@ def test_the_probe_refuses_a_store_that_ignores_conditions_and_leaves_nothing(st
     assert store.location.keys("probes") == []
 
 
+@pytest.mark.full
 @slow
 def test_a_probe_deletes_only_the_objects_of_abandoned_probes(store, monkeypatch):
     other, foreign = f"probes/{'0' * 32}/access", "probes/readings.csv"

@@ -10,6 +10,7 @@ import pytest
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.timeout(300)
 def test_mypy_distinguishes_blocking_from_asynchronous_clusters():
     pytest.importorskip("mypy")

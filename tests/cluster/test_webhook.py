@@ -126,6 +126,7 @@ def test_a_malformed_url_is_rejected_without_showing_it(start):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.parametrize("start", [sl.LocalSandboxManager, lambda: sl.Cluster(nodes=1)])
 def test_nothing_starts_with_a_malformed_url(start):
     with (

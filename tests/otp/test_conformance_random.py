@@ -179,7 +179,9 @@ async def storm(seed):
     assert asyncio.all_tasks() == {asyncio.current_task()}
 
 
-@pytest.mark.parametrize("seeds", [range(60), pytest.param(range(60, 2000), marks=pytest.mark.slow)], ids=len)
+@pytest.mark.parametrize(
+    "seeds", [range(60), pytest.param(range(60, 2000), marks=[pytest.mark.slow, pytest.mark.full])], ids=len
+)
 def test_random_operations_leak_nothing(seeds):
     for seed in seeds:
         try:

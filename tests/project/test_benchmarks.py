@@ -25,6 +25,7 @@ def run(*arguments, **environment):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_results_are_one_json_object_with_peers(tmp_path):
     names = ["import", "control_event_1000", "in_sandbox_calls"]
     ended = run(*names, "--json", "--repeat", "1", TMPDIR=str(tmp_path))
@@ -44,6 +45,7 @@ def test_results_are_one_json_object_with_peers(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_every_benchmark_is_listed_and_runnable():
     """Whatever is listed names a function that is there; the peers' may need packages that are not."""
     code = (

@@ -124,7 +124,17 @@ def test_the_steps_of_binder_work_in_a_clean_environment(tmp_path: Path):
         assert done.returncode == 0, f"{command}: {done.stdout[-2000:]}{done.stderr[-2000:]}"
         return done.stdout
 
-    do("python", "-m", "pip", "install", "-q", "--no-cache-dir", "-r", "binder/requirements.txt")
+    do(
+        "python",
+        "-m",
+        "pip",
+        "install",
+        "-q",
+        "--no-cache-dir",
+        "--no-compile",
+        "-r",
+        "binder/requirements.txt",
+    )
     do("binder/postBuild")
     do("python", "-m", "pip", "check")
     overrides = environment / "share/jupyter/lab/settings/overrides.d/superlearner.json"

@@ -588,6 +588,7 @@ def test_simulate_prints_the_schedule_of_one_seed_and_plays_a_part_of_it(run):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_simulate_plays_a_cluster_of_any_size(run):
     done = run("simulate", "--seed", "3", "--nodes", "60", "--sandboxes", "600")
     assert done.exit_code == 0, done.output
@@ -601,6 +602,7 @@ def test_simulate_plays_a_cluster_of_any_size(run):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_simulate_shrinks_failing_seed_and_prints_replay_command(run, monkeypatch):
     from superlearner.core.control.nodes import Nodes
 

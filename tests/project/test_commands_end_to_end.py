@@ -75,6 +75,7 @@ def test_the_demo_verifies_every_step_and_leaves_nothing_behind():
     assert {"process_restarted", "sandbox_created"} <= set(kinds)
 
 
+@pytest.mark.full
 def test_chaos_demo_verifies_steps_and_client_history():
     done = run("demo", "--chaos", "--json")
     assert done.returncode == 0, done.stderr
@@ -104,7 +105,7 @@ def test_chaos_demo_verifies_steps_and_client_history():
     ],
 )
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-@pytest.mark.full_after(2)
+@pytest.mark.full
 def test_interrupted_demo_leaks_nothing(words: str, after: str, number: signal.Signals):
     with started(*words.split()) as demo:
         line_with(demo, after)
@@ -142,6 +143,7 @@ def test_cluster_start_status_and_stop():
     assert run("stop").returncode == 1
 
 
+@pytest.mark.full
 def test_commands_report_stored_state_after_total_shutdown(monkeypatch, tmp_path):
     monkeypatch.setenv("SUPERLEARNER_STATE_DIR", str(tmp_path))
     first = json.loads(run("start", "--nodes", "1", "--json").stdout)
@@ -223,6 +225,7 @@ def test_lab_requires_token_and_stops_its_cluster(number: signal.Signals, notebo
     assert run("status").returncode == 1
 
 
+@pytest.mark.full
 def test_lab_keeps_preexisting_cluster(notebooks: Path, unused_port):
     before = json.loads(run("start", "--nodes", "1", "--json").stdout)
     try:

@@ -73,6 +73,7 @@ def test_the_example_with_a_dask_cluster_runs(tmp_path: Path):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_the_parameter_server_survives_a_killed_worker(tmp_path: Path):
     pytest.importorskip("numpy")
     page = DOCS / "parameter-server.md"
@@ -86,6 +87,7 @@ def test_the_first_two_commands_are_the_lab_and_the_tests():
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_the_walk_through_with_curl_works():
     """As it stands there, but for the port, which the system chooses."""
     env = os.environ | {"PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"}

@@ -59,6 +59,7 @@ def test_doctor_passes_and_names_the_alternatives():
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.usefixtures("without_linux")
 def test_a_lesson_is_written_checked_and_shared():
     for arguments in ("new Retries", "build", "check --run", "pack 25", "add 25_retries.zip"):
@@ -71,6 +72,7 @@ def test_a_lesson_is_written_checked_and_shared():
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.usefixtures("without_linux")
 def test_lab_falls_back_to_simulation_and_its_server_stops_when_the_command_is_killed():
     pytest.importorskip("jupyterlab")

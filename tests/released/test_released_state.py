@@ -58,7 +58,7 @@ STORED = [path for release in RELEASES for path in (release / "state", release /
 
 @pytest.fixture(
     scope="module",
-    params=[*STORED, Path("this version/state")],
+    params=[*STORED, pytest.param(Path("this version/state"), marks=pytest.mark.full)],
     ids=lambda path: f"{path.parent.name}-{path.name}",
 )
 def opened(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Opened]:

@@ -37,6 +37,7 @@ FLOODS = {
 }
 
 
+@pytest.mark.full_after(1)
 @pytest.mark.parametrize(
     "kind", [pytest.param(one, marks=[pytest.mark.slow] * (one != "lines")) for one in FLOODS]
 )

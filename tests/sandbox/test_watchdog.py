@@ -73,6 +73,7 @@ def never_returns() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @on_a_node
 async def test_the_output_shows_which_handler_blocks(node):
     box = await node.start(unresponsive_after=0.5)
@@ -89,6 +90,7 @@ async def test_the_output_shows_which_handler_blocks(node):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @on_a_node
 async def test_frozen_node_does_not_blame_its_hosts(node):
     box = await node.start(**HASTY)

@@ -189,6 +189,7 @@ def test_a_wrong_restart_window_is_shrunk_and_shown_with_the_time_of_each_crash(
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_a_retry_storm_is_shown_with_its_numbers_its_chart_and_all_its_output(notebook):
     cell = notebook("14", "budget")
     shown = cell.check(
@@ -207,6 +208,7 @@ def test_a_retry_storm_is_shown_with_its_numbers_its_chart_and_all_its_output(no
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_wrong_totals_are_shrunk_to_two_calls_which_the_replay_shows(notebook):
     cell = notebook("17", "job")
     shown = cell.check({"key = (batch.kiosk, batch.number)": "key = batch.number"})
@@ -217,6 +219,7 @@ def test_wrong_totals_are_shrunk_to_two_calls_which_the_replay_shows(notebook):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_the_replay_of_a_runbook_opens_at_its_request_and_has_no_purchases(notebook):
     cell = notebook("18", "runbook")
     view = cell.check({"hosted <= failing": "hosted & failing"}).widget.children[-1].view
@@ -226,6 +229,7 @@ def test_the_replay_of_a_runbook_opens_at_its_request_and_has_no_purchases(noteb
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.parametrize("name", ["wrong_declined_probe_reopens", "wrong_no_limit_on_attempts"])
 def test_a_mistake_that_needs_two_conditions_at_once_is_found(name):
     [path] = [path for path in corpus("14") if path.stem == name]
@@ -242,6 +246,7 @@ def test_a_mistake_that_needs_two_conditions_at_once_is_found(name):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_a_task_may_wait_with_as_completed(notebook):
     call = "takings.add(key, batch.sales)"
     waits = f"from concurrent.futures import as_completed; list(as_completed([{call}]))"

@@ -103,6 +103,7 @@ def test_a_finale_is_not_simulated(lesson):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_a_finale_finds_state_that_a_killed_process_has_lost(lesson, capsys):
     with sl.Cluster(2) as cluster:
         q = Questions(lesson, Progress(), cluster)

@@ -74,6 +74,7 @@ def short_patience(monkeypatch):
 
 
 @pytest.mark.slow
+@pytest.mark.full_after(1)
 @pytest.mark.usefixtures("short_patience")
 @pytest.mark.parametrize(
     ("app", "said"),

@@ -43,7 +43,7 @@ def plotted(panel) -> set:
     "lesson",
     [pytest.param(one, id=one.name, marks=() if one is LESSONS[0] else pytest.mark.slow) for one in LESSONS],
 )
-@pytest.mark.full_after(3)
+@pytest.mark.full_after(1)
 def test_each_slider_changes_the_result_and_adds_it_to_a_bokeh_chart(lesson):
     with open_panel(lesson) as panel:
         sliders = [control for control in panel.controls.values() if isinstance(control, SLIDERS)]

@@ -195,6 +195,7 @@ def test_failures_are_visible_and_sliders_drive_the_chart(number, served, page, 
     assert len(saved) < 2_000_000
 
 
+@pytest.mark.full
 def test_the_tour_and_the_first_quiz_question_need_no_scrolling(served, page, tmp_path):
     cells = play(page, served[0], "00_start_here")
     tour, _ = next(cells)

@@ -147,7 +147,7 @@ def test_valid_lesson_runs_with_its_modules_and_records_no_progress(lesson):
         ("rules.py", "LIMIT = 3", "LIMIT = 3 / 0", "ZeroDivisionError"),
     ],
 )
-@pytest.mark.full_after(2)
+@pytest.mark.full
 def test_running_names_the_line_of_a_mistake(lesson, file, old, new, said):
     place = change(lesson / file, old, new)
     [problem] = dry_run.simulated_complaints([Lesson(lesson)])
@@ -165,6 +165,7 @@ def test_a_wrong_solution_fails_the_check(lesson):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_crash_in_a_helper_module_is_reported_at_its_line(lesson):
     (lesson / "till.py").write_text("def is_full(sold):\n    return sold == SEETS\n")
     change(
@@ -178,6 +179,7 @@ def test_crash_in_a_helper_module_is_reported_at_its_line(lesson):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_endless_cell_is_stopped(lesson, monkeypatch):
     monkeypatch.setattr(dry_run, "STEP_LIMIT", 5)
     change(lesson / "lesson.md", "import superlearner as sl", "while True: pass")

@@ -10,6 +10,7 @@ import nbformat
 sys.path.insert(0, str(Path(__file__).parents[1] / "views"))
 
 import lab
+import pytest
 
 from superlearner.teaching.classroom import Classroom
 
@@ -18,6 +19,7 @@ pytestmark = lab.marks()
 EARLIER = "lesson,question,done,outcome,first\n02_someone_is_watching,hall,True,passed,wrong\n"
 
 
+@pytest.mark.full
 def test_imported_progress_is_shown_and_downloaded_again(tmp_path):
     cells = [nbformat.v4.new_code_cell("import superlearner as sl\nsl.progress()")]
     kernel = {"kernelspec": {"name": "python3", "display_name": "Python 3"}}

@@ -110,6 +110,7 @@ def test_a_failure_is_the_same_each_time():
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_the_worked_solution_costs_as_much_as_itself():
     costs = check("16", "majority", {}).verdict.costs
     assert len(costs) == 3
@@ -117,6 +118,7 @@ def test_the_worked_solution_costs_as_much_as_itself():
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_costs_are_compared_with_those_of_the_worked_solution():
     shown = check("15", "detector", {"INTERVAL = 0.2": "INTERVAL = 0.1", "TIMEOUT = 1.0": "TIMEOUT = 0.6"})
     (_, *messages), (_, *seconds) = shown.verdict.costs
@@ -126,6 +128,7 @@ def test_costs_are_compared_with_those_of_the_worked_solution():
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_retries_that_outlive_their_request_are_a_cost():
     verdict = check("16", "majority", {"task.cancel()": "pass"}).verdict
     (label, yours, worked), *_ = verdict.costs
@@ -135,6 +138,7 @@ def test_retries_that_outlive_their_request_are_a_cost():
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("lesson", "name"),
     [
@@ -177,6 +181,7 @@ def test_the_search_reaches_its_situations_with_each_correct_solution(path):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_the_log_that_lesson_22_provides_passes_the_last_check_of_lesson_21():
     (given,) = (cell for cell in find_lesson("22", LESSONS).cells() if "hide-input" in cell.tags)
     assert verdict_on(find_lesson("21", LESSONS), "backtrack", given.source).outcome == "passed"

@@ -184,6 +184,7 @@ def test_a_wrong_solution_gets_its_hint_in_every_report(graded, tmp_path: Path):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_the_page_has_the_chart_of_a_failed_run(graded, tmp_path: Path):
     pytest.importorskip("bokeh")
     source = next(case.source for case in cases(find_lesson("13")) if case.mistake == "no-trap")
@@ -226,6 +227,7 @@ def test_a_failed_stage_is_replaced_by_the_worked_solution_where_the_notebook_do
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("code", "said", "seconds"),
     [

@@ -133,6 +133,7 @@ def test_a_solution_that_breaks_an_invariant_fails(name):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_jitter_gets_the_same_verdict_every_time():
     assert {verdict_on("cards", FULL_JITTER, seed).outcome for seed in range(4)} == {"passed"}
 

@@ -122,7 +122,11 @@ def test_unreached_token_does_not_pass():
     [
         ({"recover": False}, "kill_process"),
         ({"kiosk": CarelessKiosk}, "lose_reply"),
-        pytest.param({"checkpoint": sl.Checkpoint(messages=1)}, "kill_node:alpha", marks=pytest.mark.slow),
+        pytest.param(
+            {"checkpoint": sl.Checkpoint(messages=1)},
+            "kill_node:alpha",
+            marks=[pytest.mark.slow, pytest.mark.full],
+        ),
     ],
 )
 def test_one_invariant_exposes_each_wrong_shop(mistake, fault):
@@ -133,6 +137,7 @@ def test_one_invariant_exposes_each_wrong_shop(mistake, fault):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_the_right_shop_survives_every_single_fault_and_some_pairs():
     report = explore(shop(), runs=400)
     report.assert_ok()

@@ -196,6 +196,7 @@ def test_half_of_a_concurrent_call_is_found_only_if_checkpoints_may_interrupt_it
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.parametrize("recover", [True, False])
 def test_state_goes_backwards_only_without_recover(recover: bool, monkeypatch):
     create = workload.create
@@ -230,13 +231,14 @@ def test_state_goes_backwards_only_without_recover(recover: bool, monkeypatch):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(20))
-@pytest.mark.full_after(3)
+@pytest.mark.full
 def test_no_fault_violates_a_guarantee(seed: int):
     trial = play(FaultSchedule.generate(seed))
     assert trial.verdict is True, f"{trial}\nReproduce: superlearner nemesis --seed {seed}"
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_a_large_state_stays_whole_while_the_disk_fills(tmp_path: Path):
     mount = ["mount", "-t", "tmpfs", "-o", "size=200m", "tmpfs", str(tmp_path)]
     if subprocess.run(mount, capture_output=True, check=False).returncode:
@@ -333,6 +335,7 @@ def test_the_chaos_demo_fails_unless_every_check_of_the_nemesis_holds(holds: boo
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_machine_reports_leftovers_of_sandbox_and_cluster():
     with sl.Cluster(nodes=3) as cluster:
         connection = cluster._session.connection_info

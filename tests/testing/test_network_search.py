@@ -107,6 +107,7 @@ def test_a_token_fails_again_and_never_passes_on_corrected_code(report):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_the_result_is_the_same_in_another_interpreter(report):
     code = "from test_network_search import *; print(search('no_log_check', 0).counterexample.token)"
     other = subprocess.run(
@@ -197,6 +198,7 @@ def search(bug, seed, runs=500):
 
 
 @pytest.mark.slow
+@pytest.mark.full_after(3)
 @pytest.mark.parametrize("bug", [bug for bug in raft.BUGS if bug not in HARD])
 def test_the_search_finds_a_mistake_of_raft(bug):
     assert search(bug, 0).outcome == "failed"

@@ -85,7 +85,7 @@ def test_an_error_of_a_workload_is_a_verdict(monkeypatch):
 @pytest.mark.slow
 # With seed 21, a checkpoint's report arrives after one of its holders has restarted.
 @pytest.mark.parametrize("seed", [21, *range(20)])
-@pytest.mark.full_after(2)
+@pytest.mark.full_after(1)
 def test_a_long_schedule_violates_no_guarantee(seed: int):
     report = simulate_nemesis(FaultSchedule.generate(seed, 30.0, simulated=True))
     assert report.verdict is True, f"{report}\nReproduce: superlearner nemesis --simulated --seed {seed}"
@@ -176,6 +176,7 @@ PLANTED = [
 
 
 @pytest.mark.slow
+@pytest.mark.full_after(2)
 @pytest.mark.parametrize("planted", PLANTED, ids=lambda row: row[0].__name__)
 @pytest.mark.usefixtures("fixed_workloads")
 def test_a_planted_bug_is_caught(planted, monkeypatch):
@@ -194,6 +195,7 @@ def test_a_planted_bug_is_caught(planted, monkeypatch):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_a_durable_dict_that_overlooks_a_shared_value_is_caught(monkeypatch):
     monkeypatch.setattr(runner, "WORKLOADS", (TableClient,))
     monkeypatch.setattr(SharingCheck, "is_shared", lambda *_: False)
@@ -202,6 +204,7 @@ def test_a_durable_dict_that_overlooks_a_shared_value_is_caught(monkeypatch):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.usefixtures("fixed_workloads")
 def test_the_command_shrinks_a_failure_and_its_printed_command_reproduces_it(monkeypatch):
     bug, part, method, seed, seconds, _ = PLANTED[-1]

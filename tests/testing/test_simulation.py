@@ -22,7 +22,7 @@ CAUGHT_WITHIN = 200
 @pytest.mark.parametrize(
     "first", [pytest.param(n, marks=[pytest.mark.slow] * (n > 0)) for n in range(0, SEEDS, 40)]
 )
-@pytest.mark.full_after(3)
+@pytest.mark.full_after(1)
 def test_guarantees_hold_under_all_faults(first: int):
     for seed in range(first, first + 40):
         report = simulate(seed)
@@ -42,6 +42,7 @@ def test_guarantees_hold_with_a_thousand_nodes():
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_faults_reach_their_target_situations():
     kinds, outcomes = set(), set()
     for seed in range(60):
@@ -90,6 +91,7 @@ BROKEN = {
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("undo", "broken"),
     [
@@ -289,6 +291,7 @@ def test_regression_schedules_pass(mistake, broken, schedule, monkeypatch):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @settings(max_examples=60, deadline=None, derandomize=True)
 @given(schedules())
 def test_guarantees_hold_on_hypothesis_schedules(schedule: Schedule):

@@ -226,6 +226,7 @@ def test_an_action_that_fails_says_why_and_whether_it_took_effect(cluster):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_paused_node_is_shown_and_resumed_by_button(cluster):
     with Dashboard(cluster) as dashboard:
         select(dashboard, "@beta")
@@ -241,6 +242,7 @@ def test_paused_node_is_shown_and_resumed_by_button(cluster):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_alert_is_shown_until_resolved_and_acknowledged_by_button(cluster):
     with Dashboard(cluster) as dashboard:
         wait_for(dashboard.stage, lambda view: not view["state"]["alerts"])  # of what was broken before
@@ -260,6 +262,7 @@ def test_alert_is_shown_until_resolved_and_acknowledged_by_button(cluster):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_partition_without_quorum_is_shown_and_can_be_healed(cluster):
     with Dashboard(cluster) as dashboard:
         select(dashboard, "@alpha")

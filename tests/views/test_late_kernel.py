@@ -83,6 +83,7 @@ def page():
         assert errors == []
 
 
+@pytest.mark.full
 def test_escape_closes_actions_while_buttons_load(page):
     actions = page.locator(".actions")
     page.locator("[data-thing=hall]").focus()
@@ -95,6 +96,7 @@ def test_escape_closes_actions_while_buttons_load(page):
     assert page.evaluate("document.activeElement.dataset.thing") == "hall"
 
 
+@pytest.mark.full
 def test_focus_returns_to_buttons_once_loaded(page):
     page.locator("[data-thing=shop]").focus()
     page.keyboard.press("Enter")
@@ -108,6 +110,7 @@ def test_focus_returns_to_buttons_once_loaded(page):
     assert page.locator(".actions").is_hidden()
 
 
+@pytest.mark.full
 def test_a_click_counts_also_while_the_buttons_change(page):
     page.locator("[data-thing=hall]").click()
     page.evaluate("model.send = message => { window.sent = message }")
@@ -119,11 +122,13 @@ def test_a_click_counts_also_while_the_buttons_change(page):
     page.locator(".actions [data-action=restart]").wait_for()
 
 
+@pytest.mark.full
 def test_live_view_tracks_now_while_idle(page):
     behind = "Date.now() / 1000 - document.querySelector('.time').getAttribute('aria-valuenow')"
     assert 0 <= page.evaluate(behind) < 60
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("chosen", ["hall", "shop"])
 def test_the_actions_hide_nothing(page, chosen):
     page.locator(f"[data-thing={chosen}]").click()
@@ -141,6 +146,7 @@ def test_the_actions_hide_nothing(page, chosen):
         assert box["y"] + box["height"] <= bar["y"] or bar["y"] + bar["height"] <= box["y"]
 
 
+@pytest.mark.full
 def test_stopped_cluster_is_not_live_and_has_no_actions(page):
     page.evaluate("""() => {
         const { view } = traits, glance = { tone: "wrong", text: "The cluster has stopped.", advice: "Begin one." };
@@ -156,6 +162,7 @@ def test_stopped_cluster_is_not_live_and_has_no_actions(page):
     assert page.locator(".wrong button").count() == 0
 
 
+@pytest.mark.full
 def test_view_without_kernel_is_not_live_and_has_no_actions(page):
     page.evaluate("kernelIs(null, 'busy')")
     assert page.locator(".clock").inner_text() == "live"
@@ -177,6 +184,7 @@ TELL_EVENTS = """([first, last]) => {
 }"""
 
 
+@pytest.mark.full
 def test_feed_follows_newest_event_until_scrolled(page):
     log, reel = page.locator(".log"), page.locator(".reel")
     left = "one => -one.scrollTop"  # it begins at its end
@@ -189,6 +197,7 @@ def test_feed_follows_newest_event_until_scrolled(page):
     assert reel.evaluate(left) > 100
 
 
+@pytest.mark.full
 def test_removed_lines_are_freed(page):
     devtools = page.context.new_cdp_session(page)
 
@@ -211,6 +220,7 @@ TELL_SANDBOXES = """sandboxes => {
 }"""
 
 
+@pytest.mark.full
 def test_a_change_of_one_sandbox_leaves_the_others_alone(page):
     page.evaluate("""() => {
         window.touched = [];
@@ -223,6 +233,7 @@ def test_a_change_of_one_sandbox_leaves_the_others_alone(page):
     assert {text[:4] for text in page.evaluate("touched")} == {"hall"}
 
 
+@pytest.mark.full
 def test_choosing_a_node_shows_all_its_sandboxes(page):
     more = {f"box-{i}": {"node": "alpha", "epoch": 1, "status": "running"} for i in range(40)}
     page.evaluate(TELL_SANDBOXES, more)

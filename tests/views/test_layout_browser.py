@@ -46,6 +46,7 @@ def show(page, folder, record: Playback) -> None:
     page.goto(file.as_uri())
 
 
+@pytest.mark.full
 def test_failed_sandbox_shows_reason_outside_node_columns(page, tmp_path):
     show(page, tmp_path, Playback(run(kiosk=KIOSK)))
     kiosk = page.locator("[data-thing=kiosk]")
@@ -57,6 +58,7 @@ def test_failed_sandbox_shows_reason_outside_node_columns(page, tmp_path):
     assert line["y"] < kiosk.bounding_box()["y"]
 
 
+@pytest.mark.full
 def test_stage_reclaims_space_of_destroyed_sandboxes(page, tmp_path):
     picture = run(**MANY)
     record = Playback(picture)
@@ -74,6 +76,7 @@ def test_stage_reclaims_space_of_destroyed_sandboxes(page, tmp_path):
     assert stage.bounding_box()["height"] == low
 
 
+@pytest.mark.full
 def test_page_shows_how_to_restart_stopped_server(page, tmp_path):
     picture = run()
     record = Playback(replace(picture, cluster=replace(picture.cluster, control_plane="ended")))

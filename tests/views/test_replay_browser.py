@@ -8,6 +8,7 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).parent))
 
 import lab
+import pytest
 
 from superlearner.cluster.local.launch import start_daemon, stop_daemon
 
@@ -36,6 +37,7 @@ writers = [thread for thread in threading.enumerate() if thread.name == "superle
 print(len(widgets), "comms,", len(writers), "writers")"""
 
 
+@pytest.mark.full
 def test_an_experiment_is_shown_live_then_replayed_and_leaves_nothing_behind(tmp_path, request):
     from playwright.sync_api import expect
 

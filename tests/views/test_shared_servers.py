@@ -109,6 +109,7 @@ def test_notebook_7_sends_heartbeats_and_opens_the_dashboard_in_a_new_tab(tmp_pa
         assert opened.value.title() == "The cluster"
 
 
+@pytest.mark.full
 def test_an_html_export_has_questions_verdicts_and_images_instead_of_widgets(tmp_path):
     lab.write_notebook(tmp_path / "lesson.ipynb", *LESSON)
     convert = [sys.executable, "-m", "nbconvert", "--execute", "--to=html", "--no-input", "lesson.ipynb"]

@@ -209,6 +209,7 @@ class Spins(Counter):
     handle_call = spin
 
 
+@pytest.mark.full_after(1)
 @pytest.mark.parametrize(
     "forever",
     [
@@ -341,6 +342,7 @@ def test_invalid_arguments_open_no_panel(run, controls, message):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_a_real_repeat_is_plotted_on_top_and_leaves_the_users_cluster_alone():
     with sl.Cluster(1) as own, sweep(outage, lease=[8]) as panel:
         shop = own.create_sandbox("shop", Counter)
@@ -358,6 +360,7 @@ def test_a_real_repeat_is_plotted_on_top_and_leaves_the_users_cluster_alone():
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.parametrize("moment", ["starting", "running"])
 def test_closing_a_real_sweep_stops_its_cluster(moment):
     running = threading.Event()
@@ -384,7 +387,9 @@ def until(cluster, condition):
     pytest.fail("The condition never held.")
 
 
-@pytest.mark.parametrize("manager", [VirtualCluster, pytest.param(sl.Cluster, marks=pytest.mark.slow)])
+@pytest.mark.parametrize(
+    "manager", [VirtualCluster, pytest.param(sl.Cluster, marks=[pytest.mark.slow, pytest.mark.full])]
+)
 def test_each_slider_of_the_control_panel_has_its_effect(manager):
     with manager(2) as cluster:
         shop = cluster.create_sandbox("shop", Counter, node="alpha")
