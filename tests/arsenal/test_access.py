@@ -25,6 +25,7 @@ paths = st.lists(words | st.just("{}"), min_size=1, max_size=4).map(
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @given(paths, st.data())
 def test_path_parameters_round_trip(path, data):
     route = Route.parse(path)

@@ -122,6 +122,7 @@ def test_stale_plan_migrates_nothing(world: World, ask):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_unresponsive_sandbox_is_reported_beside_other_trees(world: World, ask):
     well, frozen = world.sandbox(node="beta"), world.sandbox(node="beta")
     world.afterwards(world.cluster.chaos.heal)
@@ -132,6 +133,7 @@ def test_unresponsive_sandbox_is_reported_beside_other_trees(world: World, ask):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_partition_that_isolates_server_can_be_healed(world: World, ask):
     world.afterwards(world.cluster.chaos.heal)
     made = ask("inject_fault", fault={"kind": "partition", "groups": [["alpha"], ["client"]]})
@@ -183,6 +185,7 @@ def test_killed_node_appears_in_all_queries(world: World, ask):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_cluster_recovers_from_scheduler_kill(world: World, ask):
     shop = world.sandbox(node="beta")
     shop.call("Counter", "increment")

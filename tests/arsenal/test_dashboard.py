@@ -188,6 +188,7 @@ def test_non_page_request_is_rejected(server):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_a_jupyter_server_shows_the_cluster_too(jupyter, world):
     assert jupyter.fetch("/dashboard").body.decode().count(JUPYTER_TOKEN) == 0
 

@@ -26,7 +26,7 @@ PATIENCE = 30.0
 SILENT = 40
 ANSWER = re.compile(rb"HTTP/1\.1 (\d{3}) ")
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.full, pytest.mark.slow, pytest.mark.timeout(240)]
 
 
 async def tried(port: int, attempt: Attempt) -> list[int]:
@@ -57,7 +57,6 @@ def is_right(attempt: Attempt, statuses: list[int]) -> bool:
             return statuses == []
 
 
-@pytest.mark.full
 def test_server_survives_ten_thousand_malformed_requests(cluster):
     with serving() as (process, where):
         url = where["url"].removesuffix("/api/v1")

@@ -13,7 +13,7 @@ from distributed import Client
 import superlearner as sl
 from superlearner.otp import GenServer, Reply
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.full]
 
 
 @pytest.fixture(scope="module")

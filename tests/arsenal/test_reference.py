@@ -243,6 +243,7 @@ def destroyed(cluster, id):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @each_operation
 def test_curl_example_works(one, world, server):
     as_on_the_page(world, one)

@@ -113,6 +113,7 @@ def test_the_methods_of_an_asynchronous_cluster_are_awaited(cluster):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_unresponsive_node_is_reported_beside_other_results(cluster, world, server):
     there = world.sandbox(node="gamma")
     cluster.chaos.pause_node("gamma")

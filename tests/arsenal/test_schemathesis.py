@@ -12,7 +12,7 @@ from arsenal_kit import JUPYTER_TOKEN
 
 from superlearner.cli import demo_app
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.full, pytest.mark.slow, pytest.mark.timeout(400)]
 
 #: What there is, so that not all that is asked ends with 404.
 SETTINGS = """
@@ -67,11 +67,9 @@ def shop(cluster):
     sandbox.stop()
 
 
-@pytest.mark.full
 def test_standalone_server_matches_openapi(shop, server, tmp_path):
     keeps_to_its_document(tmp_path, server.url, f"Bearer {server.tokens['admin']}")
 
 
-@pytest.mark.full  # the same routes again
 def test_jupyter_server_matches_openapi(shop, jupyter, tmp_path):
     keeps_to_its_document(tmp_path, jupyter.url, f"token {JUPYTER_TOKEN}")

@@ -23,7 +23,7 @@ from superlearner.server.standalone import serve_path
 
 
 @pytest.mark.slow
-@pytest.mark.full_after(1)
+@pytest.mark.full
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_serve_runs_until_stopped_and_leaks_nothing(number, tmp_path, monkeypatch):
     """With a cluster of its own, which it takes along, and with an operation of somebody else's module."""

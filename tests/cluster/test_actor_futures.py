@@ -122,6 +122,7 @@ def test_futures_wait_and_cancel_in_virtual_time():
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_an_actor_cancels_its_call_to_another(cluster):
     one, other = cluster.actor(Log), cluster.actor(Log)
     assert one.cancel_second(other).result() == (True, False)
@@ -129,6 +130,7 @@ def test_an_actor_cancels_its_call_to_another(cluster):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_calls_in_flight_fail_when_the_connection_closes(cluster, fresh, monkeypatch):
     monkeypatch.setattr("superlearner.cluster.client.actor_owner.CLOSE_TIMEOUT", 0.05)
     cluster.actor(Log, name=fresh)

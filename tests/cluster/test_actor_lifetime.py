@@ -85,6 +85,7 @@ def test_sent_calls_complete_after_the_proxy_is_dropped(cluster, tmp_path, durab
     assert parts(tmp_path) == 10
 
 
+@pytest.mark.full
 def test_calls_through_a_copy_complete_and_a_later_one_says_why_the_actor_is_gone(cluster, tmp_path):
     writer = cluster.actor(Writer)
     copied = copy.copy(writer)
@@ -105,6 +106,7 @@ def test_closing_waits_for_sent_calls(cluster, tmp_path, name):
     assert parts(tmp_path) == 10
 
 
+@pytest.mark.full
 def test_long_calls_complete_after_the_creator_has_closed(cluster, tmp_path, monkeypatch, caplog):
     monkeypatch.setattr(actor_owner, "CLOSE_TIMEOUT", 0.5)
     with connect(cluster) as client:
@@ -115,6 +117,7 @@ def test_long_calls_complete_after_the_creator_has_closed(cluster, tmp_path, mon
     assert parts(tmp_path) == 10
 
 
+@pytest.mark.full
 def test_all_actors_of_a_client_that_vanishes_are_destroyed():
     with (
         dask.config.set({"superlearner.connect-timeout": 3}),

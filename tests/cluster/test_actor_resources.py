@@ -82,6 +82,7 @@ def test_a_state_that_cannot_be_restored_is_refused_and_the_last_one_is_kept(clu
     assert holder.keep(list).result() == 2
 
 
+@pytest.mark.full
 def test_a_writable_file_is_refused_as_an_argument(cluster, fresh, tmp_path):
     holder = cluster.actor(Holder, name=fresh)
     with (tmp_path / "log").open("a+") as file, pytest.raises(errors.NotSerializable, match="pass its path"):
@@ -150,6 +151,7 @@ class Poller:
         threading.Event().wait()
 
 
+@pytest.mark.full
 def test_only_background_work_that_is_not_recreated_raises_an_alert(cluster, fresh):
     cluster.actor(Poller, name=fresh).result()
     cluster.migrate_sandbox(fresh)
@@ -197,6 +199,7 @@ class Till(GenServer):
         return Reply(total + amount, total + amount)
 
 
+@pytest.mark.full
 def test_a_recovering_child_keeps_what_it_has_acknowledged(cluster, fresh):
     app = child(Till, name="till", recover=True)
     shop = cluster.create_sandbox(fresh, app, checkpoint=sl.Checkpoint(durability="reply"))

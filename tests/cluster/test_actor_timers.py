@@ -307,6 +307,7 @@ def until(condition):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.parametrize("durable", [True, False])
 def test_a_timer_that_kills_the_process_three_times_is_consumed(cluster, fresh, durable):
     clock, sandbox = cluster.actor(Clock, name=fresh, durable=durable), cluster.sandbox(fresh)

@@ -13,7 +13,7 @@ from distributed import as_completed
 import superlearner as sl
 from superlearner.errors import NoPlacement
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.full]
 
 
 def submitter():
@@ -111,7 +111,6 @@ def test_the_stop_hook_blocks_in_the_actors_thread_after_concurrent_calls_are_ca
     assert (tmp_path / "log").read_text() == "cancelled stopped"
 
 
-@pytest.mark.full
 def test_the_resources_and_addresses_of_dask_workers_place_an_actor(tmp_path):
     with (
         dask_by_hand(tmp_path, ["a", "b"], worker=["--resources", "GPU=1"]) as address,

@@ -17,7 +17,7 @@ from distributed import Client
 
 import superlearner as sl
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.full]
 
 
 @pytest.fixture(scope="module")

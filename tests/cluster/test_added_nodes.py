@@ -11,6 +11,7 @@ import superlearner as sl
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_node_killed_while_joining_is_restarted():
     """Then its nanny has not yet noticed that the worker runs, and Dask would give it up."""
     killers = []

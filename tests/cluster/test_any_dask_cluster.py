@@ -102,6 +102,7 @@ def test_a_retired_worker_keeps_its_lease_until_all_is_saved(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_large_acknowledged_state_survives_the_only_worker(tmp_path):
     with dask_by_hand(tmp_path, ["a"]) as address, sl.connect(address) as cluster:
         wait_for_nodes(cluster, 1)

@@ -479,6 +479,7 @@ def limited():
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_oversized_reply_is_rejected_and_memory_is_freed(limited):
     answers = limited
     host = psutil.Process(answers.info().pid)
@@ -492,6 +493,7 @@ def test_oversized_reply_is_rejected_and_memory_is_freed(limited):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_large_message_spares_neighbours_and_memory(cluster, fresh):
     one, other = (
         cluster.create_sandbox(f"{fresh}-{n}", child(Answers, name="answers"), node="alpha") for n in range(2)
@@ -527,6 +529,7 @@ class Plain:
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_closed_cluster_raises_and_close_is_idempotent():
     cluster = sl.Cluster(nodes=1)
     sandbox = cluster.create_sandbox("shop", shop())

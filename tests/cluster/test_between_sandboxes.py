@@ -404,6 +404,7 @@ class TestNodeLoss:
             joined()
 
     @pytest.mark.slow
+    @pytest.mark.full
     def test_frozen_node_is_lost_when_lease_expires(self, cluster, fresh, pair, meanwhile):
         a, _ = pair
         frozen = cluster.create_sandbox(fresh, talkers(), node="gamma")

@@ -90,6 +90,7 @@ def test_a_blocked_worker_or_scheduler_restarts_nothing(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_calls_wait_in_order_while_a_blocked_scheduler_suspends_their_actor(local, fresh):
     cluster, client = local
     counter = cluster.actor(Counter, name=fresh, durable=True)

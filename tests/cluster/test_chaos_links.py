@@ -242,6 +242,7 @@ def test_everything_can_be_awaited(cluster, counters):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_node_death_behind_cut_is_noticed_after_healing(cluster, counters):
     cluster.chaos.cut("scheduler", "gamma")
     with (
@@ -257,6 +258,7 @@ def test_node_death_behind_cut_is_noticed_after_healing(cluster, counters):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_a_frozen_node_can_be_killed(cluster, counters):
     cluster.chaos.pause_node("gamma")
     with awaiting(cluster, "node_joined", node="gamma") as back:
@@ -288,6 +290,7 @@ def test_partitioned_node_is_replaced_fenced_and_rejoins():
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_node_that_lost_its_scheduler_is_restarted(cluster, counters):
     (before,) = [node.pid for node in cluster.nodes() if node.name == "gamma"]
     with awaiting(cluster, "node_joined", timeout=60.0, node="gamma") as joined:
@@ -303,6 +306,7 @@ def test_node_that_lost_its_scheduler_is_restarted(cluster, counters):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_a_cluster_can_be_closed_while_everything_is_broken():
     with sl.Cluster(nodes=["one", "two"]) as broken:
         pids = [node.pid for node in broken.nodes()]

@@ -38,6 +38,7 @@ def test_every_method_can_be_awaited():
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_sandboxes_outlive_their_creator():
     made = """
 import superlearner as sl
@@ -111,6 +112,7 @@ time.sleep(60)""",
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_cluster_starts_with_long_temporary_path(tmp_path):
     folder = tmp_path / ("a-folder-of-the-batch-system" * 4)
     folder.mkdir()
@@ -195,6 +197,7 @@ def test_manually_started_dask_cluster_runs_sandboxes(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_stop_for_restart_saves_latest_state(monkeypatch, tmp_path):
     monkeypatch.setenv("SUPERLEARNER_STATE_DIR", str(tmp_path))
     cluster = sl.connect(nodes=1)
@@ -296,7 +299,7 @@ def dask_that_has(folder, scheduler_has, workers_have):
 
 
 @pytest.mark.slow
-@pytest.mark.full_after(1)
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("scheduler_has", "workers_have", "says"),
     [

@@ -104,6 +104,7 @@ def test_local_cluster_honours_dashboard_link_but_not_scheduler_timeouts(
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_a_local_cluster_follows_the_tasks_and_keeps_nodes_with_sandboxes():
     with sl.Cluster(n_workers=1) as cluster, cluster.get_client() as client:
         cluster.create_sandbox("shop", Counter)

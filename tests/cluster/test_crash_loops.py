@@ -47,6 +47,7 @@ def doomed():
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_crash_loop_tries_each_node_and_fails_until_restarted(cluster, fresh):
     with awaiting(cluster, "sandbox_failed", sandbox=fresh) as failed:
         sandbox = cluster.create_sandbox(fresh, doomed(), max_restarts=1, max_seconds=60.0)
@@ -102,6 +103,7 @@ def on_the_scheduler(sandbox):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_owner_checkpoints_count_after_aborted_migration(cluster, fresh):
     sandbox = cluster.create_sandbox(fresh, shop(), node="alpha", checkpoint=sl.Checkpoint(every=None))
     sandbox.call("counter", "increment")
@@ -128,6 +130,7 @@ def test_owner_checkpoints_count_after_aborted_migration(cluster, fresh):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_late_report_from_killed_worker_is_ignored(cluster, fresh):
     def facts(dask_scheduler):
         return dict(dask_scheduler.plugins["superlearner"].node_facts["beta"])
@@ -152,6 +155,7 @@ def test_late_report_from_killed_worker_is_ignored(cluster, fresh):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_instance_creation_failure_is_reported_and_node_survives(cluster, fresh):
     def take_away(dask_worker):
         dask_worker.plugins["superlearner-node"].begin = None
@@ -170,6 +174,7 @@ def test_instance_creation_failure_is_reported_and_node_survives(cluster, fresh)
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_lost_node_gets_no_requests(cluster):
     async def fetching(address, dask_worker):
         agent = dask_worker.plugins["superlearner-node"]

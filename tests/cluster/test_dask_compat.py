@@ -260,6 +260,7 @@ def at_startup(tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_a_local_cluster_names_the_missing_internal_and_the_tested_versions(at_startup):
     at_startup("import distributed; del distributed.Nanny._on_worker_exit")
     with pytest.raises(

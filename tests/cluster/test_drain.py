@@ -50,6 +50,7 @@ def test_a_node_is_drained_under_a_stream_of_calls_and_retired():
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_drain_plan_is_shown_before_execution():
     async def work():
         async with sl.Cluster(nodes=2, asynchronous=True) as cluster:

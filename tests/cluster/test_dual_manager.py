@@ -318,7 +318,7 @@ manager.promote({id!r})
 
 
 @pytest.mark.slow
-@pytest.mark.full_after(1)
+@pytest.mark.full
 @pytest.mark.parametrize("arrives", [True, False])
 def test_crash_during_promotion_leaves_one_sandbox(cluster, fresh, tmp_path, arrives):
     keys = ("tls_ca_file", "tls_client_key", "tls_client_cert")

@@ -176,6 +176,7 @@ async def kill_under_a_stream(cluster, connect):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @ALL_ROUNDS
 def test_acknowledged_state_survives_node_loss():
     async def work():

@@ -57,6 +57,7 @@ def count_with_temporary_keys():
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_a_local_dask_cluster_with_temporary_keys():
     as_a_script(count_with_temporary_keys)
 

@@ -115,6 +115,7 @@ def test_requests_to_lost_sandbox_time_out_without_quorum(fresh):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_node_that_wakes_within_lease_continues(cluster, fresh):
     sandbox = cluster.create_sandbox(fresh, shop(), node="beta")
     sandbox.call("counter", "increment")

@@ -128,6 +128,7 @@ def test_destroyed_member_leaves_its_group(cluster, group):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_members_of_lost_node_recover_once_in_order(cluster, group):
     ids = [f"{name}-{group}" for name in ("db", "web", "cache", "mail")]
     cluster.create_group(group, strategy="one_for_all", max_restarts=0)
@@ -181,6 +182,7 @@ def test_anti_affinity_separates_sandboxes(cluster, fresh):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_a_node_can_be_added_with_labels(cluster, fresh):
     assert cluster.add_node("delta", labels={"gpu": "yes"}).labels == {"gpu": "yes"}
     assert cluster.create_sandbox(fresh, shop(), node_selector={"gpu": "yes"}).info().node == "delta"

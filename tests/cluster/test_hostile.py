@@ -16,7 +16,7 @@ from cluster_kit import awaiting
 import superlearner as sl
 from superlearner.otp import GenServer, Reply, child, supervisor
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.full]
 
 
 class Obedient(GenServer):
@@ -144,7 +144,6 @@ def breed_and_leave():
     os._exit(number)
 
 
-@pytest.mark.full
 def test_twenty_hostile_sandboxes_leave_nothing_behind_on_their_node(cluster, neighbour):
     (node,) = [node for node in cluster.nodes() if node.name == "beta"]
     server, folder = fork_server_of(neighbour)

@@ -209,6 +209,7 @@ def test_next_cluster_continues_numbering(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_cluster_runs_with_unwritable_journal(small_disk, monkeypatch):
     monkeypatch.setenv("SUPERLEARNER_STATE_DIR", str(small_disk))
     try:

@@ -177,6 +177,7 @@ second.call("server", 1)
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.filterwarnings("ignore")
 def test_notebook_definitions_and_local_modules_work(tmp_path):
     for name, text in MODULES.items():

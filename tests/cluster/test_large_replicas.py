@@ -266,7 +266,7 @@ def test_the_file_of_a_dropped_state_is_deleted_at_once_after_a_failed_write(
 
 
 @pytest.mark.slow
-@pytest.mark.full_after(1)
+@pytest.mark.full
 @pytest.mark.parametrize("reachable", [True, False])
 def test_state_directory_stores_unreplicated_state(tmp_path, reachable):
     async def work():

@@ -116,6 +116,7 @@ time.sleep(60)
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_killed_program_leaves_state_but_no_process(tmp_path):
     code = OWNER.format(tests=str(Path(__file__).parent), path=str(tmp_path / "state"))
     with subprocess.Popen([sys.executable, "-c", code], stdout=subprocess.PIPE, text=True) as owner:

@@ -19,7 +19,11 @@ DURABLE = sl.Checkpoint(every=None, durability="reply")
 
 
 @pytest.fixture(
-    scope="module", params=[pytest.param(one, marks=[pytest.mark.slow] * ("dual" in one)) for one in SUBJECTS]
+    scope="module",
+    params=[
+        pytest.param(one, marks=[pytest.mark.slow, pytest.mark.full] if "dual" in one else [])
+        for one in SUBJECTS
+    ],
 )
 def subject(request) -> str:
     return request.param
@@ -438,6 +442,7 @@ class TestCleanup:
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.parametrize("subject", SUBJECTS[:-1])
 def test_closed_manager_leaks_nothing(subject, cluster):
     known = set(psutil.Process().children())

@@ -158,6 +158,7 @@ def test_a_new_cluster_has_every_acknowledged_call_after_all_processes_and_disks
         wait_until(lambda: Bucket(url, options(s3_endpoint)).keys("sandboxes") == [])
 
 
+@pytest.mark.full
 def test_an_outage_gives_not_durable_and_an_alert_and_credentials_stay_private(dask, url, s3_endpoint):
     running = dask(env={"DASK_SUPERLEARNER__STORE_LEASE": "60"})
     for where, given in [(url, {"secret": "wrong"}), ("s3://no-such-bucket/state", {})]:
@@ -328,6 +329,7 @@ def test_a_worker_that_starts_during_an_outage_runs_tasks_and_joins_afterwards(d
         wait_until(lambda: not [alert for alert in cluster.alerts("firing") if alert.node == "gamma"])
 
 
+@pytest.mark.full
 def test_a_frozen_scheduler_that_wakes_up_commits_nothing(dask, url, s3_endpoint):
     old, new, store = dask(), dask(), {"state_dir": url, "storage_options": options(s3_endpoint)}
     with sl.connect(old.address, **store) as former:

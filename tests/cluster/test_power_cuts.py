@@ -224,6 +224,7 @@ def test_replies_share_a_sync_that_does_not_block_the_event_loop(disk):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_a_stalled_or_failed_sync_is_reported(disk, monkeypatch):
     monkeypatch.setattr(checkpoint_writer, "SYNC_OVERDUE", 0.05)
     with sl.LocalSandboxManager(disk.state) as manager:

@@ -93,6 +93,7 @@ def no_route(monkeypatch):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.filterwarnings("ignore::superlearner.DurabilityWarning")
 def test_relayed_calls_keep_their_order_and_guarantees(no_route):
     async def work():

@@ -99,6 +99,7 @@ def grouped(cluster, group, *ids, **options):
     return [cluster.sandbox(id) for id in ids]
 
 
+@pytest.mark.full
 def test_groups_recover_with_scheduler():
     ids = ("web", "db", "cache")  # in another order than that of their names
     with sl.Cluster(nodes=2) as cluster:

@@ -62,6 +62,7 @@ def test_a_scheduler_configured_with_a_url_does_not_run_without_a_state_director
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_every_worker_proves_that_it_shares_the_directory(tmp_path):
     elsewhere, workers = tmp_path / "another machine", []
     (elsewhere / "state").mkdir(parents=True)

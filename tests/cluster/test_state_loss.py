@@ -16,7 +16,7 @@ from distributed import Client
 import superlearner as sl
 from superlearner.errors import CheckpointFailed, DrainFailed
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.full]
 
 
 class Counter:
@@ -74,7 +74,6 @@ def name(cluster, fresh):
         cluster.destroy_sandbox(sandbox.id)
 
 
-@pytest.mark.full
 @pytest.mark.parametrize("cls", [Ledger, Wrapper])
 def test_migration_and_drain_roll_back_if_the_state_does_not_load(cluster, name, tmp_path, cls):
     actor = cluster.actor(cls, tmp_path, name=name, node="alpha")
@@ -86,7 +85,6 @@ def test_migration_and_drain_roll_back_if_the_state_does_not_load(cluster, name,
     assert (add(actor), cluster.sandbox(name).info().node) == (11, "alpha")
 
 
-@pytest.mark.full
 def test_promotion_rolls_back_if_the_state_does_not_load(cluster, name, tmp_path):
     with sl.DualSandboxManager(cluster) as manager:
         actor = manager.actor(Ledger, tmp_path, name=name, node="local")
@@ -124,7 +122,6 @@ def test_durable_sandbox_falls_back_only_on_request(cluster, name):
     assert actor.n == 1
 
 
-@pytest.mark.full
 def test_unpicklable_attribute_does_not_erase_acknowledged_state(cluster, name):
     actor = cluster.actor(Counter, name=name, durable=True)
     add(actor, 3)
@@ -135,7 +132,6 @@ def test_unpicklable_attribute_does_not_erase_acknowledged_state(cluster, name):
     assert add(actor) == 4
 
 
-@pytest.mark.full
 def test_promoted_state_survives_an_immediate_scheduler_crash(cluster, name):
     with sl.DualSandboxManager(cluster) as manager:
         add(manager.actor(Counter, name=name, node="local", durable=True), 3)
@@ -150,7 +146,6 @@ def restart_scheduler(cluster):
         reconnected()
 
 
-@pytest.mark.full
 def test_lost_state_and_its_reset_outlive_the_scheduler(cluster, name):
     actor = cluster.actor(Counter, name=name, durable=True)
     add(actor, 3)
@@ -170,7 +165,6 @@ def test_lost_state_and_its_reset_outlive_the_scheduler(cluster, name):
     assert add(actor) == 1
 
 
-@pytest.mark.full
 def test_durable_actor_fails_until_reset_when_all_replicas_are_gone(tmp_path):
     with dask_by_hand(tmp_path, ["a", "b"], worker=["--no-nanny"]) as address, sl.connect(address) as cluster:
         with awaiting(cluster, "node_joined", 60) as joined:
@@ -199,7 +193,6 @@ def test_durable_actor_fails_until_reset_when_all_replicas_are_gone(tmp_path):
             end([replacement])
 
 
-@pytest.mark.full
 def test_durable_actor_survives_tasks_that_exhaust_the_memory_of_all_workers(tmp_path):
     def hungry(_number):
         data = b"x" * 300 * 2**20

@@ -329,6 +329,7 @@ def test_http_options_apply_without_a_panic_in_obstore(s3_endpoint, allow_http):
     assert (bucket.why_unusable() is None) == allow_http
 
 
+@pytest.mark.full
 @slow
 def test_the_environment_does_not_alter_an_explicit_endpoint_or_keys(store, s3_endpoint, proxy, monkeypatch):
     monkeypatch.setenv("AWS_ENDPOINT_URL_S3", proxy.endpoint)
@@ -374,6 +375,7 @@ def test_one_upload_neither_stops_renewals_nor_outlives_its_sandbox(store, proxy
     wait_until(lambda: store.names() == [])
 
 
+@pytest.mark.full
 @slow
 def test_a_failed_deletion_is_retried(store, proxy):
     registry = store.registry()
@@ -393,6 +395,7 @@ def test_the_fence_stops_the_former_owner_before_its_successor_has_written(store
         old.put(store.version(1, 2), 3)
 
 
+@pytest.mark.full
 @slow
 def test_a_commit_survives_each_fault_and_takes_effect_once(store, proxy, short_timeouts):
     files = store.start(store.registry(), 1)
@@ -502,6 +505,7 @@ def test_an_upload_whose_parts_are_too_slow_is_repeated_with_the_long_timeout(st
     assert contents(files.others("shop", ())) == contents([version])
 
 
+@pytest.mark.full
 @slow
 def test_a_failed_upload_commits_nothing_and_old_objects_are_deleted(store, proxy):
     registry = store.registry()
@@ -533,6 +537,7 @@ def test_a_takeover_deletes_more_than_a_page_of_orphans_and_nothing_else(store, 
     wait_until(lambda: store.names() == ["head", "notes.txt", "spec"])
 
 
+@pytest.mark.full
 @slow
 def test_missing_objects_are_reported_and_never_pass_for_an_empty_state(store):
     first, bucket = store.registry(), store.location
@@ -576,6 +581,7 @@ def test_a_scheduler_that_was_cut_off_is_waited_out_and_can_commit_nothing(store
     assert (store.registry().ids(), store.names()) == (["shop"], ["head", "spec"])
 
 
+@pytest.mark.full
 @slow
 def test_the_probe_refuses_a_store_that_ignores_conditions_and_leaves_nothing(store, proxy):
     proxy.fault = lambda *_: "ignore conditions"

@@ -88,7 +88,7 @@ def migrate(cluster, name):
 
 
 @pytest.mark.slow
-@pytest.mark.full_after(2)
+@pytest.mark.full
 @pytest.mark.parametrize("name", PROGRAMS)
 def test_a_ported_program_gives_the_results_of_a_plain_object(cluster, programs, fresh, name):
     def start(program, edit=("", "")):

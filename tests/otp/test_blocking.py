@@ -406,6 +406,7 @@ class TestInterrupt:
         thread.join()
 
     @pytest.mark.slow
+    @pytest.mark.full
     def test_ctrl_c_returns_control_and_frees_the_cpu(self):
         program = """
 import threading, time

@@ -61,6 +61,7 @@ def line_with(process: subprocess.Popen[str], text: str) -> str:
 # -- demo -----------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.full
 def test_the_demo_verifies_every_step_and_leaves_nothing_behind():
     done = run("demo", "--json")
     assert done.returncode == 0, done.stderr
@@ -122,6 +123,7 @@ def test_interrupted_demo_leaks_nothing(words: str, after: str, number: signal.S
 # -- the local cluster ----------------------------------------------------------------------------------------
 
 
+@pytest.mark.full
 def test_cluster_start_status_and_stop():
     first = json.loads(run("start", "--nodes", "2", "--json").stdout)
     try:

@@ -53,7 +53,7 @@ LEAKS = {
 
 
 @pytest.mark.slow
-@pytest.mark.full_after(2)
+@pytest.mark.full
 @pytest.mark.parametrize("kind", LEAKS)
 def test_a_module_that_leaves_something_behind_fails(kind: str, tmp_path: Path):
     done = run_pytest(tmp_path, LEAKS[kind])

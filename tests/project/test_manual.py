@@ -68,6 +68,7 @@ def test_the_first_example_has_ten_lines_and_runs(tmp_path: Path):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_the_example_with_a_dask_cluster_runs(tmp_path: Path):
     assert run_script(DOCS / "dask.md", tmp_path) == "42\n"
 

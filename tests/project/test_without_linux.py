@@ -50,6 +50,7 @@ def test_start_names_the_alternatives():
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.usefixtures("without_linux")
 def test_doctor_passes_and_names_the_alternatives():
     checks = {check["name"]: check for check in json.loads(run("doctor", "--json"))["checks"]}

@@ -10,10 +10,9 @@ from record import PYTHON
 from releases import RELEASES, read
 from stored import kill_everything, running
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.full, pytest.mark.slow, pytest.mark.timeout(300)]
 
 
-@pytest.mark.full
 @pytest.mark.parametrize("release", RELEASES, ids=lambda folder: folder.name)
 def test_changes_to_old_state_survive_another_crash(release: Path, tmp_path: Path):
     state = shutil.copytree(release / "state", tmp_path / "state")

@@ -128,6 +128,7 @@ async def test_child_processes_are_refused_at_the_limit(node):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @on_a_node
 async def test_excess_grandchildren_kill_host_and_name_the_limit(node):
     def breed():
@@ -148,6 +149,7 @@ class StuckAtStart(Counter):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.parametrize(
     "app",
     [supervisor([child(SlowToStart)]), supervisor([child(StuckAtStart)]), "never_imported:app"],
@@ -178,6 +180,7 @@ async def test_limits_hold_while_the_sandbox_starts(node):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @on_a_node
 async def test_memory_shared_with_children_counts_once(node):
     def share():
@@ -207,6 +210,7 @@ async def test_exited_programs_do_not_count(node):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @on_a_node
 async def test_empty_files_count_against_disk_limit(node):
     def litter():
@@ -219,6 +223,7 @@ async def test_empty_files_count_against_disk_limit(node):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @on_a_node
 async def test_child_processes_are_limited_by_default(node):
     def breed():

@@ -16,7 +16,7 @@ from superlearner.errors import StartFailed
 from superlearner.sandbox.instance.host_connection import load_frame
 from superlearner.sandbox.spawn.forkserver import ForkServer
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.full]
 
 
 def refuse():

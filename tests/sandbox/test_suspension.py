@@ -58,6 +58,7 @@ async def test_a_suspended_host_is_not_blamed_and_resumes_with_its_memory(node):
         assert await box.do(os.getpid) == pid
 
 
+@pytest.mark.full
 @on_a_node
 async def test_a_host_that_was_paused_before_the_suspension_stays_paused(node):
     async with leased(node) as lease:
@@ -72,6 +73,7 @@ async def test_a_host_that_was_paused_before_the_suspension_stays_paused(node):
         os.kill(pid, signal.SIGCONT)
 
 
+@pytest.mark.full
 @on_a_node
 async def test_a_start_during_a_suspension_does_not_time_out(node):
     async with leased(node) as lease:

@@ -25,6 +25,7 @@ def running(monkeypatch):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_template_forks_node_servers_until_killed(running, tmp_path, monkeypatch):
     (tmp_path / "beside.py").write_text("answer = 42")
     monkeypatch.syspath_prepend(tmp_path)

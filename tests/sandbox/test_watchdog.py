@@ -32,6 +32,7 @@ async def test_restart_restores_checkpoint(node):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @on_a_node
 async def test_the_restarts_count_against_the_intensity(node):
     box = await node.start(max_restarts=1, max_seconds=60.0, **HASTY)

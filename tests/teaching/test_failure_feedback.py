@@ -176,6 +176,7 @@ def test_the_bank_of_lesson_14_has_nothing_but_its_method():
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_a_wrong_restart_window_is_shrunk_and_shown_with_the_time_of_each_crash(notebook):
     cell = notebook("13", "intensity")
     shown = cell.check({" if now - at <= max_seconds": ""})

@@ -74,7 +74,7 @@ def short_patience(monkeypatch):
 
 
 @pytest.mark.slow
-@pytest.mark.full_after(1)
+@pytest.mark.full
 @pytest.mark.usefixtures("short_patience")
 @pytest.mark.parametrize(
     ("app", "said"),
@@ -106,6 +106,7 @@ def test_the_learners_own_process_is_named_when_another_one_waits_for_it():
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_interrupt_stops_the_check(tmp_path):
     program = textwrap.dedent("""
         import sys

@@ -72,7 +72,7 @@ WRONG = [
 
 
 @pytest.mark.slow
-@pytest.mark.full_after(2)
+@pytest.mark.full
 @pytest.mark.parametrize(("number", "id", "replaced", "told"), WRONG)
 def test_feedback_names_cause_rather_than_symptom(manager, number, id, replaced, told):
     lesson = find_lesson(number, LESSONS)

@@ -24,27 +24,21 @@ from superlearner.testing.virtual import browser
 
 COURSE = find_lessons(Path(__file__).parents[2] / "lessons")
 LESSONS = [lesson for lesson in COURSE if lesson.part and lesson.name not in REAL_ONLY]
-each_lesson = pytest.mark.parametrize(
-    "lesson",
-    [pytest.param(one, id=one.name, marks=pytest.mark.full if one.part > 1 else ()) for one in LESSONS],
-)
+each_lesson = pytest.mark.parametrize("lesson", LESSONS, ids=lambda lesson: lesson.name)
 
 
-def exercise_cases():
-    """Yield each exercise's starter, worked solution and one wrong solution for each of its mistakes.
-
-    The standard run has the starter and the first mistake; it runs the worked solutions under nbval.
-    """
-    for lesson in COURSE:
-        for case in cases(lesson):
-            standard = ["starter", *(mistake.id for mistake in case.exercise.mistakes[:1])]
-            marks = () if case.name in standard else pytest.mark.full
-            yield pytest.param(case, id=f"{lesson.name}-{case.exercise.id}-{case.name}", marks=marks)
+#: Each exercise's starter and worked solution, and one wrong solution for each of its mistakes.
+CASES = [
+    pytest.param(case, id=f"{lesson.name}-{case.exercise.id}-{case.name}")
+    for lesson in COURSE
+    for case in cases(lesson)
+]
 
 
 #: A hall of lesson 9 keeps an open file in its state, and here it is in this interpreter.
 pytestmark = [
     pytest.mark.slow,
+    pytest.mark.full,
     pytest.mark.filterwarnings(
         "ignore:Exception ignored in. <_io.FileIO:pytest.PytestUnraisableExceptionWarning"
     ),
@@ -57,7 +51,7 @@ def cluster():
         yield cluster
 
 
-@pytest.mark.parametrize("case", list(exercise_cases()))
+@pytest.mark.parametrize("case", CASES)
 def test_solution_gets_expected_verdict(case, cluster):
     unshrunk = replace(case.exercise, simpler=lambda _steps: ())  # it takes longer; the corpus is shrunk
     seen = replace(case, exercise=unshrunk).observe(cluster)
@@ -92,7 +86,6 @@ def play(monkeypatch, capsys):
 
 
 @each_lesson
-@pytest.mark.full
 def test_a_solved_lesson_passes_all_its_checks(lesson, play):
     played = play(cells_of(lesson, solution=True))
     said = "\n".join(text for _, text in played if "[passed]" not in text)
@@ -108,6 +101,5 @@ def test_a_prediction_counts_after_the_simulated_clock_has_fallen_behind(play, m
 
 
 @each_lesson
-@pytest.mark.full_after(2)
 def test_untouched_lesson_completes_with_not_tried(lesson, play):
     assert verdicts(play(cells_of(lesson, solution=False))) == [(id, "not tried") for id in to_try(lesson)]

@@ -23,7 +23,7 @@ sys.path.insert(0, str(Path(__file__).parents[1] / "views"))
 
 import lab
 
-pytestmark = lab.marks()
+pytestmark = [*lab.marks(), pytest.mark.full]
 
 #: For each experiment, the failure that the learner must see without scrolling or clicking.
 FAILURES = {
@@ -159,7 +159,6 @@ def use_sliders(cell) -> None:
 
 
 @pytest.mark.parametrize("number", FAILURES)
-@pytest.mark.full_after(1)
 def test_failures_are_visible_and_sliders_drive_the_chart(number, served, page, tmp_path):
     (url, folder), lesson = served, find_lesson(number, lab.ROOT)
     questions, played = lesson.questions(), []
@@ -195,7 +194,6 @@ def test_failures_are_visible_and_sliders_drive_the_chart(number, served, page, 
     assert len(saved) < 2_000_000
 
 
-@pytest.mark.full
 def test_the_tour_and_the_first_quiz_question_need_no_scrolling(served, page, tmp_path):
     cells = play(page, served[0], "00_start_here")
     tour, _ = next(cells)
@@ -213,7 +211,6 @@ def test_the_tour_and_the_first_quiz_question_need_no_scrolling(served, page, tm
     list(cells)
 
 
-@pytest.mark.full
 def test_a_lesson_runs_on_a_simulated_cluster_without_linux(tmp_path, monkeypatch):
     lesson, judged = find_lesson("01", lab.ROOT), []
     with lab.browser_page(1366, 850) as page:

@@ -104,6 +104,7 @@ def false_verdicts(played: list[tuple[str, str]], deserved: dict[str, str]) -> l
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.usefixtures("running_cluster")
 def test_check_reports_failed_cell_instead_of_judging_stale_code():
     setup, counter = cells_of(FIRST, solution=True)[:2]

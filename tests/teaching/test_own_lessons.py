@@ -155,6 +155,7 @@ def test_running_names_the_line_of_a_mistake(lesson, file, old, new, said):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_a_wrong_solution_fails_the_check(lesson):
     change(lesson / "lesson.md", "if sold == 3", "if sold == 4")
     lessons("build")

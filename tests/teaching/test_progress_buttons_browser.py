@@ -14,12 +14,11 @@ import pytest
 
 from superlearner.teaching.classroom import Classroom
 
-pytestmark = lab.marks()
+pytestmark = [*lab.marks(), pytest.mark.full]
 
 EARLIER = "lesson,question,done,outcome,first\n02_someone_is_watching,hall,True,passed,wrong\n"
 
 
-@pytest.mark.full
 def test_imported_progress_is_shown_and_downloaded_again(tmp_path):
     cells = [nbformat.v4.new_code_cell("import superlearner as sl\nsl.progress()")]
     kernel = {"kernelspec": {"name": "python3", "display_name": "Python 3"}}

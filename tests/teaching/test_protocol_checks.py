@@ -103,6 +103,7 @@ def test_timers_that_spin_are_stopped():
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_a_failure_is_the_same_each_time():
     twice = [check("15", "votes", {" if node.voted_for in (None, peer):": ":"}).text for _ in range(2)]
     assert "has two leaders" in twice[0]

@@ -117,7 +117,7 @@ class NoCluster:
 
 
 @pytest.mark.slow
-@pytest.mark.full_after(3)
+@pytest.mark.full
 @pytest.mark.parametrize("lesson", RECORDED, ids=lambda lesson: lesson.name)
 def test_verdict_is_correct_in_any_order_of_steps(lesson, tmp_path, monkeypatch):
     questions, seen = lesson.questions(), RECORDED[lesson]

@@ -14,7 +14,7 @@ sys.path.insert(0, str(Path(__file__).parents[1] / "views"))
 import lab
 import pytest
 
-pytestmark = lab.marks()
+pytestmark = [*lab.marks(), pytest.mark.full]
 
 CELL = """\
 from superlearner.teaching import lesson
@@ -22,7 +22,6 @@ from superlearner.teaching.ui.reset_button import ResetButton
 ResetButton(lesson("01_a_process_that_dies").lesson)"""
 
 
-@pytest.mark.full
 def test_a_double_click_makes_one_copy_beside_the_notebook_and_its_link_opens_it(tmp_path):
     folder = tmp_path / "my lessons"
     folder.mkdir()

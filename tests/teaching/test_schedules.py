@@ -22,7 +22,7 @@ from superlearner.testing import VirtualCluster
 from superlearner.views.replay.storyboard import opened_state
 from superlearner.views.stage.layout import text
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.full]
 
 LESSONS = Path(__file__).parents[2] / "lessons"
 LESSON = find_lesson("12", LESSONS)
@@ -68,7 +68,6 @@ BROKEN = [
 ]
 
 
-@pytest.mark.full_after(1)
 @pytest.mark.parametrize(("replaced", "message", "fault"), BROKEN)
 def test_violation_shows_simplest_fault_and_replay(q, replaced, message, fault):
     shown = q.check("shop", shop(replaced))
@@ -117,7 +116,6 @@ SHOPS = {
 }
 
 
-@pytest.mark.full
 @pytest.mark.parametrize(("replaced", "outcome", "mistake"), SHOPS.values(), ids=SHOPS)
 def test_shop_is_judged_by_guarantees_and_not_implementation(replaced, outcome, mistake):
     with VirtualCluster() as cluster:
@@ -129,7 +127,6 @@ def searching(*searches):
     return replace(SHOP, schedule=("order 1",), explore=searches)
 
 
-@pytest.mark.full
 def test_a_solution_with_real_randomness_is_still_explored(cluster):
     pause = "await asyncio.sleep(secrets.randbelow(10**6) / 10**7)\n        return Reply(ticket"
     given = shop(("class Kiosk", "import asyncio, secrets\nclass Kiosk"), ("return Reply(ticket", pause))
@@ -138,13 +135,11 @@ def test_a_solution_with_real_randomness_is_still_explored(cluster):
     assert (judge(exercise, seen).outcome, seen.explored) == ("passed", 2)
 
 
-@pytest.mark.full
 def test_a_search_that_never_enters_the_explored_block_is_an_error_of_the_lesson(cluster):
     with pytest.raises(InvalidLesson, match="explores no faults"):
         run_solution(searching(Explore(("order 1",))), shop(), cluster)
 
 
-@pytest.mark.full
 def test_a_loop_that_begins_after_an_explored_fault_is_stopped_and_named(monkeypatch, cluster):
     monkeypatch.setattr("superlearner.teaching.grading.fault_search.STEP_TIMEOUT", 0.5)
     given = shop((BOTH, f"{RESCUED}while True: pass\n"))
@@ -154,7 +149,6 @@ def test_a_loop_that_begins_after_an_explored_fault_is_stopped_and_named(monkeyp
     assert "freezes" in seen.faults[0]
 
 
-@pytest.mark.full
 def test_a_story_shows_both_buyers_of_a_seat_and_the_fault_between_them(cluster):
     exercise = searching(replace(SHOP.explore[0], faults=("kill_node",)))
     seen = run_solution(exercise, shop(('"hall", checkpoint=stored', '"hall"')), cluster)
@@ -163,7 +157,6 @@ def test_a_story_shows_both_buyers_of_a_seat_and_the_fault_between_them(cluster)
     assert fault.detail["carries"] == {fault.node: ["hall"]}
 
 
-@pytest.mark.full
 def test_failure_snapshot_matches_its_headline(q):
     told = q.check("shop", shop(('"pay", timeout=20, request_id=order', '"pay", timeout=20'))).text
     assert "more payments than orders" in told
@@ -176,7 +169,6 @@ def test_failure_snapshot_matches_its_headline(q):
     assert f"Hall: {paid - 1}," in shown
 
 
-@pytest.mark.full
 def test_node_fault_names_all_affected_sandboxes():
     events = (
         Event("sandbox_started", at=1.0, sandbox="hall", node="alpha", epoch=1),
@@ -187,7 +179,6 @@ def test_node_fault_names_all_affected_sandboxes():
     assert said == "order 1; the node of the payments and the hall freezes for 6 s; order 2"
 
 
-@pytest.mark.full
 def test_a_fault_of_a_node_names_an_unnamed_sandbox_once():
     events = (
         Event("sandbox_started", at=1.0, sandbox="sandbox", node="alpha", epoch=1),
@@ -198,7 +189,6 @@ def test_a_fault_of_a_node_names_an_unnamed_sandbox_once():
     assert said == "the node of the sandbox and the hall is killed"
 
 
-@pytest.mark.full
 def test_loop_after_fault_is_stopped_and_named(monkeypatch):
     monkeypatch.setattr("superlearner.teaching.schedules.STEP_TIMEOUT", 0.5)
     given = shop((BOTH, f"{RESCUED}while True: pass\n"))
@@ -216,7 +206,6 @@ def test_one_interrupt_stops_simulated_loop(monkeypatch):
         play(SHOP, ("order 1", Fault("freeze", "payments"), "order 2"), given, None, "check")
 
 
-@pytest.mark.full
 def test_unrestarted_process_is_not_blamed_for_lost_state(q):
     pay = '"pay", timeout=20, request_id='
     shown = q.check("shop", shop((f"{pay}order", f'{pay}"pay"')))
@@ -224,21 +213,18 @@ def test_unrestarted_process_is_not_blamed_for_lost_state(q):
     assert "forgotten nothing" in q.hint().text
 
 
-@pytest.mark.full
 def test_failed_payment_is_not_reported_as_paid(q):
     shown = q.check("shop", shop((BOTH, f'{RESCUED}ticket = "Please try again."\n')))
     assert "neither a seat nor an error" in shown.text
     assert "customer has paid" not in shown.text
 
 
-@pytest.mark.full
 def test_fault_free_failure_shows_both_orders(q):
     shown = q.check("shop", shop(("return Reply(ticket, shop)", 'return Reply("seat 1", shop)')))
     assert "two customers have the same seat" in shown.text
     assert [call.argument for call in shown.verdict.evidence] == ["order 1", "order 2"]
 
 
-@pytest.mark.full
 @pytest.mark.parametrize(
     ("number", "id", "returned"), [("08", "services", 'return "open"'), ("12", "shop", "return start(")]
 )
@@ -254,7 +240,6 @@ def test_unused_return_value_is_optional(number, id, returned):
 EVENING = find_lesson("06", LESSONS)
 
 
-@pytest.mark.full
 @pytest.mark.parametrize(
     ("replaced", "mistake"),
     [
@@ -279,7 +264,6 @@ def test_only_store_before_reply_passes(replaced, mistake):
     assert (verdict.outcome, verdict.mistake) == ("wrong" if mistake else "passed", mistake), verdict
 
 
-@pytest.mark.full
 def test_board_comparing_clocks_within_epoch_gets_accurate_praise():
     lesson = find_lesson("10", LESSONS)
     source, exercise = standalone(lesson, "board"), lesson.questions()["board"]
@@ -294,7 +278,6 @@ def test_board_comparing_clocks_within_epoch_gets_accurate_praise():
     assert "Between two halls the epoch decides" in verdict.message
 
 
-@pytest.mark.full
 def test_exit_and_its_restart_are_one_step():
     kinds = ("process_exited", "restart_scheduled")
     events = [Event(kind, at=float(at), name=f"part {at}") for at in range(7) for kind in kinds]
@@ -302,7 +285,6 @@ def test_exit_and_its_restart_are_one_step():
     assert [step.name for step in story(Observation(), events)][:2] == ["part 1", "part 1"]
 
 
-@pytest.mark.full
 def test_restart_is_reported_with_its_exit():
     again, other, final = (Event("process_exited", at=at, name=name) for at, name in enumerate("aba"))
     restart = Event("restart_scheduled", at=0.5, name="a")

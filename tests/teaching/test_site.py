@@ -287,7 +287,6 @@ def test_git_keeps_every_file_of_the_site(built):
     assert subprocess.check_output(ignored, cwd=built.parent) == b""
 
 
-@pytest.mark.full
 @in_a_browser
 def test_an_own_lesson_has_its_files_and_its_progress_moves_to_another_browser(served, own, tmp_path):
     with browser_page() as page:
@@ -402,6 +401,7 @@ def test_the_landing_page_leads_to_a_puzzle_and_shows_it_as_solved(served):
         page.get_by_role("link", name="Break it 1 of 10").wait_for()
 
 
+@pytest.mark.full
 @in_a_browser
 def test_the_lessons_run_in_a_browser_that_reaches_no_other_host(served):
     elsewhere = []

@@ -203,6 +203,7 @@ def test_a_solved_notebook_passes_and_counts_as_progress(tmp_path: Path):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_a_broken_exercise_does_not_affect_the_others(graded):
     source = solved_file(find_lesson("13")).replace("def rest_for_one(", "def rest_for_one((")
     source = source.replace("def graceful(parent, children):", "def graceful(parent, children):\n    input()")

@@ -47,6 +47,7 @@ def test_first_alert_does_not_hide_later_ones():
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_the_next_customer_is_served_whatever_was_killed():
     with sl.Cluster(nodes=3) as cluster:  # two would wait for the killed node: one alone has no majority
         tour = Tour(cluster)

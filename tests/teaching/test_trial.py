@@ -141,6 +141,7 @@ def test_short_call_timeout_is_not_an_endless_loop(manager):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_a_loop_that_begins_when_another_process_dies_is_found(manager, monkeypatch):
     monkeypatch.setattr("superlearner.teaching.grading.trial.STEP_TIMEOUT", 0.3)
     source = (
@@ -232,6 +233,7 @@ def test_prediction_outcome_is_shown_beside_its_process(manager):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_experiment_waits_for_event_and_describes_it(manager):
     q = Questions(find_lesson("01_a_process_that_dies"), Progress(), manager)
     with q.experiment("process") as seen:
@@ -242,6 +244,7 @@ def test_experiment_waits_for_event_and_describes_it(manager):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_experiment_ignores_leftovers_of_earlier_step(manager):
     q = Questions(find_lesson("01_a_process_that_dies"), Progress(), manager)
     old, used = q.start(Hall, "old"), q.start(Hall, "used")

@@ -447,6 +447,7 @@ def test_the_replay_names_each_actor_and_shows_the_arguments():
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_results_are_the_same_in_any_interpreter_without_threads_sockets_or_dask():
     code = f"""
 import asyncio, socket, sys, threading

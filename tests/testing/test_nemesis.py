@@ -156,6 +156,7 @@ def test_killed_sandbox_and_node_violate_no_guarantee(tmp_path: Path):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_premature_acknowledgement_is_detected_as_lost_write(monkeypatch):
     create = workload.create
 

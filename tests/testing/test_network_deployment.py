@@ -296,6 +296,7 @@ def test_a_delivery_follows_its_send_although_the_senders_clock_is_ahead(cluster
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.usefixtures("own_folders")
 def test_raft_and_a_register_survive_real_kills_and_partitions():
     def leader_among(names):

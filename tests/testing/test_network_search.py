@@ -198,7 +198,7 @@ def search(bug, seed, runs=500):
 
 
 @pytest.mark.slow
-@pytest.mark.full_after(3)
+@pytest.mark.full_after(2)
 @pytest.mark.parametrize("bug", [bug for bug in raft.BUGS if bug not in HARD])
 def test_the_search_finds_a_mistake_of_raft(bug):
     assert search(bug, 0).outcome == "failed"

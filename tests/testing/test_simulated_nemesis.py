@@ -85,7 +85,7 @@ def test_an_error_of_a_workload_is_a_verdict(monkeypatch):
 @pytest.mark.slow
 # With seed 21, a checkpoint's report arrives after one of its holders has restarted.
 @pytest.mark.parametrize("seed", [21, *range(20)])
-@pytest.mark.full_after(1)
+@pytest.mark.full
 def test_a_long_schedule_violates_no_guarantee(seed: int):
     report = simulate_nemesis(FaultSchedule.generate(seed, 30.0, simulated=True))
     assert report.verdict is True, f"{report}\nReproduce: superlearner nemesis --simulated --seed {seed}"
@@ -176,7 +176,7 @@ PLANTED = [
 
 
 @pytest.mark.slow
-@pytest.mark.full_after(2)
+@pytest.mark.full
 @pytest.mark.parametrize("planted", PLANTED, ids=lambda row: row[0].__name__)
 @pytest.mark.usefixtures("fixed_workloads")
 def test_a_planted_bug_is_caught(planted, monkeypatch):

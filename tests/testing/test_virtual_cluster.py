@@ -281,6 +281,7 @@ def test_live_cluster_follows_wall_clock(monkeypatch):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_live_cluster_runs_while_program_waits():
     async def notebook():
         with VirtualCluster(live=True) as cluster:

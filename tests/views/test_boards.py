@@ -107,6 +107,7 @@ def test_panel_shows_even_a_brief_death(cluster):
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_a_process_shows_its_state_as_it_changes(cluster):
     with sandbox_panel(cluster.sandbox("shop")) as panel:
         told = cluster.sandbox("shop").call("counter", "increment")

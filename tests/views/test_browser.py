@@ -18,7 +18,7 @@ sys.path.insert(0, str(Path(__file__).parent))
 
 import lab
 
-pytestmark = lab.marks()
+pytestmark = [*lab.marks(), pytest.mark.full]
 
 STEP = 30_000
 
@@ -209,7 +209,6 @@ def test_a_learner_can_see_a_cluster_break_it_and_watch_it_come_back(page, clust
     assert errors == []
 
 
-@pytest.mark.full
 def test_buttons_work_while_a_cell_runs_also_on_a_cluster_reached_by_a_client(cluster, tmp_path):
     end = tmp_path / "end"
     os.mkfifo(end)
@@ -233,7 +232,6 @@ def test_buttons_work_while_a_cell_runs_also_on_a_cluster_reached_by_a_client(cl
             assert page.locator(".jp-InputPrompt", has_text="[*]").count() == 1
 
 
-@pytest.mark.full
 def test_one_click_opens_the_dashboard_in_a_tab_of_its_own(cluster, tmp_path):
     """From a notebook, whose kernel it does not need, and from the launcher; it is there again after a reload."""
     lab.write_notebook(tmp_path / "lesson.ipynb", "")

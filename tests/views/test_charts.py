@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import importlib
 import json
 import math
 import runpy
@@ -39,6 +40,7 @@ def outage(*values):
 
 
 def test_a_bokeh_that_renders_tooltips_as_html_is_refused(monkeypatch):
+    importlib.import_module("superlearner.views.panels.figures")  # Bokeh's own modules read the true version
     monkeypatch.setattr("bokeh.__version__", "3.7.3")
     with pytest.raises(sl.errors.Unsupported, match=r"Bokeh 3\.8 or later.* 3\.7\.3 .*pip install .*\[lab\]"):
         runpy.run_path(str(files("superlearner.views.panels") / "figures.py"))
@@ -83,6 +85,7 @@ def test_charts_share_bokehjs_and_keep_it_out_of_the_notebook():
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_bokeh_is_imported_by_the_first_chart():
     loaded = "print('bokeh' in sys.modules)"
     code = f"import sys; from superlearner.views.panels import Chart; {loaded}; Chart(); {loaded}"

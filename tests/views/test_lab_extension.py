@@ -5,7 +5,7 @@ from __future__ import annotations
 import lab
 import pytest
 
-pytestmark = lab.marks()
+pytestmark = [*lab.marks(), pytest.mark.full]
 
 
 CELL = """\
@@ -36,7 +36,6 @@ BUSY_PAGE = (
 )
 
 
-@pytest.mark.full
 def test_a_widget_of_an_earlier_session_shows_what_was_saved_with_it(tmp_path):
     from playwright.sync_api import expect
 
@@ -65,7 +64,6 @@ def test_a_widget_of_an_earlier_session_shows_what_was_saved_with_it(tmp_path):
         assert page.get_by_text("Error displaying widget").count() == 0
 
 
-@pytest.mark.full
 def test_a_missing_name_is_explained_until_a_cell_has_run(tmp_path):
     lab.write_notebook(tmp_path / "restarted.ipynb", "q = 42", "print(q)", "print(r)", "print(s)")
     with lab.jupyterlab(tmp_path) as url, lab.browser_page() as page:
@@ -86,7 +84,6 @@ def test_a_missing_name_is_explained_until_a_cell_has_run(tmp_path):
         assert note not in run(3, "name 's' is not defined")
 
 
-@pytest.mark.full
 def test_a_cell_that_is_run_before_there_is_a_kernel_waits_for_it(tmp_path):
     lab.write_notebook(tmp_path / "early.ipynb", "a = 20", "a += 1", "print(2 * a)")
     with lab.jupyterlab(tmp_path) as url, lab.browser_page() as page:

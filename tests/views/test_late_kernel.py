@@ -15,6 +15,7 @@ from superlearner.views.stage.playback import Playback
 from superlearner.views.web.page import SCRIPTS, STYLES, code, recorded
 
 pytestmark = [
+    pytest.mark.full,
     pytest.mark.slow,
     pytest.mark.skipif(lab.chromium() is None, reason="Chromium is not installed."),
     # Playwright closes its event loop after its own threads have ended.
@@ -83,7 +84,6 @@ def page():
         assert errors == []
 
 
-@pytest.mark.full
 def test_escape_closes_actions_while_buttons_load(page):
     actions = page.locator(".actions")
     page.locator("[data-thing=hall]").focus()
@@ -96,7 +96,6 @@ def test_escape_closes_actions_while_buttons_load(page):
     assert page.evaluate("document.activeElement.dataset.thing") == "hall"
 
 
-@pytest.mark.full
 def test_focus_returns_to_buttons_once_loaded(page):
     page.locator("[data-thing=shop]").focus()
     page.keyboard.press("Enter")
@@ -110,7 +109,6 @@ def test_focus_returns_to_buttons_once_loaded(page):
     assert page.locator(".actions").is_hidden()
 
 
-@pytest.mark.full
 def test_a_click_counts_also_while_the_buttons_change(page):
     page.locator("[data-thing=hall]").click()
     page.evaluate("model.send = message => { window.sent = message }")
@@ -122,13 +120,11 @@ def test_a_click_counts_also_while_the_buttons_change(page):
     page.locator(".actions [data-action=restart]").wait_for()
 
 
-@pytest.mark.full
 def test_live_view_tracks_now_while_idle(page):
     behind = "Date.now() / 1000 - document.querySelector('.time').getAttribute('aria-valuenow')"
     assert 0 <= page.evaluate(behind) < 60
 
 
-@pytest.mark.full
 @pytest.mark.parametrize("chosen", ["hall", "shop"])
 def test_the_actions_hide_nothing(page, chosen):
     page.locator(f"[data-thing={chosen}]").click()
@@ -146,7 +142,6 @@ def test_the_actions_hide_nothing(page, chosen):
         assert box["y"] + box["height"] <= bar["y"] or bar["y"] + bar["height"] <= box["y"]
 
 
-@pytest.mark.full
 def test_stopped_cluster_is_not_live_and_has_no_actions(page):
     page.evaluate("""() => {
         const { view } = traits, glance = { tone: "wrong", text: "The cluster has stopped.", advice: "Begin one." };
@@ -162,7 +157,6 @@ def test_stopped_cluster_is_not_live_and_has_no_actions(page):
     assert page.locator(".wrong button").count() == 0
 
 
-@pytest.mark.full
 def test_view_without_kernel_is_not_live_and_has_no_actions(page):
     page.evaluate("kernelIs(null, 'busy')")
     assert page.locator(".clock").inner_text() == "live"
@@ -184,7 +178,6 @@ TELL_EVENTS = """([first, last]) => {
 }"""
 
 
-@pytest.mark.full
 def test_feed_follows_newest_event_until_scrolled(page):
     log, reel = page.locator(".log"), page.locator(".reel")
     left = "one => -one.scrollTop"  # it begins at its end
@@ -197,7 +190,6 @@ def test_feed_follows_newest_event_until_scrolled(page):
     assert reel.evaluate(left) > 100
 
 
-@pytest.mark.full
 def test_removed_lines_are_freed(page):
     devtools = page.context.new_cdp_session(page)
 
@@ -220,7 +212,6 @@ TELL_SANDBOXES = """sandboxes => {
 }"""
 
 
-@pytest.mark.full
 def test_a_change_of_one_sandbox_leaves_the_others_alone(page):
     page.evaluate("""() => {
         window.touched = [];
@@ -233,7 +224,6 @@ def test_a_change_of_one_sandbox_leaves_the_others_alone(page):
     assert {text[:4] for text in page.evaluate("touched")} == {"hall"}
 
 
-@pytest.mark.full
 def test_choosing_a_node_shows_all_its_sandboxes(page):
     more = {f"box-{i}": {"node": "alpha", "epoch": 1, "status": "running"} for i in range(40)}
     page.evaluate(TELL_SANDBOXES, more)

@@ -17,7 +17,7 @@ from superlearner.views.stage.playback import Playback
 from superlearner.views.web.page import live_page, recorded
 from superlearner.views.web.page import page as page_of
 
-pytestmark = lab.marks()
+pytestmark = [*lab.marks(), pytest.mark.full]
 
 NODES = {name: NodeInfo(name, f"tls://{name}", 1, "up", "healthy") for name in ("alpha", "beta")}
 #: On beta, so that alpha's column has the most in it.
@@ -46,7 +46,6 @@ def show(page, folder, record: Playback) -> None:
     page.goto(file.as_uri())
 
 
-@pytest.mark.full
 def test_failed_sandbox_shows_reason_outside_node_columns(page, tmp_path):
     show(page, tmp_path, Playback(run(kiosk=KIOSK)))
     kiosk = page.locator("[data-thing=kiosk]")
@@ -58,7 +57,6 @@ def test_failed_sandbox_shows_reason_outside_node_columns(page, tmp_path):
     assert line["y"] < kiosk.bounding_box()["y"]
 
 
-@pytest.mark.full
 def test_stage_reclaims_space_of_destroyed_sandboxes(page, tmp_path):
     picture = run(**MANY)
     record = Playback(picture)
@@ -76,7 +74,6 @@ def test_stage_reclaims_space_of_destroyed_sandboxes(page, tmp_path):
     assert stage.bounding_box()["height"] == low
 
 
-@pytest.mark.full
 def test_page_shows_how_to_restart_stopped_server(page, tmp_path):
     picture = run()
     record = Playback(replace(picture, cluster=replace(picture.cluster, control_plane="ended")))

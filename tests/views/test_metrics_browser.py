@@ -19,6 +19,7 @@ from superlearner.views.web.page import page as page_of
 from superlearner.views.web.page import recorded
 
 pytestmark = [
+    pytest.mark.full,
     pytest.mark.slow,
     pytest.mark.skipif(lab.chromium() is None, reason="Chromium is not installed."),
     # Playwright closes its event loop after its own threads have ended.

@@ -12,7 +12,7 @@ import pytest
 
 from superlearner.cluster.local.launch import start_daemon, stop_daemon
 
-pytestmark = lab.marks()
+pytestmark = [*lab.marks(), pytest.mark.full]
 
 SET_UP = """\
 import threading, time, pathlib, comm
@@ -37,7 +37,6 @@ writers = [thread for thread in threading.enumerate() if thread.name == "superle
 print(len(widgets), "comms,", len(writers), "writers")"""
 
 
-@pytest.mark.full
 def test_an_experiment_is_shown_live_then_replayed_and_leaves_nothing_behind(tmp_path, request):
     from playwright.sync_api import expect
 

@@ -16,7 +16,7 @@ import pytest
 from jupyter_client.manager import run_kernel
 from jupyter_core.utils import ensure_event_loop
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.full]
 
 DASHBOARD = """
 import superlearner as sl
@@ -64,7 +64,6 @@ def kernel():
         asyncio.set_event_loop(None)
 
 
-@pytest.mark.full
 def test_an_unwatched_dashboard_goes_quiet_and_catches_up_after_a_heartbeat():
     with kernel() as client:
         printed = []
@@ -89,7 +88,6 @@ def test_an_unwatched_dashboard_goes_quiet_and_catches_up_after_a_heartbeat():
 @pytest.mark.browser
 @pytest.mark.timeout(240)
 @pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
-@pytest.mark.full
 def test_notebook_7_sends_heartbeats_and_opens_the_dashboard_in_a_new_tab(tmp_path):
     if lab.chromium() is None:
         pytest.skip("needs Chromium")
@@ -109,7 +107,6 @@ def test_notebook_7_sends_heartbeats_and_opens_the_dashboard_in_a_new_tab(tmp_pa
         assert opened.value.title() == "The cluster"
 
 
-@pytest.mark.full
 def test_an_html_export_has_questions_verdicts_and_images_instead_of_widgets(tmp_path):
     lab.write_notebook(tmp_path / "lesson.ipynb", *LESSON)
     convert = [sys.executable, "-m", "nbconvert", "--execute", "--to=html", "--no-input", "lesson.ipynb"]

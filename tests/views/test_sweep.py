@@ -462,5 +462,6 @@ asyncio.run(main())
 
 
 @pytest.mark.slow
+@pytest.mark.full
 def test_a_sweep_needs_neither_threads_nor_dask():
     subprocess.run([sys.executable, "-c", WITHOUT_THREADS, without(*MISSING)], check=True)

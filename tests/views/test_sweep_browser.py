@@ -5,7 +5,7 @@ import re
 import pytest
 from lab import browser_page, jupyterlab, marks, open_notebook, start_all, write_notebook
 
-pytestmark = marks()
+pytestmark = [*marks(), pytest.mark.full]
 
 SWEEP = '''
 import superlearner as sl
@@ -38,7 +38,6 @@ PLOTTED = """count => new Set(
 ).size === count"""
 
 
-@pytest.mark.full
 def test_a_sweep_in_jupyterlab(tmp_path):
     from playwright.sync_api import expect
 
