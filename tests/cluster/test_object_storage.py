@@ -102,6 +102,7 @@ def url():
     return f"s3://{BUCKET}/{uuid.uuid4().hex}"
 
 
+@pytest.mark.full
 def test_a_new_cluster_has_every_acknowledged_call_after_all_processes_and_disks_are_lost(
     dask, url, s3_endpoint
 ):

@@ -180,6 +180,7 @@ _numbers = itertools.count()
 
 
 @pytest.mark.slow
+@pytest.mark.full
 @settings(max_examples=7, derandomize=True, phases=[Phase.generate])
 @given(
     kind=st.sampled_from(KINDS),

@@ -114,7 +114,7 @@ def test_the_steps_of_binder_work_in_a_clean_environment(tmp_path: Path):
     } | {
         name: value
         for name, value in os.environ.items()
-        if name.startswith("PIP_") or name.endswith("_proxy")
+        if name.startswith(("PIP_", "UV_", "SSL_CERT_")) or name.endswith("_proxy")
     }
 
     def do(*command: str, timeout: float = 400) -> str:
@@ -124,17 +124,9 @@ def test_the_steps_of_binder_work_in_a_clean_environment(tmp_path: Path):
         assert done.returncode == 0, f"{command}: {done.stdout[-2000:]}{done.stderr[-2000:]}"
         return done.stdout
 
-    do(
-        "python",
-        "-m",
-        "pip",
-        "install",
-        "-q",
-        "--no-cache-dir",
-        "--no-compile",
-        "-r",
-        "binder/requirements.txt",
-    )
+    # Binder installs the pins with pip, which takes minutes. uv installs the same versions in seconds.
+    do("python", "-m", "pip", "install", "-q", "uv")
+    do("uv", "pip", "install", "-q", "--no-cache", "--python", "python", "-r", "binder/requirements.txt")
     do("binder/postBuild")
     do("python", "-m", "pip", "check")
     overrides = environment / "share/jupyter/lab/settings/overrides.d/superlearner.json"

@@ -54,11 +54,16 @@ class Opened(NamedTuple):
 
 
 STORED = [path for release in RELEASES for path in (release / "state", release / "bucket") if path.exists()]
+#: What the standard CI run opens: every state directory, and the newest bucket.
+STANDARD = [*(release / "state" for release in RELEASES), RELEASES[-1] / "bucket"]
 
 
 @pytest.fixture(
     scope="module",
-    params=[*STORED, pytest.param(Path("this version/state"), marks=pytest.mark.full)],
+    params=[
+        pytest.param(path, marks=() if path in STANDARD else pytest.mark.full)
+        for path in [*STORED, Path("this version/state")]
+    ],
     ids=lambda path: f"{path.parent.name}-{path.name}",
 )
 def opened(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Opened]:
