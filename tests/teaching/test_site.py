@@ -287,6 +287,7 @@ def test_git_keeps_every_file_of_the_site(built):
     assert subprocess.check_output(ignored, cwd=built.parent) == b""
 
 
+@pytest.mark.full
 @in_a_browser
 def test_an_own_lesson_has_its_files_and_its_progress_moves_to_another_browser(served, own, tmp_path):
     with browser_page() as page:

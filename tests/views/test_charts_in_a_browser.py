@@ -43,6 +43,7 @@ def position(plot, x, y):
     return plot.evaluate(script, [x, y])
 
 
+@pytest.mark.full
 def test_charts_stream_while_a_cell_runs_and_respond_to_the_reader(tmp_path):
     write_notebook(tmp_path / "charts.ipynb", TAPPABLE, DASHBOARD, LOAD)
     with jupyterlab(tmp_path) as url, browser_page(1366, 2200) as page:
