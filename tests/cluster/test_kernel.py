@@ -7,6 +7,7 @@ import time
 
 import pytest
 from cluster_kit import run
+from pace import scaled
 
 manager = pytest.importorskip("jupyter_client.manager")
 
@@ -113,7 +114,7 @@ async def interrupt_everything(folder):
         for interrupted, then, expected in INTERRUPTS:
             _, error, took = await kernel.run(interrupted, interrupt_after=0.4)
             assert error in {("KeyboardInterrupt", ""), None}, (interrupted, error)
-            assert took < 1.0 or error is None, f"{interrupted}: {took:.1f} s until the prompt"
+            assert took < scaled(1.0) or error is None, f"{interrupted}: {took:.1f} s until the prompt"
             assert await kernel.value(then) == expected, interrupted
         await kernel.value("runtime.__exit__(None, None, None)")
         await kernel.run("cluster.close()", interrupt_after=0.05)
