@@ -101,6 +101,16 @@ def checked(monkeypatch) -> list[tuple[str, bool]]:
             id="canvas",
         ),
         pytest.param(
+            {"leeann_4712_90212_work.zip": zipped({"src/work.py": CODE, "src/scratch.py": ""})},
+            [("leeann", "4712", "work.py")],
+            id="canvas with one archive",
+        ),
+        pytest.param(
+            {"cs_425_2026_a.zip": zipped({"ann.py": CODE, "bob.py": CODE})},
+            [("ann", "", "ann.py"), ("bob", "", "bob.py")],
+            id="a class with a name like canvas's",
+        ),
+        pytest.param(
             {
                 "Zoë Ng_17_assignsubmission_file/work.py": CODE,
                 "Zoë Ng_17_assignsubmission_onlinetext/onlinetext.html": "",

@@ -122,23 +122,19 @@ class Collector:
 
     def _only_path(self, path: Path, files: list[_File]) -> list[tuple[Student, list[_File]]]:
         """Return the students that no platform has named. A single one is named after their folder or archive."""
-        found = self._by_layout(self._assign_by_listing(_unwrapped(files)))
+        found = self._by_layout(self._assign_download(files))
         if len(found) != 1 or self._named:
             return found
         name = files[0].parts[0] if path.is_dir() else path.name
-        return (
-            [(Student(_stem(name)), found[0][1])]
-            if _unwrapped(files) != files or not path.is_dir()
-            else found
-        )
+        is_wrapped = len(list(_unwrappings(files))) > 1 or not path.is_dir()
+        return [(Student(_stem(name)), found[0][1])] if is_wrapped else found
 
     def _one_of_several(
         self, name: str, files: list[_File], *, is_file: bool
     ) -> list[tuple[Student, list[_File]]]:
         """Return the student `name`; for a folder or archive with several solutions, a student for each entry."""
-        rest = files if is_file else self._assign_by_listing(_unwrapped(files))
-        solved = {file.parts[0] for file in rest if self._is_solution(file)}
-        if len(solved) > 1 or len(rest) < len(files):
+        rest = files if is_file else self._assign_download(files)
+        if self._has_several_solutions(rest) or len(rest) < len(files):
             return [(Student(f"{name}/{student.name}"), own) for student, own in self._by_layout(rest)]
         return [(Student(name), rest)] if rest else []
 
@@ -151,6 +147,16 @@ class Collector:
         if found is not None:
             self._assign(found[0], file, found[1])
         return found is not None
+
+    def _assign_download(self, files: list[_File]) -> list[_File]:
+        """Assign the files that a platform has named, and return the others, without the folders that wrap them.
+
+        A wrapper may itself be the only submission, unless it holds the solutions of a class.
+        """
+        *wrapped, innermost = _unwrappings(files)
+        named = [level for level in wrapped if in_listing([level[0].entry])]
+        is_one_student = named and not self._has_several_solutions(innermost)
+        return self._assign_by_listing(named[0] if is_one_student else innermost)
 
     def _assign_by_listing(self, files: list[_File]) -> list[_File]:
         """Assign the files of the top-level entries that a platform has named, and return the others."""
@@ -222,6 +228,10 @@ class Collector:
         """Return whether a file defines an exercise's name, or checks a solution under another name."""
         return bool(self._defined_by(file)) or "q.check(" in file.code()
 
+    def _has_several_solutions(self, files: list[_File]) -> bool:
+        """Return whether more than one top-level entry holds a solution."""
+        return len({file.parts[0] for file in files if self._is_solution(file)}) > 1
+
     def _rank(self, file: _File) -> tuple[int, bool, int]:
         """Order a student's files. Of a solution and a copy of the starter, the solution has fewer blanks."""
         return len(self._defined_by(file)), self._is_solution(file), -file.code().count("...")
@@ -263,11 +273,12 @@ class Collector:
         return Submission(student, folder, placed[chosen], _printable(chosen.origin), tuple(notes))
 
 
-def _unwrapped(files: list[_File]) -> list[_File]:
-    """Return the files with their paths below any folders that wrap them all."""
+def _unwrappings(files: list[_File]) -> Iterator[list[_File]]:
+    """Yield the files, and again with their paths below each folder that wraps them all."""
+    yield files
     while files and all(len(file.parts) > 1 and file.parts[0] == files[0].parts[0] for file in files):
         files = [replace(file, parts=file.parts[1:]) for file in files]
-    return files
+        yield files
 
 
 def _no_code(files: Sequence[_File]) -> str:
