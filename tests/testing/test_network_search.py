@@ -191,6 +191,7 @@ def test_an_interrupt_ends_a_search_with_the_result_so_far():
     with pytest.raises(KeyboardInterrupt) as caught:
         explore(replace(raft.network(), always=[interrupt]), seconds=60)
     assert "was interrupted" in caught.value.__notes__[0]
+    assert caught.value._render_traceback_() == caught.value.__notes__[0].splitlines()
 
 
 def search(bug, seed, runs=500):

@@ -106,7 +106,7 @@ def explore(
     NotSerializable
         The network cannot be sent to the `cluster`.
     KeyboardInterrupt
-        It was interrupted; a note on the exception reports the result so far.
+        It was interrupted; a note on the exception reports the result so far. A notebook shows only that note.
 
     Examples
     --------
@@ -176,7 +176,10 @@ def explore(
     except CannotSimulate as limit:
         return search.report("unsupported", str(limit))
     except KeyboardInterrupt as interrupt:
-        interrupt.add_note(f"The exploration was interrupted. {search.report()}")
+        note = f"The exploration was interrupted. {search.report()}"
+        interrupt.add_note(note)
+        # A notebook shows these lines in place of the traceback.
+        interrupt._render_traceback_ = note.splitlines  # type: ignore[attr-defined]
         raise
     finally:
         line.close()
