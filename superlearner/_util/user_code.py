@@ -11,6 +11,7 @@ import os
 import re
 import traceback
 from pathlib import PurePath
+from types import CodeType
 
 _PACKAGE = f"{PurePath(__file__).parents[1]}{os.sep}"
 #: In a browser, the standard library is a zip archive, and its bytecode may name another folder than its modules.
@@ -35,6 +36,17 @@ def is_user_file(file: str) -> bool:
     False
     """
     return not is_runtime_file(file) and _installed_package(file) is None
+
+
+def is_user_code(code: CodeType) -> bool:
+    """Return whether the user wrote this code: it is in a user's file, and no library generated it from a string.
+
+    >>> is_user_code(compile("total = 1", "shop.py", "exec"))
+    True
+    >>> is_user_code(compile("total = 1", "<string>", "exec"))  # as `dataclasses` compiles ``__init__``
+    False
+    """
+    return code.co_filename != "<string>" and is_user_file(code.co_filename)
 
 
 def is_solution_file(file: str) -> bool:

@@ -50,7 +50,10 @@ def lookup(module: str, qualname: str) -> Any:
 
 
 def is_installed(obj: Any) -> bool:
-    """Return whether a module, class or function belongs to Python, to an installed package or to this one."""
+    """Return whether a module, class or function belongs to Python, to an installed package or to this one.
+
+    This extends `is_user_file` to objects. A closure never counts, because it cannot be found by its name.
+    """
     if isinstance(obj, FunctionType) and lookup(obj.__module__, obj.__qualname__) is not obj:
         return False  # a closure, such as a decorator's wrapper
     name = obj.__name__ if isinstance(obj, ModuleType) else module_of(obj)

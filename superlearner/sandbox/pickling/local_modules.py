@@ -78,8 +78,12 @@ class LocalModules:
 local_modules = LocalModules()
 
 
-def is_installed_file(file: str) -> bool:
-    """Return whether a file is in the standard library or in a folder of installed packages."""
+def is_in_environment(file: str) -> bool:
+    """Return whether a file is in this environment's standard library or in one of its folders of installed packages.
+
+    This asks whether a sandbox can import the file, whereas `is_user_file` asks who wrote it. A package in another
+    environment's ``site-packages``, added to ``sys.path`` later, is not the user's, but is not in this environment.
+    """
     return file.startswith(_prefixes(_INSTALLED))
 
 

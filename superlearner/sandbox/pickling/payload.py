@@ -33,7 +33,7 @@ from superlearner.otp.lowlevel import (
 )
 from superlearner.otp.messages import explain
 from superlearner.sandbox.pickling import by_value
-from superlearner.sandbox.pickling.local_modules import is_installed_file, local_modules
+from superlearner.sandbox.pickling.local_modules import is_in_environment, local_modules
 from superlearner.sandbox.pickling.parcel import LARGE, Deferred, HoldsParcel, Parcel, Payload, size_of
 from superlearner.sandbox.pickling.pickled_imports import PickledImports
 from superlearner.sandbox.pickling.unpicklable import find_unpicklable
@@ -324,7 +324,7 @@ def pickle_modules_by_reference() -> None:
     class_identity.registry().sandbox = True
     cloudpickle_hook.install()  # for old checkpoints, and for actors that submit Dask tasks
     picklers = dumps, dumps_snapshot, dumps_message, _Pickled.of, snapshots.dumps
-    sys.meta_path.insert(0, PickledImports(picklers, is_installed_file))
+    sys.meta_path.insert(0, PickledImports(picklers, is_in_environment))
 
 
 def _by_value(value: Any, what: str, *, buffers: bool = False) -> object:

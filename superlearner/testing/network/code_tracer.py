@@ -14,7 +14,7 @@ from tokenize import TokenError
 from types import CodeType, FrameType
 from typing import Any, TypeVar
 
-from superlearner._util.user_code import is_solution_file, is_user_file
+from superlearner._util.user_code import is_solution_file, is_user_code
 from superlearner.core.checking.protocol_trace import TracedCall, TracedSource
 from superlearner.testing.network.field_names import FieldNames, parameters_of
 from superlearner.testing.network.variables import shown_text
@@ -232,9 +232,8 @@ def _add_source(sources: dict[str, TracedSource], code: CodeType) -> str:
 
 
 def _is_traced(code: CodeType) -> bool:
-    """Return whether this is a named function of the user's. Libraries generate methods from a string."""
-    file = code.co_filename
-    return is_user_file(file) and file != "<string>" and not code.co_name.startswith("<")
+    """Return whether this is a named function of the user's."""
+    return is_user_code(code) and not code.co_name.startswith("<")
 
 
 def _is_shown(code: CodeType, namespace: dict[str, Any]) -> bool:

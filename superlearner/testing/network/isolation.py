@@ -256,7 +256,7 @@ def _instructions(code: CodeType) -> Iterator[dis.Instruction]:
 
 
 def _is_own(owner: type | ModuleType) -> bool:
-    """Return whether a class or a module is the user's."""
+    """Return whether a class or a module is the user's: `is_user_file` of its module, or defined interactively."""
     name = owner.__module__ if isinstance(owner, type) else owner.__name__
     if name == "__main__" or name not in sys.modules:
         return True

@@ -16,7 +16,7 @@ from time import monotonic as wall_clock
 from types import CodeType, FrameType
 from typing import Any
 
-from superlearner._util.user_code import is_user_file
+from superlearner._util.user_code import is_user_code
 from superlearner.testing.virtual.patches import Attribute, Hook, SignalHandler
 
 #: Seconds that a handler may take. Waiting does not count: time is simulated.
@@ -77,7 +77,7 @@ def time_limit(seconds: float = 5.0, error: Exception | None = None) -> Iterator
             began.clear()  # once, so that the block can clean up
             raise error
 
-        while frame and frame.f_back and not _is_user_code(frame.f_code):
+        while frame and frame.f_back and not is_user_code(frame.f_code):
             frame = frame.f_back
         name = frame.f_code.co_qualname if frame else "A handler"
         stopped[:] = [name]
@@ -147,11 +147,6 @@ def stop_endless_handlers() -> None:
         _monitoring.set_events(_TOOL, _monitoring.events.JUMP)
 
 
-def _is_user_code(code: CodeType) -> bool:
-    """Return whether the user wrote this code. Libraries such as `dataclasses` generate methods from a string."""
-    return code.co_filename != "<string>" and is_user_file(code.co_filename)
-
-
 def _is_endless() -> bool:
     """Return whether the running turn has reached `LIMIT`, and has been seen to loop for the last part of that.
 
@@ -166,7 +161,7 @@ def _is_endless() -> bool:
 
 def _jumped(code: CodeType, _from: int, _to: int) -> Any:
     # Handlers are never module-level code, and Python would miss the `except` around such a loop if it was interrupted.
-    if code.co_name == "<module>" or not _is_user_code(code):
+    if code.co_name == "<module>" or not is_user_code(code):
         return _monitoring.DISABLE
     if _is_endless():
         raise TookTooLong(

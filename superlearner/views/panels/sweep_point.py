@@ -184,15 +184,19 @@ class Measurement(Observer):
             if self._finished.wait(_GRACE):
                 return
             thread = self._thread
-            if self._interrupt and thread is not None and _runs_user_code(thread):
+            if self._interrupt and thread is not None and _is_safe_to_interrupt(thread):
                 ctypes.pythonapi.PyThreadState_SetAsyncExc(
                     ctypes.c_ulong(thread), ctypes.py_object(Cancelled)
                 )
             self._interrupt = True
 
 
-def _runs_user_code(thread: int) -> bool:
-    """Return whether a thread's innermost frame outside the standard library is also outside this package."""
+def _is_safe_to_interrupt(thread: int) -> bool:
+    """Return whether a thread's innermost frame outside the standard library is also outside this package.
+
+    An exception injected into this package's code could leave the cluster in an inconsistent state. Any other code may
+    be interrupted, so unlike `is_user_file` this also accepts installed libraries such as NumPy.
+    """
     innermost = sys._current_frames().get(thread)  # noqa: SLF001 - documented
     for frame, _ in traceback.walk_stack(innermost) if innermost else ():
         package = frame.f_globals.get("__name__", "").partition(".")[0]
