@@ -1,6 +1,6 @@
 """What the counter said after something was killed: the process, its program or its node."""
 
-from superlearner.core.history import Event
+from superlearner import Event
 from superlearner.teaching.check import known_at
 from superlearner.teaching.finders import failed_in_transit
 

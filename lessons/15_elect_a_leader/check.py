@@ -9,9 +9,18 @@ import detector_rules as detector
 from election_walkthroughs import WALKTHROUGHS
 
 from superlearner.errors import InvalidSpec
-from superlearner.teaching import ChartQuestion, Mistake, Prediction, Recall
+from superlearner.teaching import (
+    ChartQuestion,
+    DirectedRun,
+    Mistake,
+    Prediction,
+    Recall,
+    Suite,
+    broke,
+    exercise,
+)
 from superlearner.teaching.protocols import election
-from superlearner.teaching.protocols.runner import LATENCY, NODES, DirectedRun, Suite, broke, exercise
+from superlearner.teaching.protocols.runner import LATENCY, NODES
 
 __all__ = ["QUESTIONS", "WALKTHROUGHS"]
 

@@ -9,10 +9,8 @@ from math import inf
 from typing import Any
 
 from superlearner.teaching.protocols.runner import LATENCY, MAX_RATE, NODES
-from superlearner.testing import Cell, Row
-from superlearner.testing.network.spec import Network
+from superlearner.testing import Cell, Contradiction, Network, Row
 from superlearner.testing.network.variables import text_of
-from superlearner.testing.network.violations import Contradiction
 from superlearner.testing.network.world import World
 
 #: Failures show the learner's lines, not these.

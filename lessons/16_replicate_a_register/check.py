@@ -8,17 +8,18 @@ from register_rules import ACKNOWLEDGE, majority_network, register_network
 from register_walkthroughs import WALKTHROUGHS
 
 from superlearner.errors import InvalidSpec
-from superlearner.teaching import ChartQuestion, Mistake, Prediction, Recall
-from superlearner.teaching.protocols.register import perform
-from superlearner.teaching.protocols.runner import (
-    LATENCY,
-    MAJORITY,
-    NODES,
+from superlearner.teaching import (
+    ChartQuestion,
     DirectedRun,
+    Mistake,
+    Prediction,
+    Recall,
     Suite,
     broke,
     exercise,
 )
+from superlearner.teaching.protocols.register import perform
+from superlearner.teaching.protocols.runner import LATENCY, MAJORITY, NODES
 from superlearner.testing.network.variables import text_of
 
 #: Seconds in which `ask_majority` must return if no message to or from a majority is lost.

@@ -8,7 +8,6 @@ from dataclasses import replace
 from math import inf
 from typing import Any
 
-from superlearner.core.checking.linearizability import Register
 from superlearner.core.checking.operations import Operation
 from superlearner.otp import GenServer, Reply
 from superlearner.teaching.grading.comparable import comparable
@@ -28,10 +27,9 @@ from superlearner.teaching.protocols.runner import (
     NODES,
     LessonNetwork,
 )
-from superlearner.testing import Cell, Row
-from superlearner.testing.network.spec import Network
+from superlearner.testing import Cell, Contradiction, Network, Register, Row
 from superlearner.testing.network.variables import text_of
-from superlearner.testing.network.violations import Contradiction, Unordered, linearizable
+from superlearner.testing.network.violations import Unordered, linearizable
 from superlearner.testing.network.world import World
 
 #: Failures show the learner's lines, not these.

@@ -11,8 +11,8 @@ from superlearner.teaching.drills.nightly_job import Ledger
 from superlearner.teaching.grading.trial import CheckAborted
 from superlearner.teaching.seeds import seeded
 from superlearner.testing import explore
+from superlearner.views import Recording
 from superlearner.views.replay.counterexample import view_of
-from superlearner.views.replay.recording import Recording
 
 
 class Overwrites:

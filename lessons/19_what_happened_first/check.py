@@ -7,9 +7,17 @@ from board_rules import board_network, finale_network, finale_verdict
 from clock_rules import KIOSKS, lamport_network, vector_network
 from kiosk_walkthroughs import WALKTHROUGHS
 
-from superlearner.teaching import ChartQuestion, Mistake, Prediction, Recall
-from superlearner.teaching.protocols.finale import Finale
-from superlearner.teaching.protocols.runner import DirectedRun, Suite, broke, exercise
+from superlearner.teaching import (
+    ChartQuestion,
+    DirectedRun,
+    Finale,
+    Mistake,
+    Prediction,
+    Recall,
+    Suite,
+    broke,
+    exercise,
+)
 
 __all__ = ["QUESTIONS", "WALKTHROUGHS"]
 

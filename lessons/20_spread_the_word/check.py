@@ -5,9 +5,7 @@ from gate_scenarios import COUNTER_SUITE, GOSSIP_SUITE, SET_SUITE
 from gate_walkthroughs import WALKTHROUGHS
 from gossip_rules import refund_network, refund_verdict
 
-from superlearner.teaching import ChartQuestion, Mistake, Prediction, Recall
-from superlearner.teaching.protocols.finale import Finale
-from superlearner.teaching.protocols.runner import broke, exercise
+from superlearner.teaching import ChartQuestion, Finale, Mistake, Prediction, Recall, broke, exercise
 
 __all__ = ["QUESTIONS", "WALKTHROUGHS"]
 

@@ -11,9 +11,8 @@ from gossip_rules import request_of
 from superlearner.errors import CallTimeout
 from superlearner.otp import GenServer, Reply, call, cast, self_, send_after
 from superlearner.teaching.protocols.runner import LATENCY, LessonNetwork
-from superlearner.testing import Network
+from superlearner.testing import Contradiction, Network
 from superlearner.testing.network.variables import text_of
-from superlearner.testing.network.violations import Contradiction
 
 #: Failures show the learner's lines, not these.
 __tracebackhide__ = True

@@ -8,7 +8,8 @@ from crdt_rules import GATES, counter_network, set_network
 from gossip_rules import STADIUM, gossip_network, rush_hour
 
 from superlearner.errors import InvalidSpec
-from superlearner.teaching.protocols.runner import NODES, DirectedRun, Suite
+from superlearner.teaching import DirectedRun, Suite
+from superlearner.teaching.protocols.runner import NODES
 from superlearner.testing.network.run import NetworkRun
 
 

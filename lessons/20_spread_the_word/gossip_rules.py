@@ -11,9 +11,8 @@ from superlearner.core.checking.network_steps import FAULTS
 from superlearner.errors import CallTimeout
 from superlearner.otp import call, cast
 from superlearner.teaching.protocols.runner import LATENCY, NODES, names
-from superlearner.testing import Network
+from superlearner.testing import Contradiction, Network
 from superlearner.testing.network.variables import text_of
-from superlearner.testing.network.violations import Contradiction
 
 #: Failures show the learner's lines, not these.
 __tracebackhide__ = True

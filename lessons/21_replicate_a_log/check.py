@@ -8,8 +8,7 @@ import log_walkthroughs as scripts
 from log_finale import FINALE
 from log_suites import suite
 
-from superlearner.teaching import ChartQuestion, Mistake, Prediction, Recall, Walkthrough
-from superlearner.teaching.protocols.runner import broke, exercise
+from superlearner.teaching import ChartQuestion, Mistake, Prediction, Recall, Walkthrough, broke, exercise
 
 
 def never_repaired(seen):

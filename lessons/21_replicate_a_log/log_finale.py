@@ -11,7 +11,7 @@ from log_pictures import logs
 
 import superlearner as sl
 from superlearner.otp import call, cast
-from superlearner.teaching.protocols.finale import Finale
+from superlearner.teaching import Finale
 from superlearner.testing import Network
 from superlearner.testing.network.deployment import Deployment
 

@@ -25,7 +25,8 @@ from math import inf
 import log_rules as rules
 import log_stories as stories
 
-from superlearner.teaching.protocols.runner import NODES, DirectedRun, Suite
+from superlearner.teaching import DirectedRun, Suite
+from superlearner.teaching.protocols.runner import NODES
 
 FIVE = {"nodes": NODES}
 #: For stories with long logs, whose repair may take longer than the deadline until stage four.

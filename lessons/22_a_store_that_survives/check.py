@@ -18,9 +18,16 @@ from store_suites import (
     suite,
 )
 
-from superlearner.teaching import ChartQuestion, Mistake, Prediction, Recall, Walkthrough
-from superlearner.teaching.protocols.finale import Finale
-from superlearner.teaching.protocols.runner import broke, exercise
+from superlearner.teaching import (
+    ChartQuestion,
+    Finale,
+    Mistake,
+    Prediction,
+    Recall,
+    Walkthrough,
+    broke,
+    exercise,
+)
 
 
 def reused(exercise, *ids):

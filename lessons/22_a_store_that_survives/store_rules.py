@@ -17,10 +17,10 @@ from superlearner.core.checking.operations import Operation
 from superlearner.errors import CallTimeout, NoConnection, NoProcess, ProcessDied
 from superlearner.otp import call
 from superlearner.teaching.protocols.runner import LATENCY, MAX_RATE, NODES, LessonNetwork, names
+from superlearner.testing import Contradiction, Network
 from superlearner.testing.network.run import NetworkRun
-from superlearner.testing.network.spec import Network
 from superlearner.testing.network.variables import text_of
-from superlearner.testing.network.violations import Contradiction, Unordered, describe_operation
+from superlearner.testing.network.violations import Unordered, describe_operation
 from superlearner.testing.network.world import World
 
 #: Failures show the learner's lines, not these.

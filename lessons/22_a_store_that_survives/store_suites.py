@@ -6,7 +6,7 @@ from functools import partial
 import store_rules as rules
 import store_scenarios as play
 
-from superlearner.teaching.protocols.runner import DirectedRun, Suite
+from superlearner.teaching import DirectedRun, Suite
 
 CALM = "nothing fails"
 TOGETHER = "kiosks send requests together, and nothing fails"

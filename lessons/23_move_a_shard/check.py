@@ -9,11 +9,19 @@ from ring_walkthrough import join_and_leave, ring_network
 from shard_rules import audit, handover_network, owner_of_jazz, restart_network, sale_network
 from shard_scenarios import HANDOVER_SUITE, RESTART_SUITE
 
-from superlearner.teaching import ChartQuestion, Exercise, Mistake, Prediction, Recall, Walkthrough
+from superlearner.teaching import (
+    ChartQuestion,
+    Exercise,
+    Finale,
+    Mistake,
+    Prediction,
+    Recall,
+    Walkthrough,
+    broke,
+    exercise,
+)
 from superlearner.teaching.check import Trace
-from superlearner.teaching.protocols.finale import Finale
-from superlearner.teaching.protocols.runner import broke, exercise
-from superlearner.views.panels.plot import Plot, Series
+from superlearner.views.panels import Plot, Series
 
 RETRY = Recall(
     id="retry",

@@ -11,8 +11,9 @@ from superlearner.errors import CallTimeout
 from superlearner.otp import call
 from superlearner.teaching.protocols.quiescence import silence_between
 from superlearner.teaching.protocols.runner import LATENCY, NODES, LessonNetwork, names
+from superlearner.testing import Contradiction
 from superlearner.testing.network.variables import text_of
-from superlearner.testing.network.violations import Contradiction, Unordered
+from superlearner.testing.network.violations import Unordered
 
 #: Failures show the learner's lines, not these.
 __tracebackhide__ = True

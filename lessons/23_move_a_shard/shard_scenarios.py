@@ -4,8 +4,8 @@ from functools import partial
 
 from shard_rules import CLIENTS, SERVERS, handover_network, restart_network, servers_of
 
+from superlearner.teaching import DirectedRun, Suite
 from superlearner.teaching.protocols.quiescence import REST
-from superlearner.teaching.protocols.runner import DirectedRun, Suite
 from superlearner.testing.network.run import NetworkRun
 
 #: The most old messages that arrive again in a directed run.

@@ -7,9 +7,16 @@ import commit_walkthroughs as scripts
 from commit_rules import audit, commit_network, on_sale, recovery_network, saga_network, service_network
 from commit_scenarios import COMMIT_SUITE, RECOVERY_SUITE, SAGA_SUITE, UNDO_SUITE
 
-from superlearner.teaching import ChartQuestion, Mistake, Prediction, Recall, Walkthrough
-from superlearner.teaching.protocols.finale import Finale
-from superlearner.teaching.protocols.runner import broke, exercise
+from superlearner.teaching import (
+    ChartQuestion,
+    Finale,
+    Mistake,
+    Prediction,
+    Recall,
+    Walkthrough,
+    broke,
+    exercise,
+)
 
 SILENCE = Recall(
     id="silence",

@@ -12,8 +12,8 @@ from superlearner.errors import CallTimeout, InvalidSpec
 from superlearner.otp import GenServer, Reply, call
 from superlearner.teaching.protocols.quiescence import silence_between
 from superlearner.teaching.protocols.runner import LATENCY, LessonNetwork
+from superlearner.testing import Contradiction
 from superlearner.testing.network.variables import text_of
-from superlearner.testing.network.violations import Contradiction
 
 #: Failures show the learner's lines, not these.
 __tracebackhide__ = True

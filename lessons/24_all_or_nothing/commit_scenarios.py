@@ -13,8 +13,8 @@ from commit_rules import (
     service_network,
 )
 
+from superlearner.teaching import DirectedRun, Suite
 from superlearner.teaching.protocols.quiescence import REST
-from superlearner.teaching.protocols.runner import DirectedRun, Suite
 from superlearner.testing.network.run import NetworkRun
 
 FIRST = (1, "A1", "V1")
