@@ -1,6 +1,7 @@
 """What a run's trace tells the debugger: pictures, captions, the user's code, and ways out of dead ends."""
 
 import bdb
+import gc
 import random
 import sys
 from collections import namedtuple
@@ -13,6 +14,8 @@ from superlearner.otp import GenServer, Reply, Stop, call, cast, child, self_, s
 from superlearner.teaching.authoring.exercise_script import run_source
 from superlearner.teaching.grading.trial import observe
 from superlearner.testing import Cell, Contradiction, Network, Row, VirtualCluster, explore
+from superlearner.views.protocol.model import view
+from superlearner.views.protocol.steps import Steps
 
 Vote = namedtuple("Vote", "term voter")  # noqa: PYI024
 
@@ -417,3 +420,42 @@ def test_a_member_may_reply_and_stop():
     run.request("alpha", "go")
     run.sleep(1)
     assert run.states == {"alpha": ["bye"]}
+
+
+# -- The trace does not depend on the garbage collector, or on when it is read
+
+
+def test_a_finalizer_of_unrelated_garbage_is_not_shown():
+    class Garbage:
+        def __del__(self):
+            pass
+
+    def allocate(message, state):
+        return [[] for _ in range(2 * gc.get_threshold()[0])]
+
+    def litter(run):
+        gc.collect(0)
+        cycle = Garbage()
+        cycle.itself = cycle
+
+    run = handling(allocate, always=[litter]).run()
+    run.request("alpha", "go")
+    assert [one.name for one in run.trace.frames[1].calls] == ["handle_cast", "allocate"]
+
+
+def test_a_delivery_names_the_fields_of_a_message_that_was_shown_before():
+    def relay(message, state):
+        if message == "go":
+            cast("beta", (3, "Ann"))
+        else:
+            term, voter = message
+            state.vote = term, voter
+
+    run = handling(relay).run()
+    run.request("alpha", "go")
+    shown = Steps(run.trace)
+    run.deliver(run.in_flight[0])
+    assert run.trace.frames[1].sent[0].fields == (("term", "3"), ("voter", "'Ann'"))
+    shown.extend()
+    [message] = view(shown, since=2)["messages"]
+    assert message["fields"] == [("term", "3"), ("voter", "'Ann'")]

@@ -85,7 +85,7 @@ class _TracedWorld(World):
             super().perform(step)
             return
         is_endless = len(self.steps) == self.endless_step
-        tracer = StepTracer(self.sources, self._running, self._state_ids(), is_endless=is_endless)
+        tracer = StepTracer(self.sources, self._running, self.states.values(), is_endless=is_endless)
         self.tracer = tracer
         tracer.run(super().perform, step)
         self.names = tracer.names.names if tracer.names else {}
@@ -93,12 +93,9 @@ class _TracedWorld(World):
     def ask(self, member: str, request: Any = "status") -> Any:
         if len(self.steps) != self.failing_step or self.endless_step is not None:
             return super().ask(member, request)
-        tracer = StepTracer(self.sources, lambda: member, self._state_ids())
+        tracer = StepTracer(self.sources, lambda: member, self.states.values())
         self.asked[member] = tracer
         return tracer.run(super().ask, member, request)
-
-    def _state_ids(self) -> set[int]:
-        return {id(state) for state in self.states.values() if _has_identity(state)}
 
     def unpack(self, message: Message) -> Any:
         value = super().unpack(message)
@@ -109,11 +106,6 @@ class _TracedWorld(World):
     def _running(self) -> str | None:
         instance = self.running_instance()
         return None if instance is None else instance.member.name
-
-
-def _has_identity(state: Any) -> bool:
-    """Return whether a state can be told from other values. A number, say, may be the same object as any other."""
-    return not isinstance(state, int | float | str | bytes | tuple | frozenset | type(None))
 
 
 class _PicturedRun:
@@ -154,6 +146,8 @@ class Annotator:
         self._names: dict[MessageId, Names] = {}
         self._shapes: dict[Hashable, Names] = {}
         self._trials = 0
+        #: The names that each message in the trace has been given.
+        self._named: dict[str, Names] = {}
         #: Why the picture is no longer drawn.
         self._picture_stopped = ""
         #: One copy of each row: most steps change few of them.
@@ -175,8 +169,7 @@ class Annotator:
         trace.sources = self._traced.sources
         with self._pictured.active():
             for index in range(self._annotated, len(trace.frames)):
-                frame = trace.frames[index]
-                frame = replace(frame, sent=self._with_fields(frame.sent))
+                frame = replace(trace.frames[index])
                 if (tracer := self._tracers[index]) is not None:
                     frame.calls = tracer.calls
                     frame.omitted_calls = tracer.omitted
@@ -184,6 +177,7 @@ class Annotator:
                     self._draw(frame, steps, index)
                 trace.frames[index] = frame
                 self._annotated = index + 1
+        self._name_fields(trace)
 
         if violation is not None:
             self._explain(trace, violation)
@@ -266,18 +260,30 @@ class Annotator:
         receiver = self._network.classes.get(message.target) or self._network.clients[message.target]
         return receiver, message.kind, shape
 
-    def _fields(self, message: Message) -> dict[Any, Any]:
-        names = {**self._shapes.get(self._shape(message), {}), **self._names.get(message.id, {})}
-        return fields_of_message(message.value, names)
+    def _names_in(self, message: Message) -> Names:
+        return {**self._shapes.get(self._shape(message), {}), **self._names.get(message.id, {})}
 
-    def _with_fields(self, messages: list[TracedMessage]) -> list[TracedMessage]:
-        named = []
-        for traced in messages:
-            message = self._traced.messages.get(message_id(traced.id))
-            fields = {} if message is None else self._fields(message)
-            texts = tuple((str(name), text_of(value)) for name, value in islice(fields.items(), _MAX_FIELDS))
-            named.append(replace(traced, fields=texts))
-        return named
+    def _fields(self, message: Message) -> dict[Any, Any]:
+        return fields_of_message(message.value, self._names_in(message))
+
+    def _name_fields(self, trace: ProtocolTrace) -> None:
+        """Give each message its fields; also in earlier frames, since its delivery may be the first to name them."""
+        for index, frame in enumerate(trace.frames):
+            sent = [self._with_fields(message) for message in frame.sent]
+            if sent != frame.sent:
+                trace.frames[index] = replace(frame, sent=sent)
+
+    def _with_fields(self, traced: TracedMessage) -> TracedMessage:
+        message = self._traced.messages.get(message_id(traced.id))
+        if message is None:
+            return traced
+        names = self._names_in(message)
+        if self._named.get(traced.id) == names:
+            return traced
+
+        self._named[traced.id] = names
+        fields = islice(fields_of_message(message.value, names).items(), _MAX_FIELDS)
+        return replace(traced, fields=tuple((str(name), text_of(value)) for name, value in fields))
 
     # -- Pictures
 

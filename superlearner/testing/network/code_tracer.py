@@ -5,7 +5,7 @@ from __future__ import annotations
 import inspect
 import linecache
 import sys
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Iterable
 from dis import opmap
 from functools import lru_cache
 from pathlib import PurePath
@@ -14,6 +14,7 @@ from tokenize import TokenError
 from types import CodeType, FrameType
 from typing import Any, TypeVar
 
+from superlearner._util.garbage import gc_paused
 from superlearner._util.user_code import is_solution_file, is_user_code
 from superlearner.core.checking.protocol_trace import TracedCall, TracedSource
 from superlearner.testing.network.field_names import FieldNames, parameters_of
@@ -43,7 +44,7 @@ class StepTracer:
         self,
         sources: dict[str, TracedSource],
         running: Callable[[], str | None],
-        states: Collection[int],
+        states: Iterable[object],
         *,
         is_endless: bool = False,
     ) -> None:
@@ -59,8 +60,8 @@ class StepTracer:
         self._sources = sources
         #: Returns the member whose code is running, if any.
         self._running = running
-        #: The ids of the members' states, which the debugger shows elsewhere.
-        self._states = states
+        #: The members' states, which the debugger shows elsewhere. They are held so that their ids are not reused.
+        self._states = {id(state): state for state in states if _has_identity(state)}
         #: Learns the names of the delivered message's fields.
         self.names: FieldNames | None = None
         self._stack: list[_Activation] = []
@@ -68,14 +69,17 @@ class StepTracer:
     def run(self, function: Callable[..., _Result], *arguments: Any) -> _Result:
         """Trace a call. A debugger or a coverage tool is suspended, and continues afterwards.
 
-        This is no context manager, since the other tool would see its frames begin, but not end.
+        This is no context manager, since the other tool would see its frames begin, but not end. The garbage
+        collector is paused, since the finalizer of any object would appear to be a call by the running member.
         """
         outer = sys.gettrace()
-        sys.settrace(self._on_call)
-        try:
-            return function(*arguments)
-        finally:
-            sys.settrace(outer)
+        with gc_paused():
+            sys.settrace(self._on_call)
+            try:
+                return function(*arguments)
+            finally:
+                sys.settrace(outer)
+                self._states.clear()
 
     def _on_call(self, frame: FrameType, _event: str, _argument: Any) -> _Trace | None:
         code = frame.f_code
@@ -229,6 +233,11 @@ def _add_source(sources: dict[str, TracedSource], code: CodeType) -> str:
     while sources.setdefault(key, source) != source:
         key += "'"
     return key
+
+
+def _has_identity(state: Any) -> bool:
+    """Return whether a state can be told from other values. A number, say, may be the same object as any other."""
+    return not isinstance(state, int | float | str | bytes | tuple | frozenset | type(None))
 
 
 def _is_traced(code: CodeType) -> bool:

@@ -94,7 +94,7 @@ def view(run: Steps, since: int = 0, *, walkthrough: str | None = None) -> dict[
         "real": trace.real,
         "note": trace.note,
         "summary": len(run.lanes) > MAX_LANES,
-        "messages": [_message(run, message) for step in steps for message in step.frame.sent],
+        "messages": [_message(run, message) for message in _messages_of(run, steps)],
         "steps": described,
         "sources": {key: asdict(source) for key, source in sources.items()},
         "addresses": run.addresses(),
@@ -102,6 +102,12 @@ def view(run: Steps, since: int = 0, *, walkthrough: str | None = None) -> dict[
         "operations": [_operation(one) for one in trace.operations],
         "violation": None if violation is None else _violation(violation),
     }
+
+
+def _messages_of(run: Steps, steps: list[DebuggerStep]) -> list[TracedMessage]:
+    """Return the messages that some steps send, and the older ones that they deliver, whose fields now have names."""
+    ids = [id for step in steps for id in (step.frame.message, *(sent.id for sent in step.frame.sent))]
+    return [run.messages[id] for id in dict.fromkeys(ids) if id in run.messages]
 
 
 def _message(run: Steps, message: TracedMessage) -> dict[str, Any]:

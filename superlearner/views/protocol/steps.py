@@ -103,7 +103,9 @@ class Steps:
         self.extend()
 
     def extend(self) -> None:
-        """Describe the frames that have been added to the trace."""
+        """Describe the frames that have been added to the trace. They may have named the fields of older messages."""
+        for frame in self.trace.frames[: len(self.steps)]:
+            self.messages.update((message.id, message) for message in frame.sent)
         for index in range(len(self.steps), len(self.trace.frames)):
             step = self._describe(index, self.trace.frames[index])
             self.steps.append(step)
