@@ -40,7 +40,18 @@ ABSENT: Final = _Absent()
 
 @dataclass(slots=True)
 class Reply:
-    """Reply to a call with `value`, and continue with `state`."""
+    """Reply to a call with `value`, and continue with `state`.
+
+    Examples
+    --------
+    >>> from superlearner.otp import GenServer, Runtime, child
+    >>> class Tickets(GenServer):
+    ...     def handle_call(self, request, sender, next_number):
+    ...         return Reply(next_number, next_number + 1)
+    >>> with Runtime(child(Tickets, 1, name="tickets")) as rt:
+    ...     rt.call("tickets", "take"), rt.call("tickets", "take")
+    (1, 2)
+    """
 
     value: Any
     state: Any
@@ -52,7 +63,10 @@ class Reply:
 
 @dataclass(slots=True)
 class NoReply:
-    """Continue with `state`; a call can be answered later, with ``reply(sender, value)``."""
+    """Continue with `state`, without replying.
+
+    To reply to the call later, keep its ``sender`` and use ``reply(sender, value)``; `send_after` has an example.
+    """
 
     state: Any
     #: Call `handle_continue` with this value before any other message.
@@ -63,7 +77,18 @@ class NoReply:
 
 @dataclass(slots=True)
 class Stop:
-    """Exit with `reason`, after calling `terminate`. Returned from `init`, it fails the start with `reason`."""
+    """Exit with `reason`, after calling `terminate`. Returned from `init`, it fails the start with `reason`.
+
+    Examples
+    --------
+    >>> from superlearner.otp import GenServer, Runtime
+    >>> class Till(GenServer):
+    ...     def handle_call(self, request, sender, state):
+    ...         return Stop("normal", reply="closed")
+    >>> with Runtime(Till) as rt:
+    ...     rt.call("Till", "close")
+    'closed'
+    """
 
     reason: Any = "normal"
     #: The reply to the current call.

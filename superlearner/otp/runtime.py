@@ -359,7 +359,26 @@ class Runtime:
         return self._call_now(lambda engine: engine.kernel.cast(target, message), "cast", _TIMEOUT_GRACE)
 
     def send(self, target: Any, message: Any) -> Any:
-        """Send a message to `handle_info`; if there is no such process, do nothing."""
+        """Send a message to `handle_info`; if there is no such process, do nothing.
+
+        Parameters
+        ----------
+        target
+            A name or a pid.
+        message
+            Any value.
+
+        Examples
+        --------
+        >>> from superlearner.otp import GenServer, child
+        >>> class Inbox(GenServer):
+        ...     def handle_info(self, message, messages):
+        ...         return [*messages, message]
+        >>> with Runtime(child(Inbox, [], name="inbox")) as rt:
+        ...     rt.send("inbox", "hello")
+        ...     rt.get_state("inbox")
+        ['hello']
+        """
         return self._call_now(lambda engine: engine.kernel.send(target, message), "send", _TIMEOUT_GRACE)
 
     def kill(self, target: Any, reason: Any = "kill") -> Any:

@@ -408,7 +408,28 @@ def exit_(target: Any, reason: Any = "normal") -> Done:
 
 
 def trap_exit(flag: bool = True) -> Done:
-    """Receive exit signals as `ExitSignal` messages from now on; False turns this off."""
+    """Receive exit signals as `ExitSignal` messages from now on, instead of exiting; ``"kill"`` cannot be trapped.
+
+    Parameters
+    ----------
+    flag
+        False turns trapping off again.
+
+    Examples
+    --------
+    >>> from superlearner.otp import GenServer, Runtime, child
+    >>> class Guard(GenServer):
+    ...     def init(self):
+    ...         trap_exit()
+    ...         return []
+    ...
+    ...     def handle_info(self, signal, reasons):
+    ...         return [*reasons, signal.reason]
+    >>> with Runtime(child(Guard, name="guard")) as rt:
+    ...     rt.kill("guard", "go home")
+    ...     rt.get_state("guard")
+    ['go home']
+    """
     this_process("trap_exit").trapping = bool(flag)
     return DONE
 
@@ -430,7 +451,23 @@ def unregister(name: str) -> Done:
 
 
 def whereis(name: Any) -> Any:
-    """Return the pid of a name, or None; for another sandbox await it: ``await whereis("shop/counter")``."""
+    """Return the pid that is registered under a name, or None.
+
+    Parameters
+    ----------
+    name
+        A registered name. For a process in another sandbox, await the result: ``await whereis("shop/counter")``.
+
+    Examples
+    --------
+    >>> from superlearner.otp import GenServer, Reply, Runtime, child
+    >>> class Desk(GenServer):
+    ...     def handle_call(self, name, sender, state):
+    ...         return Reply(whereis(name) == self_(), state)
+    >>> with Runtime(child(Desk, name="desk")) as rt:
+    ...     rt.call("desk", "desk"), rt.call("desk", "unknown")
+    (True, False)
+    """
     kernel = this_process("whereis").kernel
     try:
         return kernel.find(name).pid

@@ -178,24 +178,53 @@ class Manager(HasMode[Mode]):
 
     @awaitable_if_async
     def nodes(self) -> list[NodeInfo]:
-        """Return all nodes sorted by name, including those that are down."""
+        """Return all nodes sorted by name, including those that are down.
+
+        Examples
+        --------
+        >>> [node.name for node in cluster.nodes()]                             # doctest: +SKIP
+        ['alpha', 'beta', 'gamma']
+        """
         return self._session.ask("nodes")
 
     @awaitable_if_async
     def sandboxes(self, node: str | None = None, status: str | None = None) -> list[SandboxInfo]:
         """Return the sandboxes sorted by id, optionally filtered by node or status; an unknown node has none.
 
+        Parameters
+        ----------
+        node
+            The name of a node.
+        status
+            A status such as ``"running"`` or ``"failed"``.
+
         Raises
         ------
         InvalidSpec
             There is no such status.
+
+        Examples
+        --------
+        >>> [info.id for info in cluster.sandboxes(node="alpha")]               # doctest: +SKIP
+        ['shop']
         """
         if status is not None:
             choice(status, "status", get_args(SandboxStatus))
         return self._session.ask("sandboxes", node=node, status=status)
 
     def sandbox(self, id: str) -> Sandbox[Mode]:
-        """Return a handle to a sandbox; its methods raise `NoSandbox` if there is none with that id."""
+        """Return a handle to a sandbox; its methods raise `NoSandbox` if there is none with that id.
+
+        Parameters
+        ----------
+        id
+            The id of a sandbox, or the name of an actor.
+
+        Examples
+        --------
+        >>> cluster.sandbox("shop").info().status                               # doctest: +SKIP
+        'running'
+        """
         if not isinstance(id, str):
             raise InvalidSpec(f"The sandbox id {id!r} is not valid: pass a string such as 'shop-1'.")
         self._session.state_warnings.watch(id)
@@ -203,7 +232,25 @@ class Manager(HasMode[Mode]):
 
     @awaitable_if_async
     def whereis(self, target: str) -> Location | None:
-        """Return the location of a sandbox or of a named process ``"sandbox/process"``; None if it is not running."""
+        """Return the location of a sandbox or of a named process; None if it is not running.
+
+        Parameters
+        ----------
+        target
+            A sandbox's id, or ``"sandbox/process"`` for a process with a registered name.
+
+        Returns
+        -------
+        Location or None
+            Its ``node``, ``epoch`` and ``pid``. For a sandbox, ``pid`` is the id of its OS process.
+
+        Examples
+        --------
+        >>> cluster.whereis("shop/counter").node                                # doctest: +SKIP
+        'alpha'
+        >>> cluster.whereis("shop/unknown") is None                             # doctest: +SKIP
+        True
+        """
         if not isinstance(target, str):
             raise InvalidSpec(f'{target!r} is not a valid name: use "sandbox" or "sandbox/process".')
         return self._session.run(self._whereis(target))
@@ -235,19 +282,46 @@ class Manager(HasMode[Mode]):
         node: str | None = None,
         limit: int | None = None,
     ) -> list[Event]:
-        """Return up to `limit` events after sequence number `since`, optionally filtered by kind, sandbox or node.
+        """Return events from the cluster's event log, oldest first.
+
+        Parameters
+        ----------
+        since
+            Return only events with a higher sequence number (``seq``).
+        kind, sandbox, node
+            Return only events of this kind, of this sandbox, or on this node.
+        limit
+            Return at most this many: the oldest that match.
 
         Raises
         ------
         InvalidSpec
             There is no such kind of event.
+
+        Examples
+        --------
+        >>> [event.sandbox for event in cluster.events(kind="sandbox_started")] # doctest: +SKIP
+        ['shop']
         """
         validate_filter(since, kind, limit)
         return self._session.ask("events", since=since, kind=kind, sandbox=sandbox, node=node, limit=limit)
 
     @awaitable_if_async
     def story(self, sandbox: str) -> Story:
-        """Return a sandbox's events and their causes in time order; print the result to read it."""
+        """Return a sandbox's events and their causes in time order; print the result to read it.
+
+        Parameters
+        ----------
+        sandbox
+            The id of a sandbox, or the name of an actor.
+
+        Examples
+        --------
+        >>> print(cluster.story("shop"))                                        # doctest: +SKIP
+           +0.000 s  sandbox_created           alpha:1
+           ...
+           +0.150 s  sandbox_started           alpha:1
+        """
         return self._session.run(self._story(self.sandbox(sandbox).id))
 
     @awaitable_if_async
@@ -322,7 +396,18 @@ class Manager(HasMode[Mode]):
 
     @awaitable_if_async
     def sleep(self, seconds: float | str | timedelta) -> None:
-        """Let the cluster run for a duration, such as ``2`` or ``"500ms"``; a simulated cluster skips the wait."""
+        """Let the cluster run for a duration; a simulated cluster advances its virtual time instead of waiting.
+
+        Parameters
+        ----------
+        seconds
+            A number of seconds, a string with a unit, or a ``timedelta``.
+
+        Examples
+        --------
+        >>> cluster.sleep(0.5)                                                  # doctest: +SKIP
+        >>> cluster.sleep("500ms")                                              # doctest: +SKIP
+        """
         return self._session.sleep(seconds)
 
     # -- Operations ------------------------------------------------------------------------------------
@@ -473,7 +558,19 @@ class Manager(HasMode[Mode]):
 
     @awaitable_if_async
     def cast(self, target: str, message: Any) -> None:
-        """Cast to a process named ``"sandbox/process"``: `Sandbox.cast`."""
+        """Cast to a process named ``"sandbox/process"``: `Sandbox.cast`.
+
+        Parameters
+        ----------
+        target
+            The sandbox's id and the process's registered name, joined by a slash.
+        message
+            The argument of its ``handle_cast``.
+
+        Examples
+        --------
+        >>> cluster.cast("shop/counter", "reset")                               # doctest: +SKIP
+        """
         sandbox, process = split_target(target)
         return self.sandbox(sandbox).cast(process, message)
 
@@ -622,12 +719,22 @@ class Manager(HasMode[Mode]):
 
         Without this, Dask refuses to retire a worker that holds actors.
 
+        Parameters
+        ----------
+        name
+            The name of the node.
+
         Raises
         ------
         UnknownNode, NoQuorum
             Nothing was changed.
         DrainFailed
             A sandbox could not be migrated. The node keeps running; completed migrations are not undone.
+
+        Examples
+        --------
+        >>> cluster.drain("alpha")                                              # doctest: +SKIP
+        ['shop']
         """
         return self._session.ask("drain", node=name)
 

@@ -187,14 +187,33 @@ class SandboxHandle(HasMode[Mode]):
 
     @awaitable_if_async
     def send(self, target: Any, message: Any) -> None:
-        """Send a message to a process's ``handle_info``; no reply, and no error if there is no such process."""
+        """Send a message to a process's ``handle_info``; no reply, and no error if there is no such process.
+
+        Parameters
+        ----------
+        target
+            A registered name, or a pid.
+        message
+            The argument of its ``handle_info``.
+
+        Examples
+        --------
+        >>> shop.send("counter", "tick")                                        # doctest: +SKIP
+        """
         return self._session.run(self._post("send", process_address(target), message))
 
     # -- Monitoring --------------------------------------------------------------------------------
 
     @awaitable_if_async
     def info(self) -> SandboxInfo:
-        """Return the sandbox's registry entry with its newest telemetry."""
+        """Return the sandbox's registry entry with its newest telemetry.
+
+        Examples
+        --------
+        >>> info = shop.info()                                                  # doctest: +SKIP
+        >>> info.status, info.node                                              # doctest: +SKIP
+        ('running', 'alpha')
+        """
         return self._session.ask("sandbox", sandbox=self.id)
 
     @awaitable_if_async
@@ -209,12 +228,36 @@ class SandboxHandle(HasMode[Mode]):
 
     @awaitable_if_async
     def process(self, target: Any) -> ProcessInfo:
-        """Return one process; raise `NoProcess` if it does not exist."""
+        """Return one process; raise `NoProcess` if it does not exist.
+
+        Parameters
+        ----------
+        target
+            A registered name, or a pid.
+
+        Examples
+        --------
+        >>> shop.process("counter").restarts                                    # doctest: +SKIP
+        0
+        """
         return self._command("process", process_address(target))
 
     @awaitable_if_async
     def get_state(self, target: Any) -> Any:
-        """Return a copy of a process's state."""
+        """Return a copy of a process's state.
+
+        Parameters
+        ----------
+        target
+            A registered name, or a pid.
+
+        Examples
+        --------
+        >>> shop.call("counter", "increment")                                   # doctest: +SKIP
+        1
+        >>> shop.get_state("counter")                                           # doctest: +SKIP
+        1
+        """
         return self._command("get_state", process_address(target))
 
     @awaitable_if_async
@@ -268,7 +311,19 @@ class SandboxHandle(HasMode[Mode]):
 
     @awaitable_if_async
     def kill(self, target: Any, reason: Any = "kill") -> None:
-        """Send an exit signal to a process; ``"kill"`` cannot be trapped."""
+        """Send an exit signal to a process, without waiting for its effect; `terminate` waits.
+
+        Parameters
+        ----------
+        target
+            A registered name, or a pid.
+        reason
+            The reason in the signal; ``"kill"`` cannot be trapped.
+
+        Examples
+        --------
+        >>> shop.kill("counter")                                                # doctest: +SKIP
+        """
         return self._command("kill", process_address(target), reason)
 
     @awaitable_if_async
@@ -419,6 +474,11 @@ class SandboxHandle(HasMode[Mode]):
         ------
         CheckpointFailed
             It could not be taken, for example because the sandbox does not respond; the previous one stays valid.
+
+        Examples
+        --------
+        >>> shop.checkpoint()["nodes"]                                          # doctest: +SKIP
+        ['alpha', 'beta', 'gamma']
         """
         return self._session.ask("checkpoint", sandbox=self.id)
 
@@ -468,7 +528,13 @@ class SandboxHandle(HasMode[Mode]):
 
     @awaitable_if_async
     def restart(self) -> SandboxInfo:
-        """Restart the sandbox's OS process from a new checkpoint, or from the newest one if it does not respond."""
+        """Restart the sandbox's OS process from a new checkpoint, or from the newest one if it does not respond.
+
+        Examples
+        --------
+        >>> shop.restart().status                                               # doctest: +SKIP
+        'running'
+        """
         return self._session.ask("restart", sandbox=self.id)
 
     @awaitable_if_async

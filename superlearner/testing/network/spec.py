@@ -197,6 +197,18 @@ class Network:
         ----------
         seed
             Seeds the members' clocks, `random` and `uuid.uuid4`, and the `workload` and `link` functions.
+
+        Examples
+        --------
+        >>> from superlearner.otp import cast
+        >>> class Greeter(GenServer):
+        ...     def init(self, me, peers):
+        ...         for peer in peers:
+        ...             cast(peer, "hello")
+        ...         return []
+        >>> run = Network(Greeter, nodes=3).run()
+        >>> len(run.in_flight)
+        6
         """
         from superlearner.testing.network.run import NetworkRun
 
