@@ -13,6 +13,8 @@ from superlearner.arsenal.registry import Registry, load
 from superlearner.cluster.client.chaos import Chaos
 from superlearner.core.fault_kinds import FAULTS
 
+pytestmark = pytest.mark.slow
+
 REGISTRY = load(Registry())
 
 
@@ -121,7 +123,6 @@ def test_stale_plan_migrates_nothing(world: World, ask):
 # -- A cluster in trouble
 
 
-@pytest.mark.slow
 @pytest.mark.full
 def test_unresponsive_sandbox_is_reported_beside_other_trees(world: World, ask):
     well, frozen = world.sandbox(node="beta"), world.sandbox(node="beta")
@@ -132,7 +133,6 @@ def test_unresponsive_sandbox_is_reported_beside_other_trees(world: World, ask):
     assert [(one["id"], one["error"]["code"]) for one in found["failed"]] == [(frozen.id, "no_connection")]
 
 
-@pytest.mark.slow
 @pytest.mark.full
 def test_partition_that_isolates_server_can_be_healed(world: World, ask):
     world.afterwards(world.cluster.chaos.heal)
@@ -184,7 +184,6 @@ def test_killed_node_appears_in_all_queries(world: World, ask):
     assert where["epoch"] > 1
 
 
-@pytest.mark.slow
 @pytest.mark.full
 def test_cluster_recovers_from_scheduler_kill(world: World, ask):
     shop = world.sandbox(node="beta")

@@ -53,7 +53,7 @@ def build_plain(folder: Path) -> None:
     """Build a site with JupyterLite, an empty notebook, and a page with Pyodide alone."""
     with tempfile.TemporaryDirectory() as work:
         lite = Path(work) / "lite"
-        kernel, *_, own = site._find_extensions()
+        kernel, *_ = site._find_extensions()
         place = lite / "static" / "pyodide"
         unpack_runtime(place, None, PYODIDE_VERSION)
         names = add_packages(place, (kernel / "static" / "pypi").glob("*.whl"), [])
@@ -62,8 +62,8 @@ def build_plain(folder: Path) -> None:
         # JupyterLab asks for a kernel in a dialog where a notebook names none.
         notebook = {"cells": [{**cell, "source": "print(1)"}], "metadata": build._IN_BROWSER}
         site._write(lite / "files" / "empty.ipynb", {**notebook, "nbformat": 4, "nbformat_minor": 5})
-        site._write(lite / "jupyter-lite.json", site._settings(names))
-        site._build(lite, folder, [kernel, own])
+        site._write(lite / "jupyter-lite.json", site._settings(names, []))
+        site._build(lite, folder, [kernel])
     (folder / "alone.html").write_text(PYODIDE, "utf-8")
 
 

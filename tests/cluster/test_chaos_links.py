@@ -14,6 +14,8 @@ from distributed import Client
 
 import superlearner as sl
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(scope="module")
 def cluster():
@@ -241,7 +243,6 @@ def test_everything_can_be_awaited(cluster, counters):
     run(work())
 
 
-@pytest.mark.slow
 @pytest.mark.full
 def test_node_death_behind_cut_is_noticed_after_healing(cluster, counters):
     cluster.chaos.cut("scheduler", "gamma")
@@ -257,7 +258,6 @@ def test_node_death_behind_cut_is_noticed_after_healing(cluster, counters):
     assert value(counters["gamma"]) >= 0
 
 
-@pytest.mark.slow
 @pytest.mark.full
 def test_a_frozen_node_can_be_killed(cluster, counters):
     cluster.chaos.pause_node("gamma")
@@ -267,7 +267,6 @@ def test_a_frozen_node_can_be_killed(cluster, counters):
     assert cluster.chaos.faults() == []
 
 
-@pytest.mark.slow
 def test_partitioned_node_is_replaced_fenced_and_rejoins():
     with dask.config.set({"superlearner.lease": 1.0}), sl.Cluster(nodes=3) as parted:
         sandbox = parted.create_sandbox("shop", shop(), node="alpha")
@@ -289,7 +288,6 @@ def test_partitioned_node_is_replaced_fenced_and_rejoins():
         assert increment(sandbox) == 2
 
 
-@pytest.mark.slow
 @pytest.mark.full
 def test_node_that_lost_its_scheduler_is_restarted(cluster, counters):
     (before,) = [node.pid for node in cluster.nodes() if node.name == "gamma"]
@@ -305,7 +303,6 @@ def test_node_that_lost_its_scheduler_is_restarted(cluster, counters):
     assert value(counters["gamma"]) >= 0
 
 
-@pytest.mark.slow
 @pytest.mark.full
 def test_a_cluster_can_be_closed_while_everything_is_broken():
     with sl.Cluster(nodes=["one", "two"]) as broken:

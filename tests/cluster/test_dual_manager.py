@@ -20,6 +20,8 @@ import superlearner as sl
 from superlearner.cluster.client.transport import ClusterTransport
 from superlearner.cluster.storage.state_dir import StateDirectory
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(scope="module")
 def manager(cluster):
@@ -317,7 +319,6 @@ manager.promote({id!r})
 """
 
 
-@pytest.mark.slow
 @pytest.mark.full
 @pytest.mark.parametrize("arrives", [True, False])
 def test_crash_during_promotion_leaves_one_sandbox(cluster, fresh, tmp_path, arrives):
@@ -345,7 +346,6 @@ def test_crash_during_promotion_leaves_one_sandbox(cluster, fresh, tmp_path, arr
     assert (tmp_path / "sandboxes" / fresh).exists() is not arrives
 
 
-@pytest.mark.slow
 @pytest.mark.full
 def test_cluster_loss_affects_only_remote_sandboxes():
     with sl.Cluster(nodes=1) as own, sl.DualSandboxManager(own) as manager:

@@ -7,6 +7,8 @@ from pathlib import Path
 import pytest
 from manual_kit import PAGES, name_of, needs_cluster, run_examples
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize("page", [page for page in PAGES if needs_cluster(page)], ids=name_of)
 def test_examples_produce_documented_output(page: Path, cluster):

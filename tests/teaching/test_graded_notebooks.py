@@ -24,6 +24,8 @@ from superlearner.teaching.submissions.source import statements
 from superlearner.teaching.submissions.starter import exercises
 from superlearner.testing import VirtualCluster
 
+pytestmark = pytest.mark.slow
+
 IMPORTS = "from superlearner.otp import GenServer, Reply\n"
 HALL = f"""{IMPORTS}
 class SmallHall(GenServer):
@@ -186,7 +188,6 @@ def test_a_lesson_without_solutions_is_graded_on_the_students_code_alone(grade, 
     assert (one.outcome, one.equals_worked) == ("passed", False)
 
 
-@pytest.mark.slow
 def test_without_solutions_a_failed_stage_is_not_replaced(grade, tmp_path, capsys):
     assignment = without_solutions(find_lesson("16"), tmp_path / "assignments")
     cells = [

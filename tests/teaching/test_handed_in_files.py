@@ -21,6 +21,8 @@ from superlearner.teaching.export.parsing import FILE_LIMIT, parse
 from superlearner.teaching.export.rows import load_course
 from superlearner.teaching.lesson import find_lesson
 
+pytestmark = pytest.mark.slow
+
 LESSON = "02_someone_is_watching"
 COURSE = load_course([find_lesson(LESSON)])
 HEAD = "lesson,question,kind,done,outcome,first,sure,tries,hints,solution_shown,mistake\n"

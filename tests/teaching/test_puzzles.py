@@ -17,6 +17,8 @@ from superlearner.teaching.ui.puzzle import network_of
 from superlearner.testing import explore
 from superlearner.testing.network.run import NetworkRun
 
+pytestmark = pytest.mark.slow
+
 LESSON = Lesson(Path(__file__).parents[2] / "lessons/break_it")
 CLASSICS = Lesson(LESSON.folder.with_name("classics"))
 PUZZLES = LESSON.questions() | CLASSICS.questions()

@@ -26,6 +26,8 @@ from superlearner.core.checking.operations import Operation
 from superlearner.teaching.grading.verdicts import judge
 from superlearner.teaching.lesson import find_lessons
 
+pytestmark = pytest.mark.slow
+
 COURSE = {lesson.name: lesson for lesson in find_lessons(LESSONS)}
 FILES = corpus()
 PROTOCOL_LESSONS = ("15", "16", "19", "20", "21", "22", "23", "24")

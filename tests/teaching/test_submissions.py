@@ -25,6 +25,8 @@ from superlearner.teaching.submissions.source import Unreadable, read_cells, sta
 from superlearner.teaching.submissions.starter import exercises, starter_file
 from superlearner.testing import VirtualCluster
 
+pytestmark = pytest.mark.slow
+
 each_lesson = pytest.mark.parametrize(
     "lesson", [lesson for lesson in all_lessons() if lesson.part], ids=lambda lesson: lesson.name[:2]
 )
@@ -197,7 +199,6 @@ def test_a_wrong_solution_gets_its_hint_in_every_report(graded, tmp_path: Path):
     assert Progress().entry(lesson.name, "counter").mistake == mistake.id
 
 
-@pytest.mark.slow
 @pytest.mark.full
 def test_the_page_has_the_chart_of_a_failed_run(graded, tmp_path: Path):
     pytest.importorskip("bokeh")
@@ -216,7 +217,6 @@ def test_a_solved_notebook_passes_and_counts_as_progress(tmp_path: Path):
     assert Progress().entry(lesson.name, "counter").outcome == "passed"
 
 
-@pytest.mark.slow
 @pytest.mark.full
 def test_a_broken_exercise_does_not_affect_the_others(graded):
     source = solved_file(find_lesson("13")).replace("def rest_for_one(", "def rest_for_one((")
@@ -241,7 +241,6 @@ def test_a_failed_stage_is_replaced_by_the_worked_solution_where_the_notebook_do
     assert "the worked solution stands in" in capsys.readouterr().out
 
 
-@pytest.mark.slow
 @pytest.mark.full
 @pytest.mark.parametrize(
     ("code", "said", "seconds"),
@@ -260,7 +259,6 @@ def test_a_submission_is_stopped_at_each_limit(code: str, said: str, seconds: in
     assert len(one["feedback"]) < 30_000
 
 
-@pytest.mark.slow
 def test_processes_that_a_submission_starts_are_ended(graded):
     [one] = graded("01", "import subprocess\nprint('pid', subprocess.Popen(['sleep', '600']).pid)")
     assert one["message"] == "work.py does not define Counter."
@@ -269,7 +267,6 @@ def test_processes_that_a_submission_starts_are_ended(graded):
         assert process.status() == psutil.STATUS_ZOMBIE
 
 
-@pytest.mark.slow
 @pytest.mark.full
 @pytest.mark.timeout(600)
 def test_a_thorough_search_of_one_file_runs_on_a_real_cluster(graded):

@@ -19,9 +19,8 @@ SEEDS = 280
 CAUGHT_WITHIN = 200
 
 
-@pytest.mark.parametrize(
-    "first", [pytest.param(n, marks=[pytest.mark.slow] * (n > 0)) for n in range(0, SEEDS, 40)]
-)
+@pytest.mark.slow
+@pytest.mark.parametrize("first", range(0, SEEDS, 40))
 @pytest.mark.full_after(1)
 def test_guarantees_hold_under_all_faults(first: int):
     for seed in range(first, first + 40):
