@@ -12,9 +12,10 @@ from judge_solution import LESSONS
 
 import superlearner as sl
 from superlearner.otp import GenServer, cast, spawn
+from superlearner.teaching import Mistake
 from superlearner.teaching.grading.failure_explanation import explained
 from superlearner.teaching.lesson import find_lesson
-from superlearner.teaching.protocols.runner import DirectedRun, Suite, exercise
+from superlearner.teaching.protocols.runner import DirectedRun, Suite, broke, exercise
 from superlearner.teaching.schedules import run_solution
 from superlearner.teaching.thorough import thoroughly
 from superlearner.testing import Network
@@ -44,9 +45,9 @@ class KeepsATask(Greeter):
         return super().init(me, peers)
 
 
-def verdict_on(solution, always=(), faults=("duplicate_message",), scenarios=(), **options):
+def verdict_on(solution, always=(), faults=("duplicate_message",), scenarios=(), mistakes=(), **options):
     suite = Suite(lambda given: Network(given, 2, always=always, faults=faults), scenarios, **options)
-    greet = exercise(suite, id="greet", title="Greet", praise="Everybody was greeted.", mistakes=())
+    greet = exercise(suite, id="greet", title="Greet", praise="Everybody was greeted.", mistakes=mistakes)
     return explained(greet, run_solution(greet, solution))
 
 
@@ -79,6 +80,28 @@ def test_a_directed_run_that_misses_a_message_is_named():
     verdict = verdict_on(Greeter, scenarios=(DirectedRun("a member leaves", deliver_a_farewell),))
     assert verdict.outcome == "wrong"
     assert "could not finish the simulated run in which a member leaves" in verdict.message
+
+
+def test_a_property_that_raises_selects_no_mistake():
+    def greeted_once(run):
+        """Require that nobody is greeted twice."""
+        assert run.memo["greetings"] < 2
+
+    twice = Mistake("twice", broke(), "A greeting was counted twice.", "Ignore duplicates.", {})
+    verdict = verdict_on(Greeter, always=[greeted_once], mistakes=(twice,))
+    assert (verdict.outcome, verdict.mistake) == ("wrong", None)
+    assert "could not test that nobody is greeted twice." in verdict.message
+    assert "KeyError: 'greetings'" in verdict.message
+    assert "does not have this key" in verdict.hint
+    assert verdict.traces
+
+
+def test_the_hint_for_a_crashed_member_does_not_blame_data_in_self():
+    class Misspelt(Greeter):
+        def handle_cast(self, message, greetings):
+            return self.greetigns
+
+    assert verdict_on(Misspelt).hint.startswith("This value has no such attribute.")
 
 
 @pytest.mark.full

@@ -166,6 +166,8 @@ class TracedViolation:
     #: For a liveness property: the index of the frame after which there was no progress, and a sentence about that.
     stalled: int | None = None
     stall: str = ""
+    #: Whether the exception is no `AssertionError`. A property that raises one has not decided whether it holds.
+    is_error: bool = False
 
 
 @dataclass

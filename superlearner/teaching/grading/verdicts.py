@@ -41,8 +41,8 @@ RAISED_HINTS = {
     "required positional argument": "A function was called with too few arguments. Compare that call, or the "
     "one that starts the process, with one that works.",
     "CallTimeout": "The reply took longer than this call's timeout. How long can a recovery take?",
-    "AttributeError": "A value is not what your code expects. A process keeps nothing in self: its data "
-    "arrives in the state argument.",
+    "AttributeError": "This value has no such attribute. Is the name spelled as where it is assigned, and does the "
+    "value have the type that you expect?",
     "BadReturn": "Every handler must return something: Reply(answer, new_state) for a call, otherwise the new state.",
     "IndexError": "The list is shorter than your code expects. What if it is empty?",
     "KeyError": "The dictionary does not have this key. What if it was removed, or never added?",
@@ -50,9 +50,15 @@ RAISED_HINTS = {
     "string indices must be integers": "Your code looks up a key in a string. Was it a string from the start? Look "
     "at what each Reply keeps as the state.",
     "unexpected keyword argument": "This function has no such option. `help()` on the function lists its options.",
-    "TypeError": "Your code received a value of an unexpected type. Which kinds of message reach it?",
+    "TypeError": "A value has an unexpected type. Where does it come from, and which type is needed here?",
     "UnboundLocalError": "This variable is only assigned on some code paths. Which path led here?",
     "already_started": "Two children register the same name, but a name can refer to only one process.",
+}
+#: These take their place if a process has died of the error.
+_PROCESS_HINTS = {
+    "AttributeError": "A value is not what your code expects. Is the name spelled correctly? If this is a GenServer, "
+    "its data arrives in the state argument, and not in self.",
+    "TypeError": "Your code received a value of an unexpected type. Which kinds of message reach it?",
 }
 
 #: Exit reasons that indicate a programming error. Such a solution never passes, even if a restart hides the error.
@@ -147,14 +153,14 @@ def _crashed(exercise: Exercise, seen: Observation, raised: str) -> Verdict:
     first = exits.index(died) if died in exits else max(0, len(exits) - EXITS)
     what = raised if died is None else f"{died.name} died: {died.reason}".replace("superlearner.errors.", "")
     text = f"{CRASHED}{what}"
-    return Verdict(
-        exercise.id, "crashed", text, exits[first : first + EXITS], _hint_for(what), line=seen.line
-    )
+    hint = _hint_for(what, in_process=died is not None)
+    return Verdict(exercise.id, "crashed", text, exits[first : first + EXITS], hint, line=seen.line)
 
 
-def _hint_for(what: str) -> str:
+def _hint_for(what: str, *, in_process: bool = False) -> str:
     """Return the hint for an error that none of the lesson's mistakes explains."""
-    return next((hint for text, hint in RAISED_HINTS.items() if text in what), "")
+    hints = RAISED_HINTS | _PROCESS_HINTS if in_process else RAISED_HINTS
+    return next((hint for text, hint in hints.items() if text in what), "")
 
 
 def compare(

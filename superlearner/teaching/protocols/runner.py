@@ -274,6 +274,12 @@ def _keep(suite: Suite, trial: Trial, title: str, run: NetworkRun) -> None:
         answers["Your code raised"] = Raised(violation.message)
         if violation.property == "endless_loop":
             raise CheckAborted(f"{violation.message}. Does a loop in your code never end?")
+    elif violation.is_error:  # the mistakes that break this property would not explain that
+        trial.line = run.failing_line
+        raise CheckAborted(
+            f"The check could not test that {_requirement(run.network, violation.property)} "
+            f"With the values from your code, that test raised {violation.message}"
+        )
     else:
         answers["failed"] = violation.property, {title, *_faults_in(run.trace), *suite.features(run)}
 

@@ -234,5 +234,6 @@ def violation_of(
         earlier=earlier if earlier and earlier < len(world.steps) else None,
         operations=tuple(operation.number for operation in operations),
         look=error.look if isinstance(error, Contradiction) else (),
+        is_error=not isinstance(error, AssertionError),
     )
     return violation, failure
