@@ -27,6 +27,8 @@ StepKind = Literal[
 #: What a member did during a step: a timer fired, it sent a message (the text is its id), printed, wrote to its disk,
 #: lost power during such a write, raised an exception, or began or finished a client's operation.
 EffectKind = Literal["timer", "send", "print", "write", "power_failure", "error", "request", "return"]
+#: How the text of an ``error`` begins if it is no exception, but a message to an unknown name.
+UNKNOWN_MEMBER = "There is no member "
 
 
 @dataclass(frozen=True)
@@ -131,6 +133,21 @@ class Frame:
     blocked: tuple[str, ...] = ()
     #: In a deployment: the seconds that the member took for this step; None if it has not finished it.
     duration: float | None = None
+    #: In a deployment: how many messages were left in its mailbox, behind a handler that awaits something.
+    queued: int = 0
+
+
+@dataclass(frozen=True)
+class TracedHandler:
+    """One call of a handler in a deployment. An async handler may last for many steps."""
+
+    member: str
+    #: Seconds since the start of the run.
+    at: float
+    #: The ``repr`` of its message, shortened.
+    message: str
+    #: The seconds until it returned; None if it has not.
+    duration: float | None = None
 
 
 @dataclass(frozen=True)
@@ -187,3 +204,5 @@ class ProtocolTrace:
     sources: dict[str, TracedSource] = field(default_factory=dict)
     #: Whether its links are ordered, so that no message can be duplicated.
     ordered: bool = False
+    #: In a deployment: the latest calls of each member's handlers, oldest first.
+    handlers: list[TracedHandler] = field(default_factory=list)

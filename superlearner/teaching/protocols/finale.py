@@ -74,7 +74,9 @@ class Finale:
             verdict = Verdict(exercise.id, "passed", self._judge(network, live, cluster, faults[-1].end))
         except (AssertionError, SuperlearnerError) as error:
             trace = live.trace
-            message = trace.violation.message if trace.violation else str(error)
+            # An error's advice is for the caller, which is the finale and not the learner.
+            problem = error.what() if isinstance(error, SuperlearnerError) else str(error)
+            message = trace.violation.message if trace.violation else problem
             verdict = Verdict(exercise.id, "wrong", message, traces=(evidence(trace, victims[:1], load),))
             show(live)
         return show_verdict(verdict, replace(exercise, title="Finale on the real cluster"))

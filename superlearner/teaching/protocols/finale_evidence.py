@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from operator import attrgetter
 from statistics import fmean, median
 
-from superlearner.core.checking.protocol_trace import Frame, ProtocolTrace, TracedMessage
+from superlearner.core.checking.protocol_trace import UNKNOWN_MEMBER, Frame, ProtocolTrace, TracedMessage
 from superlearner.core.info import NodeInfo
 from superlearner.teaching.check import Trace
 from superlearner.views.text.numbers import count, percent, seconds, shorten
@@ -17,6 +17,8 @@ from superlearner.views.text.numbers import count, percent, seconds, shorten
 _OVERLOADED = 90
 #: The most characters of a quoted message.
 _MAX_MESSAGE = 60
+#: Seconds after which a handler that has not returned is reported.
+_STUCK = 1.0
 _ADVICE = "Look for needless messages and slow handlers."
 
 
@@ -67,30 +69,47 @@ def evidence(trace: ProtocolTrace, killed: Collection[str], load: MachineLoad) -
     """Return the evidence for a verdict. `killed` names the members that the finale has killed itself."""
     findings = {
         "Crashes": " ".join(_crashes(trace, killed)) or "None, apart from the finale's own faults.",
-        "Backlog": _backlog(trace),
-        "Handlers": _handler_times(trace),
+        "Names": _unknown_names(trace),
+        "Backlog": f"{_backlog(trace)} {_mailboxes(trace)}".rstrip(),
+        "Handlers": " ".join([*_unfinished_work(trace), *_handler_times(trace)]) or "None has run.",
         "Machine": load.sentence(),
     }
     start = trace.frames[0].at
     heading = (
         f"Evidence (the steps of the first {start:.1f} s are no longer recorded)" if start else "Evidence"
     )
-    return Trace(heading, [(None, name, finding) for name, finding in findings.items()])
+    return Trace(heading, [(None, name, finding) for name, finding in findings.items() if finding])
 
 
-def _crashes(trace: ProtocolTrace, killed: Collection[str]) -> Iterator[str]:
-    errors = [
+def _errors(trace: ProtocolTrace) -> list[tuple[Frame, str]]:
+    """Return the last line of each error, with its step."""
+    return [
         (frame, effect.text.splitlines()[-1])
         for frame in trace.frames
         for effect in frame.effects
         if effect.kind == "error"
     ]
+
+
+def _unknown_names(trace: ProtocolTrace) -> str:
+    lost = [(frame, text) for frame, text in _errors(trace) if text.startswith(UNKNOWN_MEMBER)]
+    if not lost:
+        return ""
+    frame, text = lost[0]
+    return f"{count(len(lost), 'message')} could not be sent, {_first_in(frame)}: {text}"
+
+
+def _first_in(frame: Frame) -> str:
+    return f"the first on {frame.member or 'a member'} at {frame.at:.1f} s"
+
+
+def _crashes(trace: ProtocolTrace, killed: Collection[str]) -> Iterator[str]:
+    errors = [(frame, text) for frame, text in _errors(trace) if not text.startswith(UNKNOWN_MEMBER)]
     if trace.violation is not None:
         yield f"{trace.violation.message.rstrip('.')}."
     elif errors:
         frame, error = errors[0]
-        first = f"the first on {frame.member or 'a member'} at {frame.at:.1f} s"
-        yield f"{count(len(errors), 'error')}, {first}: {error.rstrip('.')}."
+        yield f"{count(len(errors), 'error')}, {_first_in(frame)}: {error.rstrip('.')}."
 
     deaths = Counter(frame.member for frame in trace.frames if frame.kind == "kill")
     for name, times in (deaths - Counter(killed)).items():
@@ -127,11 +146,11 @@ class _Queue:
 
 
 def _queues(trace: ProtocolTrace) -> list[_Queue]:
-    """Follow the messages to each member. One that a fault holds up says nothing about the load, and is left out."""
+    """Follow the messages to each member. One that a fault or a crash holds up says nothing about the load."""
     names = (*trace.members, *trace.clients)
     queues = {name: _Queue(name, {}) for name in names}
     messages: dict[str, TracedMessage] = {}
-    down = {name for name, variables in trace.frames[0].variables.items() if variables is None}
+    down: set[str] = set()
     groups: tuple[tuple[str, ...], ...] = ()
 
     def cut_off_from(target: str) -> set[str]:
@@ -140,13 +159,13 @@ def _queues(trace: ProtocolTrace) -> list[_Queue]:
         return down.union(*(group for group in groups if target not in group))
 
     for frame in trace.frames:
-        if frame.kind == "kill":
-            down.add(frame.member)
-        elif frame.kind == "restart":
+        if frame.kind == "restart":
             down.discard(frame.member)
         elif frame.kind in ("partition", "heal"):
             groups = frame.groups
-        if frame.kind in ("kill", "partition"):
+        stopped = _stopped_in(frame)
+        down |= stopped
+        if stopped or frame.kind == "partition":
             for name, queue in queues.items():
                 queue.forget(cut_off_from(name))
 
@@ -163,43 +182,66 @@ def _queues(trace: ProtocolTrace) -> list[_Queue]:
     return list(queues.values())
 
 
+def _stopped_in(frame: Frame) -> set[str]:
+    """Return the members that have been killed, have crashed or have exited in a step."""
+    return {name for name, variables in frame.variables.items() if variables is None}
+
+
 def _backlog(trace: ProtocolTrace) -> str:
     queues = _queues(trace)
     fullest = max(queues, key=attrgetter("peak"))
     if not fullest.peak:
-        return "No messages were sent."
+        return "No messages were sent to a running member."
     slowest = max(queues, key=attrgetter("longest_wait"))
     return (
         f"Up to {count(fullest.peak, 'message')} waited for {fullest.member}, and {len(fullest.waiting)} at the end. "
-        f"The longest wait was {seconds(slowest.longest_wait)}, for {slowest.member}. "
-        "Time in a mailbox is not counted."
+        f"The longest wait was {seconds(slowest.longest_wait)}, for {slowest.member}."
     )
 
 
-def _handler_times(trace: ProtocolTrace) -> str:
-    steps = [frame for frame in trace.frames if frame.member in trace.members]
-    timed = [(frame.duration, frame) for frame in steps if frame.duration is not None]
-    sentences = []
-    if timed:
-        longest, slowest = max(timed, key=lambda pair: pair[0])
-        sentences.append(
-            f"{count(len(timed), 'step')} took a median of {seconds(median(took for took, _ in timed))}. The slowest "
-            f"took {seconds(longest)}: {slowest.member} {_activity(trace, slowest)}. A step ends at its first await."
+def _mailboxes(trace: ProtocolTrace) -> str:
+    """Describe the messages that had arrived, but waited for an async handler to return."""
+    fullest = max(trace.frames, key=attrgetter("queued"))
+    if not fullest.queued:
+        return ""
+    return (
+        f"After arriving, up to {count(fullest.queued, 'message')} waited in the mailbox of {fullest.member}, "
+        "while a handler awaited something."
+    )
+
+
+def _handler_times(trace: ProtocolTrace) -> Iterator[str]:
+    """Say how long the members' handlers took. Their steps also include the work of background tasks."""
+    handlers = [one for one in trace.handlers if one.member in trace.members and one.duration is not None]
+    if handlers:
+        times = [one.duration or 0 for one in handlers]
+        slowest = max(handlers, key=lambda one: one.duration or 0)
+        yield (
+            f"{count(len(times), 'call')} took a median of {seconds(median(times))}, including any await. The slowest "
+            f"took {seconds(max(times))}: {slowest.member} was handling {shorten(slowest.message, _MAX_MESSAGE)}."
         )
 
+    steps = [frame for frame in trace.frames if frame.member in trace.members and frame.duration]
+    if steps:
+        longest = max(steps, key=lambda frame: frame.duration or 0)
+        yield f"The longest step, which ends at an await, took {seconds(longest.duration or 0)} on {longest.member}."
+
+
+def _unfinished_work(trace: ProtocolTrace) -> Iterator[str]:
+    """Name the handler, or else the step, in which each running member is stuck."""
     end = trace.frames[-1].at
-    for name, last in {frame.member: frame for frame in steps}.items():
-        if last.duration is None and last.kind != "kill" and end - last.at > 1:
-            sentences.append(
-                f"At {last.at:.1f} s {name} {_activity(trace, last)}, and had not finished {end - last.at:.1f} s later."
-            )
-    return " ".join(sentences) or "No steps were recorded."
-
-
-def _activity(trace: ProtocolTrace, step: Frame) -> str:
-    """Say what a member was doing in a step."""
-    texts = [one.text for frame in trace.frames for one in frame.sent if one.id == step.message]
-    texts += [effect.text for effect in step.effects if effect.kind in ("timer", "request")]
-    if texts:
-        return f"was handling {shorten(texts[0], _MAX_MESSAGE)}"
-    return "was starting" if step.kind == "restart" else "was running a task"
+    handlers = {one.member: one for one in trace.handlers}
+    steps = {frame.member: frame for frame in trace.frames}
+    for name in trace.members:
+        handler = handlers.get(name)
+        step = steps.get(name)
+        if handler and handler.duration is None:
+            began = handler.at
+            work = f"was handling {shorten(handler.message, _MAX_MESSAGE)}"
+        elif step and step.duration is None and step.kind != "kill":
+            began = step.at
+            work = "was starting" if step.kind == "restart" else "was running a task"
+        else:
+            continue
+        if end - began > _STUCK:
+            yield f"At {began:.1f} s {name} {work}, and had not finished {end - began:.1f} s later."

@@ -35,9 +35,16 @@ from superlearner.otp.lowlevel import Kernel, OnDown, Pid, SandboxAddress, Sende
 from superlearner.otp.messages import find_error, one_line
 from superlearner.sandbox.pickling.payload import dumps, loads
 from superlearner.testing.network.clients import operation, result_text
-from superlearner.testing.network.member_kernel import MemberGateway, exit_error, task_error, unknown_member
+from superlearner.testing.network.member_kernel import (
+    Addresses,
+    MemberGateway,
+    exit_error,
+    task_error,
+    unknown_member,
+)
 from superlearner.testing.network.recorder import MAX_TEXT, within_limit
 from superlearner.testing.network.step_log import TICK, LogWriter, Position, read_log
+from superlearner.testing.network.timed_server import TimedServer
 from superlearner.testing.network.variables import shown_variables, text_of, timer_text
 
 #: A step lasts for this many iterations of the event loop: enough for a reply to pass through nested tasks.
@@ -192,6 +199,8 @@ class DeployedMember(MemberGateway[TracedMessage]):
         self._time = 0.0
         #: The same in the loop's time.
         self._began = 0.0
+        #: When the current handler began, in the loop's time.
+        self._handler_began = 0.0
         #: Iterations of the event loop until the current step ends; 0 between steps.
         self._turns = 0
         #: How many effects the current step has had.
@@ -260,10 +269,11 @@ class DeployedMember(MemberGateway[TracedMessage]):
             log=EventLog(),
             gateway=self,
         )
-        self.kernel.aliases = {name: SandboxAddress(name, name) for name in self._ids}
+        self.kernel.aliases = Addresses(self._ids, self._unknown_name)
         disk = FileDisk(self.folder / "disk", sync=self._real)
         arguments = [disk if argument is ... else argument for argument in self._arguments]
-        self.add_server(self._name, child(*arguments), partial(self.log, "error"))
+        create = partial(TimedServer, on_begin=self._begin_handler, on_end=self._end_handler)
+        self.add_server(self._name, child(*arguments), partial(self.log, "error"), create)
         self.kernel.watch(self.server.pid, self._on_exit)
 
     def stop(self) -> None:
@@ -387,6 +397,11 @@ class DeployedMember(MemberGateway[TracedMessage]):
             self._outer.cast(f"{self._ids[to.sandbox]}/{to.sandbox}", envelope)
         return id
 
+    def _unknown_name(self, name: str) -> None:
+        """Log a name that is neither a member's nor that of a process within this member."""
+        if name not in self.kernel.addresses:
+            self.log("error", unknown_member(name, self._ids))
+
     # -- The log
 
     def log(self, *fields: Any) -> None:
@@ -424,8 +439,17 @@ class DeployedMember(MemberGateway[TracedMessage]):
             if self._printed:
                 self._print("\n")
             duration = self._loop.time() - self._began
-            self._log.write("end", duration, None if self.server.dead else shown_variables(self.server))
+            variables = None if self.server.dead else shown_variables(self.server)
+            queued = 0 if self.server.task is None else len(self.server.mailbox)
+            self._log.write("end", duration, variables, queued)
             self._turns = 0
+
+    def _begin_handler(self, message: Any) -> None:
+        self._log.write("handler", self._loop.time() + self._offset, text_of(message))
+        self._handler_began = self._loop.time()
+
+    def _end_handler(self) -> None:
+        self._log.write("handled", self._loop.time() - self._handler_began)
 
     async def _settle(self) -> None:
         """Let the member finish its step before it gets the next message; a busy one does not hold that up."""

@@ -9,6 +9,7 @@ from difflib import get_close_matches
 from functools import partial
 from typing import Any, Generic, Literal, Protocol, TypeVar
 
+from superlearner.core.checking.protocol_trace import UNKNOWN_MEMBER
 from superlearner.core.history import Event
 from superlearner.core.supervision.restart import is_normal
 from superlearner.errors import NoProcess, SuperlearnerError, Unsupported
@@ -28,16 +29,36 @@ class _Header(Protocol):
 Header = TypeVar("Header", bound=_Header)
 
 
+class Addresses(dict[str, SandboxAddress]):
+    """The members' addresses; looking up any other plain name calls `on_unknown`."""
+
+    def __init__(self, names: Iterable[str], on_unknown: Callable[[str], None]) -> None:
+        super().__init__((name, SandboxAddress(name, name)) for name in names)
+        self._on_unknown = on_unknown
+
+    def get(self, name: str, default: Any = None) -> Any:
+        """Return a member's address."""
+        if name not in self and "/" not in name:
+            self._on_unknown(name)
+        return super().get(name, default)
+
+
 class MemberGateway(ABC, Generic[Header]):
     """One start of a member, as its kernel's `Gateway`. A subclass carries the messages between members."""
 
     kernel: Kernel
     server: ServerProcess
 
-    def add_server(self, name: str, spec: Any, on_error: Callable[[str], object]) -> None:
+    def add_server(
+        self,
+        name: str,
+        spec: Any,
+        on_error: Callable[[str], object],
+        create: Callable[..., ServerProcess] = ServerProcess,
+    ) -> None:
         """Register the member's server, without starting it. `on_error` gets its other processes' tracebacks."""
         kernel = self.kernel
-        server = self.server = ServerProcess(kernel, spec, parent=kernel.outside, path=None)
+        server = self.server = create(kernel, spec, parent=kernel.outside, path=None)
 
         def on_event(event: Event) -> None:
             if event.kind == "process_exited" and event.pid != server.pid and "traceback" in event.detail:
@@ -118,7 +139,7 @@ def unknown_member(name: str, members: Iterable[str], message: str = "this messa
     """
     by_lowercase = {member.lower(): member for member in members}
     [nearest] = get_close_matches(name.lower(), by_lowercase, n=1, cutoff=0)
-    return f"There is no member {name!r} for {message}. Did you mean {by_lowercase[nearest]!r}?"
+    return f"{UNKNOWN_MEMBER}{name!r} for {message}. Did you mean {by_lowercase[nearest]!r}?"
 
 
 def exit_error(reason: Any) -> BaseException | None:

@@ -18,7 +18,13 @@ from typing import Any
 
 from superlearner._util.code_parts import unwrap_method
 from superlearner._util.user_code import is_user_file, without_solution_source
-from superlearner.core.checking.protocol_trace import Effect, Frame, ProtocolTrace, TracedMessage
+from superlearner.core.checking.protocol_trace import (
+    Effect,
+    Frame,
+    ProtocolTrace,
+    TracedHandler,
+    TracedMessage,
+)
 from superlearner.testing.network.recorder import operations_in
 
 #: The most steps of a trace; earlier ones are dropped.
@@ -80,6 +86,9 @@ class MemberLog:
         self.position: Position = (0, 0)
         #: Each frame, with the message that it delivers and the time at which that was sent.
         self.frames: deque[tuple[Frame, TracedMessage | None, float]] = deque(maxlen=MAX_STEPS)
+        #: The calls of its handlers that have returned, and the one that was running at the end of the log.
+        self._handled: deque[TracedHandler] = deque(maxlen=MAX_STEPS)
+        self._handling: TracedHandler | None = None
         #: For each start: the time of its last step, and when it was found dead.
         self.last_steps: list[float] = []
         self.killed: dict[int, float] = {}
@@ -87,6 +96,12 @@ class MemberLog:
         self.has_gap = False
         #: The member's first exception, with its lines of the user's code.
         self.crash = ""
+
+    @property
+    def handlers(self) -> list[TracedHandler]:
+        """The latest calls of its handlers, without those that a crash or a kill has cut short."""
+        is_killed = len(self.last_steps) - 1 in self.killed
+        return [*self._handled] if self._handling is None or is_killed else [*self._handled, self._handling]
 
     def add(self, position: Position, data: bytes) -> None:
         """Take a piece from `read_log`, unless it is known already."""
@@ -96,6 +111,7 @@ class MemberLog:
             return
         if number > last_number + 1:
             self.has_gap = True
+            self._handling = None
 
         known = last_offset - offset if number == last_number else 0
         self.position = max(self.position, (number, offset + len(data)))
@@ -111,14 +127,24 @@ class MemberLog:
             self.frames.append((frame, message, sent_at))
             while len(self.last_steps) <= start:
                 self.last_steps.append(at)
+                self._handling = None
             self.last_steps[start] = at
             return
 
         frame, _, _ = self.frames[-1]
         match line:
-            case "end", duration, variables:
+            case "end", duration, variables, queued:
                 frame.duration = duration
                 frame.variables[self.name] = variables
+                frame.queued = queued
+                if variables is None:
+                    self._handling = None
+            case "handler", at, text:
+                self._handling = TracedHandler(self.name, at, text)
+            case "handled", duration:
+                if self._handling is not None:
+                    self._handled.append(replace(self._handling, duration=duration))
+                self._handling = None
             case "send", fields:
                 frame.sent.append(TracedMessage(*fields))
                 frame.effects.append(Effect(self.name, "send", fields[0]))
@@ -177,6 +203,7 @@ def merge(logs: Mapping[str, MemberLog], faults: Iterable[Frame], trace: Protoco
 
     _mark_losses(trace.frames, delivered={frame.message for frame in frames})
     trace.operations = operations_in(trace)
+    trace.handlers = [handler for log in logs.values() for handler in log.handlers]
 
 
 def _frames_of(logs: Mapping[str, MemberLog]) -> Iterator[Frame]:

@@ -21,7 +21,7 @@ from superlearner.testing.failure import Failure
 from superlearner.testing.network import violations
 from superlearner.testing.network.isolation import Frozen, ProcessGlobals
 from superlearner.testing.network.member import Halt, Instance, Member
-from superlearner.testing.network.member_kernel import unknown_member
+from superlearner.testing.network.member_kernel import Addresses, unknown_member
 from superlearner.testing.network.message import Message
 from superlearner.testing.network.spec import Network, Property
 from superlearner.testing.network.state_digest import state_digest
@@ -55,19 +55,6 @@ ASK_CHANGED_STATE = (
 )
 #: After such a step the faults have not ended, even if they had before.
 _DISTURBING = frozenset({"kill", "restart", "drop", "partition", "request"})
-
-
-class _Addresses(dict[str, SandboxAddress]):
-    """The members' addresses; looking up any other plain name calls `on_unknown`."""
-
-    def __init__(self, names: Iterable[str], on_unknown: Callable[[str], None]) -> None:
-        super().__init__((name, SandboxAddress(name, name)) for name in names)
-        self._on_unknown = on_unknown
-
-    def get(self, name: str, default: Any = None) -> Any:
-        if name not in self and "/" not in name:
-            self._on_unknown(name)
-        return super().get(name, default)
 
 
 class World:
@@ -132,7 +119,7 @@ class World:
         possible_offsets = range(_OFFSET_STEP, _OFFSET_STEP * len(names) + _OFFSET_SLACK, _OFFSET_STEP)
         offsets = random.Random(seed).sample(possible_offsets, len(names))
         self.members = {name: Member(self, name, offset) for name, offset in zip(names, offsets, strict=True)}
-        self.addresses = _Addresses(names, self._unknown_name)
+        self.addresses = Addresses(names, self._unknown_name)
         #: The index in `history` of each client's pending operation.
         self.pending: dict[str, int] = {}
         #: All messages of the run, and those that are in flight.

@@ -9,7 +9,13 @@ from dataclasses import dataclass
 from itertools import groupby
 from typing import NamedTuple
 
-from superlearner.core.checking.protocol_trace import Effect, Frame, ProtocolTrace, TracedMessage
+from superlearner.core.checking.protocol_trace import (
+    UNKNOWN_MEMBER,
+    Effect,
+    Frame,
+    ProtocolTrace,
+    TracedMessage,
+)
 
 #: Runs of more steps than this are folded, in stretches of at least `MIN_FOLD` uneventful steps.
 LONG_RUN = 40
@@ -45,8 +51,6 @@ _VERBS = {
 }
 #: The verbs for sending other messages than casts.
 _MESSAGE_VERBS = {"call": "calls", "reply": "replies"}
-#: How the error about a message to an unknown name begins. It is not an exception.
-_UNKNOWN_NAME = "There is no member "
 #: The kinds of step that may be folded, and the effects that prevent it.
 _FOLDABLE = {"deliver", "timer", "wait"}
 _NOTABLE = {"power_failure", "error", "request", "return"}
@@ -230,7 +234,7 @@ class Steps:
             line = EffectLine(
                 effect.kind, _verb(effect, frame, message), message.text if message else effect.text
             )
-            if effect.kind == "error" and effect.text.startswith(_UNKNOWN_NAME):
+            if effect.kind == "error" and effect.text.startswith(UNKNOWN_MEMBER):
                 line = EffectLine("misaddressed", "cannot send:", effect.text)
             if effect.kind not in {"send", "write"} or line not in lines:
                 lines.append(line)
