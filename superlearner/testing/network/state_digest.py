@@ -17,13 +17,16 @@ _OPAQUE_PACKAGES = frozenset({"superlearner", "asyncio", "_asyncio"})
 
 
 class _Pickler(pickle.Pickler):
-    """Writes only the identity of code and of opaque objects."""
+    """Writes only the identity of code, of opaque objects, and of what cannot be pickled, such as a lock.
 
-    def persistent_id(self, value: Any) -> int | None:
-        return id(value) if _is_opaque(type(value)) else None
+    Unlike ``persistent_id``, this hook is not called for numbers, strings and built-in containers, which stay fast.
+    """
 
     def reducer_override(self, value: Any) -> Any:
-        """Write only the identity of what cannot be pickled, such as a lock or a generator."""
+        if value is int:  # it stands for every identity
+            return NotImplemented
+        if _is_opaque(type(value)):
+            return int, (id(value),)
         try:
             return value.__reduce_ex__(pickle.HIGHEST_PROTOCOL)
         except Exception:  # the user's __reduce__ may raise anything
