@@ -220,6 +220,7 @@ LIMITS = {
     "10,000 values": "views.panels.sweep_point:MAX_SERIES_LENGTH",
     "for 45 s": "views.widgets.audience:TIMEOUT",
     "40 more runs": "testing.exploration.search:_SHRINK_RUNS",
+    "more than 3,000 steps": "testing.exploration.network_shrinker:_LONGEST_WAIT",
     "100 members": "testing.network.spec:MAX_MEMBERS",
     "5,000 steps": "testing.network.step_log:MAX_STEPS",
     "stopped after 10 s": "testing.virtual.runaway_handlers:LIMIT",

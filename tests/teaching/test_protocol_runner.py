@@ -19,6 +19,7 @@ from superlearner.teaching.protocols.runner import DirectedRun, Suite, broke, ex
 from superlearner.teaching.schedules import run_solution
 from superlearner.teaching.thorough import thoroughly
 from superlearner.testing import Network
+from superlearner.testing.network.run import NetworkRun
 
 
 class Greeter(GenServer):
@@ -43,6 +44,16 @@ class KeepsATask(Greeter):
     def init(self, me, peers):
         spawn(asyncio.sleep, 3600)
         return super().init(me, peers)
+
+
+class Echoes(Greeter):
+    def init(self, me, peers):
+        self.peer = peers[0]
+        return super().init(me, peers)
+
+    def handle_cast(self, message, greetings):
+        cast(self.peer, message)
+        return greetings + 1
 
 
 def verdict_on(solution, always=(), faults=("duplicate_message",), scenarios=(), mistakes=(), **options):
@@ -102,6 +113,34 @@ def test_the_hint_for_a_crashed_member_does_not_blame_data_in_self():
             return self.greetigns
 
     assert verdict_on(Misspelt).hint.startswith("This value has no such attribute.")
+
+
+@pytest.mark.parametrize(
+    ("scenarios", "which"),
+    [
+        ((), "that the search found"),
+        ((DirectedRun("all is calm", NetworkRun.stabilize),), "in which all is calm"),
+    ],
+)
+def test_a_storm_is_neither_shrunk_nor_recorded_to_its_end(scenarios, which):
+    deadlines = []
+
+    def falls_silent(run):
+        if run.steps[-1].kind == "wait":
+            deadlines.append(len(run.steps))
+        assert not run.in_flight, "They still talk."
+
+    def network(given):
+        return Network(given, 2, eventually=[falls_silent], deadline=32, faults=[])
+
+    greet = exercise(Suite(network, scenarios), id="greet", title="Greet", praise="", mistakes=())
+    verdict = explained(greet, run_solution(greet, Echoes))
+    [trace] = verdict.traces
+    shown = len(trace.run.steps)
+    assert verdict.mismatch.observed == "They still talk."
+    assert trace.heading == f"The first {shown:,} of the {deadlines[0]:,} steps of a failing run {which}"
+    assert shown < deadlines[0] / 3
+    assert len(deadlines) <= 2
 
 
 @pytest.mark.full

@@ -149,6 +149,17 @@ def test_captions_are_kept_by_a_branch_and_cut_by_going_back():
         run.say("Stored.", "beta")
 
 
+def test_a_branch_can_end_at_an_earlier_step():
+    run = appended()
+    run.say("Stored.")
+    other = run.branch(1)
+    assert other.steps == run.steps[:1]
+    assert [frame.caption for frame in other.trace.frames] == ["", ""]
+    assert run.branch(2).trace.frames[2].caption == "Stored."
+    with pytest.raises(InvalidSpec, match="the run has 2"):
+        run.branch(3)
+
+
 def test_saving_refuses_other_formats_and_steps(tmp_path):
     with pytest.raises(InvalidSpec, match=r"Use \.html"):
         appended().save(tmp_path / "run.png")

@@ -32,6 +32,7 @@ from superlearner.teaching.thorough import effort
 from superlearner.testing.exploration.batches import Tally
 from superlearner.testing.exploration.caveats import caveats
 from superlearner.testing.exploration.network_search import NetworkCounterexample, NetworkSearch
+from superlearner.testing.exploration.network_shrinker import storm_length
 from superlearner.testing.exploration.progress import ProgressLine
 from superlearner.testing.exploration.report import Exploration
 from superlearner.testing.network.run import NetworkRun
@@ -46,6 +47,8 @@ LATENCY = 0.03
 MAX_RATE = 500
 #: The fewest random runs of a check.
 MIN_RUNS = 50
+#: The steps of a storm that a verdict shows. Recording all of them could take minutes.
+_SHOWN_OF_A_STORM = 500
 #: The requirements that are not a function of a lesson.
 _BUILT_IN = {
     "flood": "no member floods the network with messages or timers.",
@@ -96,7 +99,8 @@ class Suite:
     scenarios: tuple[DirectedRun, ...]
     #: The budget of the search. A number below `MIN_RUNS` is raised to that.
     runs: int = MIN_RUNS
-    #: Names what is special about a failing run, such as ``"restart"``, for the choice of a hint.
+    #: Names what is special about a failing run, such as ``"restart"``, for the choice of a hint. It is not asked about
+    #: a run that ends in a storm of thousands of steps.
     features: Callable[[NetworkRun], Collection[str]] = lambda _run: ()
     #: Options of the network, such as its size, for each of several searches that share the budget.
     searches: tuple[Mapping[str, Any], ...] = ({},)
@@ -142,29 +146,40 @@ def _play(network: Network, scenario: DirectedRun, number: int) -> tuple[Network
     return run, {}
 
 
-def _reports(
+def _failing_scenario(
     suite: Suite, network: Network, trial: Trial, line: ProgressLine
-) -> Iterator[tuple[str, Exploration, Tally]]:
-    """Yield the title, report and tally of each scenario that fails, and then those of the searches."""
+) -> tuple[str, NetworkRun | None]:
+    """Play the scenarios until one fails; return its title and its run, if one does."""
     for number, scenario in enumerate(suite.scenarios):
         line.update(f"Simulating run {number + 1} of {suite.total_runs}")
         run, costs = _play(network, scenario, number)
         trial.answers["measured"].append(costs)
-        trial.output = trial.output or printed_by_members(run)
         if run.violation is not None:
             trial.answers["options"] = scenario.options
-            search = _search(run.network, run.seed, 1, line)
-            yield scenario.title, search.shrink(run), search.tally
+            return scenario.title, run
+        trial.output = trial.output or printed_by_members(run)
+    return "", None
 
+
+def _shrunk(run: NetworkRun, line: ProgressLine) -> tuple[Exploration, Tally]:
+    """Return the report and tally of shrinking a scenario's run."""
+    search = _search(run.network, run.seed, 1, line)
+    return search.shrink(run), search.tally
+
+
+def _searches(
+    suite: Suite, network: Network, trial: Trial, line: ProgressLine
+) -> Iterator[tuple[Exploration, Tally]]:
+    """Yield the report and tally of each search."""
     runs = suite.runs_per_search
     for number, options in enumerate(suite.searches):
         trial.answers["options"] = options
         search = _search(replace(network, **options), seeds.seeded(number), runs, line)
-        yield "", search.explore(), search.tally
+        yield search.explore(), search.tally
     if effort.get().factor > 1:
         for number, options in enumerate(suite.searches):
             trial.answers["options"] = options
-            yield "", *_search_further(replace(network, **options), seeds.seeded(number), runs, line)
+            yield _search_further(replace(network, **options), seeds.seeded(number), runs, line)
 
 
 def _search(network: Network, seed: int, runs: int, line: ProgressLine) -> NetworkSearch:
@@ -175,6 +190,8 @@ def _search(network: Network, seed: int, runs: int, line: ProgressLine) -> Netwo
 def _without_idle_time(suite: Suite, run: NetworkRun, line: ProgressLine) -> NetworkRun:
     """Cut stretches of time out of a shrunk run, unless that changes the features by which its hint is chosen."""
     if run.network.allowed >= {"delay_message", "clock_jump"}:  # any step could be removed already
+        return run
+    if storm_length(run):
         return run
     found = NetworkSearch(run.network, run.seed, inf, 1, line).shrink(run).counterexample
     if not isinstance(found, NetworkCounterexample) or len(found.run.steps) >= len(run.steps):
@@ -222,7 +239,12 @@ def _check(suite: Suite, trial: Trial) -> None:
     network = _network(suite, trial)
     total = Tally()
     with closing(ProgressLine()) as line:
-        for title, report, tally in _reports(suite, network, trial, line):  # noqa: B007
+        title, directed = _failing_scenario(suite, network, trial, line)
+        if directed is not None and storm_length(directed):  # it cannot be shrunk
+            _keep(suite, trial, title, directed)
+            return
+        reports = _searches(suite, network, trial, line) if directed is None else [_shrunk(directed, line)]
+        for report, tally in reports:
             total.add(tally)
             if not report.ok:
                 break
@@ -244,7 +266,7 @@ def _rerun(suite: Suite, trial: Trial, failed: Observation) -> None:
     if not failed.answers.get("traces"):
         _check(suite, trial)
         return
-    before = failed.answers["traces"][0].run
+    before = failed.answers["run"]
     new = _network(suite, trial)
     trial.answers["options"] = failed.answers["options"]
     run = before.retry(replace(new, **failed.answers["options"]))
@@ -253,10 +275,9 @@ def _rerun(suite: Suite, trial: Trial, failed: Observation) -> None:
 
 
 def _keep(suite: Suite, trial: Trial, title: str, run: NetworkRun) -> None:
-    """Record the run that the verdict shows."""
+    """Record the run that decides the verdict, and the part of it that is shown."""
     answers = trial.answers
     violation = run.violation
-    trial.output = printed_by_members(run)
     heading = (
         f"Shrunk from a simulated run in which {title}"
         if title
@@ -264,9 +285,15 @@ def _keep(suite: Suite, trial: Trial, title: str, run: NetworkRun) -> None:
     )
     if violation is None:
         heading = "The same steps again"
+    shown = run
+    if storm := storm_length(run):
+        shown = run.branch(len(run.steps) - storm + _SHOWN_OF_A_STORM)
+        which = f"in which {title}" if title else "that the search found"
+        heading = f"The first {len(shown.steps):,} of the {len(run.steps):,} steps of a failing run {which}"
     if isinstance(run.network, LessonNetwork) and run.network.setting:
         heading += f" ({run.network.setting})"
-    answers.update(title=title, traces=[Trace(heading, (), run)])
+    trial.output = printed_by_members(shown)
+    answers.update(title=title, run=run, traces=[Trace(heading, (), shown)])
     if violation is None:
         return
     if violation.property in ("crash", "endless_loop"):
@@ -281,7 +308,8 @@ def _keep(suite: Suite, trial: Trial, title: str, run: NetworkRun) -> None:
             f"With the values from your code, that test raised {violation.message}"
         )
     else:
-        answers["failed"] = violation.property, {title, *_faults_in(run.trace), *suite.features(run)}
+        features = () if storm else suite.features(run)  # it may read the whole trace
+        answers["failed"] = violation.property, {title, *_faults_in(shown.trace), *features}
 
 
 def _requirement(network: Network, name: str) -> str:
@@ -296,12 +324,12 @@ def _requirement(network: Network, name: str) -> str:
 def _mismatches(mistakes: tuple[Mistake, ...], seen: Observation) -> Iterator[Mismatch]:
     """Yield the violation, with the requirement that it breaks."""
     if "failed" in seen.answers:
-        run = seen.answers["traces"][0].run
+        run = seen.answers["run"]
         name, _ = seen.answers["failed"]
         rule = _requirement(run.network, name)
         yield Mismatch(rule[0].upper() + rule[1:], "", run.violation.message)
     elif any(mistake.found(seen) is not None for mistake in mistakes):  # a crash that the lesson explains
-        yield Mismatch("No handler raises an exception.", "", seen.answers["traces"][0].run.violation.message)
+        yield Mismatch("No handler raises an exception.", "", seen.answers["run"].violation.message)
 
 
 def _faults_in(trace: ProtocolTrace) -> Iterator[str]:

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
-from itertools import combinations, pairwise
+from itertools import combinations, pairwise, takewhile
+from operator import attrgetter
 
 from superlearner.core.checking.network_steps import NetworkStep, StepId
 from superlearner.testing.exploration.batches import Player, Script
 from superlearner.testing.exploration.retiming import Move, cut_time, play_moves
+from superlearner.testing.network.run import NetworkRun
 from superlearner.testing.network.scheduler import TIMING_FAULTS
 from superlearner.testing.network.violations import name_of
 from superlearner.testing.network.world import World
@@ -21,8 +23,22 @@ _CAUSES = ("timer", "request", "restart", "kill", "partition")
 _MAX_CAUSES = 16
 #: A longer run, such as a flood, keeps its automatic steps.
 _LONGEST_CHOSEN = 1500
+#: More automatic steps than this on the way to a flood, or to the deadline for liveness, are a storm.
+_LONGEST_WAIT = 3000
 #: In latencies: a longer time between two steps is a quiet period.
 _QUIET = 150
+
+
+def storm_length(run: World | NetworkRun) -> int:
+    """Return the number of steps in the storm with which a failed run ends; 0 if it ends otherwise.
+
+    No shorter script avoids those steps, so each further execution of the run would take as long again.
+    """
+    liveness = map(name_of, run.network.eventually)
+    if run.violation is None or run.violation.property not in ("flood", *liveness):
+        return 0
+    length = sum(1 for _ in takewhile(attrgetter("automatic"), reversed(run.steps)))
+    return length if length > _LONGEST_WAIT else 0
 
 
 class _TooLong(Exception):
@@ -49,8 +65,8 @@ class Shrinker:
         assert found.violation is not None
         violated = found.violation.property
         is_long_flood = violated == "flood" and len(found.steps) > _LONGEST_CHOSEN
-        if violated == "endless_loop" or is_long_flood:  # each further run would take as long again
-            return True
+        if violated == "endless_loop" or is_long_flood or storm_length(found):
+            return True  # each further run would take as long again
 
         effective: set[StepId] = set()
 

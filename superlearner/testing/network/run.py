@@ -543,10 +543,22 @@ class NetworkRun:
         if steps:
             self._adopt(self, _keeping_last(done[:-steps]))
 
-    def branch(self) -> NetworkRun:
-        """Return an independent copy of this run."""
+    def branch(self, step: int | None = None) -> NetworkRun:
+        """Return an independent copy of this run.
+
+        Parameters
+        ----------
+        step
+            The step after which the copy ends; by default the last.
+        """
+        done = self._world.steps
+        if step is not None and (type(step) is not int or not 0 <= step <= len(done)):
+            raise InvalidSpec(f"Cannot branch at step {step!r}: the run has {len(done)}. Nothing was done.")
         other = NetworkRun(self.network, self.seed)
-        other.restore(self)
+        if step in (None, len(done)):
+            other.restore(self)
+        else:
+            other._adopt(self, _keeping_last(done[:step]))
         return other
 
     def restore(self, other: NetworkRun) -> None:
