@@ -31,7 +31,7 @@ def prose(page: Path) -> str:
 
 
 def needs_cluster(page: Path) -> bool:
-    """Tell whether the examples of a page use a running cluster."""
+    """Return whether the examples of a page use a running cluster."""
     return any(re.search(r"\bcluster\.", block) for block in blocks(page, "pycon"))
 
 

@@ -3,12 +3,12 @@
     python tests/soak.py --minutes 10
 
 An adaptive cluster runs tasks. Actors with states of 1 KB to 10 MB count; after each disturbance each must have
-counted exactly what it has answered, and the quorum must be there whenever most workers are. From its third minute on
-no process may grow by more than 1 MB a minute. Each round prints a line; the exit code tells whether all held.
+counted exactly the calls that it acknowledged, and there must be a quorum whenever most workers are up. From minute 3
+no process may grow by more than 1 MB a minute. Each round prints a line; the exit code is 0 if all of this held.
 
-Growth is that of memory which nobody else can have: what Dask and superlearner keep on purpose is left out. Their logs
-get small limits, so that they are full before the third minute, and the checkpoints on a node are subtracted. The least
-use of some minutes counts, since a checkpoint on its way takes memory for a moment.
+Growth is measured in private memory, without what Dask and superlearner retain on purpose. Their logs get small
+limits, so that they are full before the third minute, and the checkpoints on a node are subtracted. The minimum over
+several minutes counts, because a checkpoint in flight briefly takes memory.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ import superlearner as sl
 SIZES = {"kilobyte": 2**10, "hundred-kilobytes": 100 * 2**10, "megabyte": 2**20, "ten-megabytes": 10 * 2**20}
 #: Seconds after which a process has settled, and bytes a minute that it may grow by from then on.
 SETTLED, GROWTH = 180.0, 2**20
-#: Seconds of which the least use counts.
+#: Seconds over which the minimum is taken.
 WINDOW = 120.0
 LOGS = {
     "distributed.admin.log-length": 100,
@@ -49,7 +49,7 @@ class Counter:
         self.n, self.ballast = 0, os.urandom(size)
 
     def increment(self) -> int:
-        """Count on."""
+        """Increment the count."""
         self.n += 1
         return self.n
 
@@ -68,8 +68,8 @@ class Memory:
         for process in [me, *me.children(recursive=True)]:
             with suppress(psutil.NoSuchProcess):
                 memory = process.memory_info()
-                # Without shared files; pages that forked processes share count in each, else one would grow when
-                # another ends.
+                # Excludes shared files. Pages that forked processes share count in each; otherwise one would grow when
+                # another exits.
                 used = memory.rss - memory.shared - kept.get(process.pid, 0)
                 self._used[process.pid, process.name()].append((time.monotonic(), used))
 
@@ -92,7 +92,7 @@ def checkpoints(dask_worker: Worker) -> tuple[int, int]:
 
 
 def disturb(client: Client, cluster: sl.Cluster, dice: random.Random) -> str:
-    """Do to one worker what happens to workers; the oldest is spared, so that its growth can be told."""
+    """Disturb one worker; the oldest is spared, so that its growth can be measured."""
     nodes = sorted((node for node in cluster.nodes() if node.status == "up"), key=lambda node: -node.uptime)
     if len(nodes) < 3:
         return "nothing: too few workers"
@@ -161,7 +161,7 @@ def main() -> int:
 
 if __name__ == "__main__":
     if "MALLOC_MMAP_THRESHOLD_" not in os.environ:
-        # Else glibc keeps freed buffers of some megabytes, which looks as if somebody still held them.
+        # Otherwise glibc keeps freed buffers of several megabytes, which looks like a leak.
         os.environ["MALLOC_MMAP_THRESHOLD_"] = str(2**17)
         os.execv(sys.executable, [sys.executable, *sys.argv])
     sys.exit(main())

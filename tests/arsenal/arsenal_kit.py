@@ -75,7 +75,7 @@ def clear(cluster: sl.Cluster, only: set[str] | None = None) -> None:
 
 
 def nothing(world: World) -> dict[str, Json]:
-    """Give no parameters."""
+    """Return no parameters."""
     return {}
 
 
@@ -95,7 +95,7 @@ class Answer:
     """A response of a server."""
 
     status: int
-    #: By name, in any case.
+    #: Keyed by case-insensitive name.
     headers: Message
     body: bytes
 
@@ -177,7 +177,7 @@ def as_word(value: Json) -> Any:
 
 
 class Running:
-    """A server on a thread of its own, as `superlearner serve` runs one in its process."""
+    """A server on its own thread, like the one that `superlearner serve` runs."""
 
     def __init__(self, tokens: Path, **options) -> None:
         self._loop = asyncio.new_event_loop()

@@ -1,4 +1,4 @@
-"""Examples of the operations on what was measured, and on what is wrong."""
+"""Examples of the operations on metrics, health and alerts."""
 
 from __future__ import annotations
 

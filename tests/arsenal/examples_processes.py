@@ -17,7 +17,7 @@ def clerk(world: World):
     return {"id": opened(world).id, "process": "ann"}
 
 
-# -- Looking
+# -- Inspection
 
 
 def one_sandbox(world: World):
@@ -46,7 +46,7 @@ def has_the_keys(world: World, result, given) -> None:
     assert result["process"] == {"name": "ann", "path": ["desk", "ann"], "mailbox": 0, "sandbox": given["id"]}
 
 
-# -- Ending
+# -- Termination
 
 
 def a_pid(world: World):
@@ -64,7 +64,7 @@ def is_dead(world: World, result, given) -> None:
     assert sandbox.process("till").restarts == 1
 
 
-# -- Holding
+# -- Suspension
 
 
 def holds(world: World, result, given) -> None:

@@ -20,7 +20,7 @@ def is_it(world: World, result, given) -> None:
     assert result["sandbox"]["status"] == "running"
 
 
-# -- Looking
+# -- Inspection
 
 
 def on_a_node(world: World):
@@ -41,7 +41,7 @@ def that_has_printed(world: World):
 
 
 class Speaker(GenServer):
-    """Prints what it is asked, by value: it is defined beside the tests."""
+    """Prints each request. It is defined in the tests, so it is pickled by value."""
 
     def init(self):
         return 0
@@ -60,7 +60,7 @@ def measured(world: World, result, given) -> None:
     assert all(sample["node"] in world.cluster.status().nodes for sample in result["samples"])
 
 
-# -- Making and ending
+# -- Creation and destruction
 
 
 def wanted(world: World):
@@ -86,7 +86,7 @@ def is_gone(world: World, result, given) -> None:
         world.cluster.sandbox(given["id"]).info()
 
 
-# -- Its life
+# -- Lifecycle
 
 
 def counted(world: World, **options):
@@ -164,7 +164,7 @@ def is_back(world: World, result, given) -> None:
     assert state(world, given["id"]) == 3
 
 
-# -- Its code
+# -- Code versions
 
 
 def another_version(world: World):

@@ -14,7 +14,7 @@ def desk(world: World):
     return {**one(world), "supervisor": "desk"}
 
 
-# -- Looking
+# -- Inspection
 
 
 def of_one_sandbox(world: World):
@@ -45,7 +45,7 @@ def counted(world: World, result, given) -> None:
     assert result == {"specs": 2, "active": 2, "supervisors": 0, "workers": 2}
 
 
-# -- How it decides
+# -- Strategy and restart intensity
 
 
 def other_options(world: World):

@@ -1,6 +1,6 @@
 """A process that registers operations in the local cluster, as a notebook's kernel would; it obeys its standard input.
 
-Each line is the path of `greet` from then on; ``-`` takes it away. The end of the input ends the process.
+Each line is the new path of `greet`; ``-`` unregisters it. The process exits at the end of the input.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ class Greeting(Result):
 
 
 def say(word: str) -> None:
-    """Tell the test."""
+    """Report a line to the test."""
     sys.stdout.write(f"{word}\n")
     sys.stdout.flush()
 
@@ -88,7 +88,7 @@ async def send_home(cluster: AwaitedCluster, params: Guest) -> None:
 
 
 def main() -> None:
-    """Register, and do as told."""
+    """Register the operations, and execute the commands on standard input."""
     with sl.connect() as cluster:
         for one in (invite, send_home):
             cluster.ops.register(one)

@@ -1,6 +1,6 @@
-"""Ten thousand ways to ask wrongly, from one seed: bytes to send, and what a server may say to them.
+"""Ten thousand malformed requests from one seed: the bytes to send, and the acceptable responses.
 
-It is long because it is a table: each kind lists its tricks, one a line.
+Each kind of request lists its variants, one per line.
 """
 
 from __future__ import annotations
@@ -13,9 +13,9 @@ from typing import Literal
 
 STATUS = "/api/v1/distributed/cluster/status"
 SANDBOXES = "/api/v1/distributed/sandboxes"
-#: How an attempt ends. refused: one answer below 500 that is no success, or none, and the connection is closed.
-#: answered: the same, and the good request that follows on the connection is answered, too.
-#: broken off: the client goes away in the middle.
+#: How an attempt ends. refused: one error response below 500, or none, and the connection is closed.
+#: answered: the same, and a valid request that follows on the connection gets a response too.
+#: broken off: the client disconnects in the middle of the request.
 Ending = Literal["refused", "answered", "broken off"]
 
 
@@ -29,7 +29,7 @@ class Attempt:
 
 
 class Malformed:
-    """Makes attempts against one server."""
+    """Generates malformed requests for one server."""
 
     def __init__(self, seed: int, host: str, token: str) -> None:
         self._random = random.Random(seed)
@@ -49,18 +49,18 @@ class Malformed:
         ]
 
     def attempts(self, number: int) -> Iterator[Attempt]:
-        """Make so many; every kind in turn."""
+        """Generate this many attempts, cycling through the kinds."""
         for count in range(number):
             kind = self._kinds[count % len(self._kinds)]
             sent, ending = kind()
             yield Attempt(kind.__name__, sent, ending)
 
     def good(self, *headers: str) -> bytes:
-        """Return a request that is right."""
+        """Return a valid request."""
         return self._head("GET", STATUS, *headers)
 
     def last(self) -> bytes:
-        """Return a request that is right, after which the server closes the connection."""
+        """Return a valid request, after which the server closes the connection."""
         return self.good("Connection: close")
 
     def post(self, body: bytes, *headers: str) -> bytes:
@@ -79,10 +79,10 @@ class Malformed:
     def _noise(self, most: int = 60) -> bytes:
         return self._random.randbytes(self._random.randint(1, most))
 
-    # -- What is no HTTP, or hardly
+    # -- Invalid HTTP
 
     def first_line(self) -> tuple[bytes, Ending]:
-        """Another first line."""
+        """An invalid request line."""
         rest = self._head("GET", STATUS, "Connection: close").partition(b"\r\n")[2]
         text = f"{self._random.getrandbits(40):x}"
         line = self._random.choice(
@@ -130,7 +130,7 @@ class Malformed:
         )
 
     def header(self) -> tuple[bytes, Ending]:
-        """A header that no request has."""
+        """An invalid header."""
         text = f"{self._random.getrandbits(40):x}"
         header = self._random.choice(
             [
@@ -154,10 +154,10 @@ class Malformed:
         )
         return self._head("GET", STATUS, "Connection: close", header), "refused"
 
-    # -- What frames a body
+    # -- Invalid body framing
 
     def length(self) -> tuple[bytes, Ending]:
-        """A length that is none."""
+        """An invalid Content-Length."""
         length = self._random.choice(
             [
                 "-1",
@@ -181,7 +181,7 @@ class Malformed:
         return head + b"{}", "refused"
 
     def chunks(self) -> tuple[bytes, Ending]:
-        """Chunks that are none."""
+        """Invalid chunked encoding."""
         head = self._head("POST", SANDBOXES, "Content-Type: application/json", "Transfer-Encoding: chunked")
         text = f"{self._random.getrandbits(20):x}"
         body = self._random.choice(
@@ -204,7 +204,7 @@ class Malformed:
         return head + body.encode(), "refused"
 
     def smuggled(self) -> tuple[bytes, Ending]:
-        """A second request where two readers would see another end of the first."""
+        """Request smuggling: two parsers would disagree on where the first request ends."""
         inner = self.last()
         codings = self._random.choice(
             [
@@ -236,10 +236,10 @@ class Malformed:
         )
         return sent + chunked, "refused"
 
-    # -- What reads well and is wrong: the next request on the connection is answered
+    # -- Well-formed but invalid requests: the connection stays usable
 
     def place(self) -> tuple[bytes, Ending]:
-        """A path that leads nowhere."""
+        """An unknown path."""
         text = f"{self._random.getrandbits(40):x}"
         path = self._random.choice(
             [
@@ -268,7 +268,7 @@ class Malformed:
         return self._head("GET", path) + self.last(), "answered"
 
     def query(self) -> tuple[bytes, Ending]:
-        """A query that says nothing."""
+        """An invalid query string."""
         text = f"{self._random.getrandbits(40):x}"
         query = self._random.choice(
             [
@@ -292,7 +292,7 @@ class Malformed:
         return self._head("GET", f"{SANDBOXES}?{query}") + self.last(), "answered"
 
     def body(self) -> tuple[bytes, Ending]:
-        """A body that is not what is wanted."""
+        """A body that does not match the schema."""
         depth = self._random.choice([200, 1000, 100_000])
         text = f"{self._random.getrandbits(40):x}"
         wrong = self._random.choice(
@@ -330,7 +330,7 @@ class Malformed:
         return self.post(body) + self.last(), "answered"
 
     def kind_of_body(self) -> tuple[bytes, Ending]:
-        """A body of another kind than it says, or where there is to be none."""
+        """A body with the wrong content type, or where none is allowed."""
         kind = self._random.choice(
             [
                 "text/plain",
@@ -358,9 +358,9 @@ class Malformed:
         head = self._head(method, path, f"Content-Type: {kind}", f"Content-Length: {len(text)}")
         return head + text + self.last(), "answered"
 
-    # -- Who goes away in the middle
+    # -- Clients that disconnect mid-request
 
     def broken_off(self) -> tuple[bytes, Ending]:
-        """A part of a request, of whatever kind."""
+        """A truncated request of any kind."""
         whole = self._random.choice([self.good(), self.post(b"{" * 5000), self.body()[0], self.chunks()[0]])
         return whole[: self._random.randrange(min(len(whole), 20_000))], "broken off"

@@ -66,7 +66,7 @@ parts = st.fixed_dictionaries(
 
 
 def as_texts(value):
-    """Return what is written in a query for a value."""
+    """Return a value as it is written in a query string."""
     return [
         v if isinstance(v, str) else json.dumps(v) for v in (value if isinstance(value, list) else [value])
     ]

@@ -20,7 +20,7 @@ from superlearner.server import jupyter as jupyter_face
 
 @pytest.fixture(scope="module")
 def open_to_many(cluster, tmp_path_factory) -> Iterator[Running]:
-    """A server that lets strangers ask as often as they like, with a token that has expired."""
+    """A server without a rate limit for unauthenticated clients, and with an expired token."""
     limits = Limits(stranger_rate=1e6, stranger_burst=1e6)
     running = Running(tmp_path_factory.mktemp("tokens") / "tokens.json", limits=limits)
     path = running.served.tokens.path
@@ -32,7 +32,7 @@ def open_to_many(cluster, tmp_path_factory) -> Iterator[Running]:
 
 
 def is_known(patterns: list[str], base: str = "") -> None:
-    """Fail when a handler stands where none of the routes here leads: a stranger might get in there."""
+    """Fail if the server has a handler that these routes do not cover: it might skip authentication."""
     for pattern in patterns:
         assert any(re.fullmatch(pattern, base + route) for route in ROUTES), pattern
 

@@ -20,7 +20,7 @@ REGISTRY = load(Registry())
 
 @pytest.fixture
 def ask(server):
-    """Ask the server for an operation, and return its answer."""
+    """Request an operation from the server, and return its response."""
 
     def ask(name: str, /, **given):
         return by_rest(server.url, server.tokens["admin"], REGISTRY.get(name), given)
@@ -30,7 +30,7 @@ def ask(server):
 
 @contextmanager
 def awaiting(cluster: sl.Cluster, kind: str):
-    """Within the block make something happen; then the given function waits for one event of a kind."""
+    """Yield a function that waits for one event of a kind, which the block is to cause."""
     seen: queue.SimpleQueue[sl.Event] = queue.SimpleQueue()
     stop = cluster.subscribe(seen.put, kind)
     try:
@@ -67,7 +67,7 @@ def test_event_filters_combine(world: World, ask):
     assert ask("list_events", kind="sandbox_started", node="beta", sandbox=sandbox.id).json["events"] == []
 
 
-# -- What is refused
+# -- Rejected requests
 
 
 @pytest.mark.parametrize(
@@ -120,7 +120,7 @@ def test_stale_plan_migrates_nothing(world: World, ask):
     assert "nothing was moved" in answer.json["error"]["message"]
 
 
-# -- A cluster in trouble
+# -- A cluster with failures
 
 
 @pytest.mark.full

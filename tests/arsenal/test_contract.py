@@ -35,7 +35,7 @@ def entry(operation: Operation):
 
 
 def fits(operation: Operation, status: int, body) -> None:
-    """Fail when a result is not what the document says of it."""
+    """Fail if a result does not match its schema in the OpenAPI document."""
     told = entry(operation)["responses"][str(status)]
     if body is None:
         assert "content" not in told
@@ -48,7 +48,7 @@ def rest(world, server, operation: Operation, given):
     url, token = server.url, server.tokens[operation.access]
     if (
         operation.dangerous
-    ):  # nothing is done before it is confirmed: all that was given is still there afterwards
+    ):  # an unconfirmed request has no effect: everything from the setup still exists afterwards
         asked = by_rest(url, token, operation, given, confirm=False)
         assert (asked.status, asked.code) == (409, "not_confirmed")
     answer = by_rest(url, token, operation, given)

@@ -41,7 +41,7 @@ class Page:
         return text
 
     async def until(self, holds):
-        """Listen until something is true of the traits."""
+        """Receive messages until the traits satisfy a condition."""
         async with asyncio.timeout(20):
             while not holds(self.traits):
                 text = await self.read()

@@ -39,7 +39,7 @@ def test_openapi_has_base_url_and_reference_page_is_served(jupyter):
 
 
 def test_anonymous_user_is_redirected_to_login(jupyter):
-    """And after that to the page; a program is refused."""
+    """After the login it is redirected to the page; an API client is refused."""
     jar = urllib.request.HTTPCookieProcessor(http.cookiejar.CookieJar())
     opener = urllib.request.build_opener(jar)
     opener.addheaders = [("Accept", "text/html,*/*")]

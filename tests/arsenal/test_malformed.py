@@ -18,11 +18,11 @@ from superlearner.arsenal.http.tokens import read
 
 SEED = 20
 NUMBER = 10_000
-#: Connections at the same time.
+#: Concurrent connections.
 AT_ONCE = 32
 #: Seconds that the server may take over one of them.
 PATIENCE = 30.0
-#: Those that begin and then send nothing, all the while.
+#: Connections that start a request and then stay silent for the whole test.
 SILENT = 40
 ANSWER = re.compile(rb"HTTP/1\.1 (\d{3}) ")
 
@@ -30,7 +30,7 @@ pytestmark = [pytest.mark.full, pytest.mark.slow, pytest.mark.timeout(240)]
 
 
 async def tried(port: int, attempt: Attempt) -> list[int]:
-    """Send it; return the statuses that come back until the server closes."""
+    """Send a request; return the statuses received until the server closes the connection."""
     reader, writer = await asyncio.open_connection("127.0.0.1", port)
     try:
         writer.write(attempt.sent)
@@ -47,7 +47,7 @@ async def tried(port: int, attempt: Attempt) -> list[int]:
 
 
 def is_right(attempt: Attempt, statuses: list[int]) -> bool:
-    """Tell whether that is what the server may say."""
+    """Return whether these responses are acceptable."""
     match attempt.ending:
         case "answered":
             return len(statuses) == 2 and 400 <= statuses[0] < 500 and statuses[1] == 200
@@ -66,7 +66,7 @@ def test_server_survives_ten_thousand_malformed_requests(cluster):
         )
         server = psutil.Process(process.pid)
         malformed = Malformed(SEED, address.netloc, token)
-        asyncio.run(all_tried(address.port, malformed, 500))  # what is made once is there from now on
+        asyncio.run(all_tried(address.port, malformed, 500))  # warm-up: one-time allocations are not counted
         before = server.memory_info().rss, settled(server, 0)
         asyncio.run(all_tried(address.port, malformed, NUMBER))
         assert fetch(url + STATUS, token=token).status == 200
@@ -76,7 +76,7 @@ def test_server_survives_ten_thousand_malformed_requests(cluster):
 
 
 def settled(server: psutil.Process, wanted: int) -> int:
-    """Return how many descriptors are left; who closes one tells nobody, so this looks again."""
+    """Return the number of open descriptors. This polls, because closing one sends no event."""
     deadline = time.monotonic() + 5
     while server.num_fds() > wanted and time.monotonic() < deadline:
         time.sleep(0.05)
@@ -84,7 +84,7 @@ def settled(server: psutil.Process, wanted: int) -> int:
 
 
 async def all_tried(port: int, malformed: Malformed, number: int) -> None:
-    """Try so many, and see that each is answered as it may be, beside those that are silent."""
+    """Send the attempts while the silent connections are open, and check each response."""
     silent = [await asyncio.open_connection("127.0.0.1", port) for _ in range(SILENT)]
     for count, (_, writer) in enumerate(silent):
         whole = malformed.good() if count % 2 else malformed.post(b"{}" * 50)
@@ -101,7 +101,7 @@ async def all_tried(port: int, malformed: Malformed, number: int) -> None:
                 wrong.append((attempt, statuses))
 
     await asyncio.gather(*(work() for _ in range(AT_ONCE)))
-    if number == NUMBER:  # those whose bodies do not come are let go of by the server itself
+    if number == NUMBER:  # the server closes the connections whose bodies never arrive
         async with asyncio.timeout(PATIENCE):
             assert set(await asyncio.gather(*(reader.read() for reader, _ in silent[::2]))) == {b""}
     for _, writer in silent:

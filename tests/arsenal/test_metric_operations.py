@@ -25,7 +25,7 @@ def quick() -> Iterator[sl.Cluster]:
 
 @pytest.fixture
 def until(quick: sl.Cluster) -> Iterator[Callable[..., None]]:
-    """Wait until so many samples in a row have something."""
+    """Wait until enough consecutive samples satisfy a condition."""
     samples: queue.SimpleQueue = queue.SimpleQueue()
     with Client(quick.address, security=quick.security, set_as_default=False) as client:
         client.subscribe_topic("cluster_metrics", lambda event: samples.put(event[1]))
@@ -40,7 +40,7 @@ def until(quick: sl.Cluster) -> Iterator[Callable[..., None]]:
 
 
 class Hoarder(GenServer):
-    """Keeps what it is asked to, and waits when it is told to."""
+    """Allocates memory or blocks, on request."""
 
     def init(self):
         return b""

@@ -25,7 +25,7 @@ from superlearner.otp import GenServer
 
 
 class Blocking(GenServer):
-    """A plain handler that never returns: nothing in its sandbox goes on."""
+    """A plain handler that never returns, which blocks its whole sandbox."""
 
     def init(self):
         return 0
@@ -36,7 +36,7 @@ class Blocking(GenServer):
 
 
 class Odd(Clerk):
-    """Its state is not for JSON."""
+    """Its state cannot be converted to JSON."""
 
     def init(self):
         return {"open": {1}, "pair": (1, 2)}
@@ -98,7 +98,7 @@ class TestList:
 
 
 def ended_of(sandbox: sl.Sandbox) -> threading.Event:
-    """Return what is set when the registry knows that a sandbox has ended for good."""
+    """Return an event that is set once the registry knows that a sandbox has stopped permanently."""
     ended = threading.Event()
 
     def note(event):

@@ -24,7 +24,7 @@ from superlearner.cli.op import command_of, from_words
 REGISTRY = load(Registry())
 PAGE = reference(REGISTRY, document(REGISTRY), origin="http://127.0.0.1:8765")
 each_operation = pytest.mark.parametrize("one", list(REGISTRY), ids=lambda one: one.name)
-#: Elements without an end.
+#: Void elements, which have no end tag.
 VOID = {"meta", "input", "wbr", "link", "br"}
 
 
@@ -55,7 +55,7 @@ async def odd(cluster, params: Odd) -> Told:
 
 
 class Reader(HTMLParser):
-    """Reads a page strictly: what begins must end, in order."""
+    """A strict HTML parser: every element must be closed, in order."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -130,7 +130,7 @@ def test_csp_allows_only_own_script():
 
 
 def of_curl(text, one):
-    """Return what a request asks for, as a server reads it: the operation, its parameters, whether it is confirmed."""
+    """Parse a request as a server does: return the operation, its parameters, and whether it is confirmed."""
     words = shlex.split(
         text.replace("$URL", "http://x/api/v1").replace("$AUTH", "A: b").replace("$JSON", "C: d")
     )
@@ -182,7 +182,7 @@ def test_custom_operation_has_examples():
     assert examples.as_command(odd, given).endswith("""--note 'it'"'"'s'""")
 
 
-# -- As it is served ----------------------------------------------------------------------------------
+# -- The served page ----------------------------------------------------------------------------------
 
 
 def test_page_is_served_with_csp_and_no_secret(server):
@@ -204,7 +204,7 @@ def test_registered_operation_appears_immediately(server):
     assert fetch(server.url, token=token).body.decode() == before
 
 
-#: Examples that name what only a run knows, such as an id: the answer says that there is no such thing.
+#: Examples that refer to a generated id, and therefore get a "not found" response.
 NOT_THERE = {
     "acknowledge_alert": "no_alert",
     "get_fault": "no_fault",
@@ -219,7 +219,7 @@ NOT_THERE = {
 
 
 def as_on_the_page(world, one):
-    """Make what the examples are about."""
+    """Create the objects that the examples refer to."""
     world.afterwards(world.cluster.chaos.heal)
     for id in ("shop", "shop-2"):
         if (one.name, id) not in {("create_sandbox", "shop"), ("create_sandboxes", "shop-2")}:

@@ -31,7 +31,7 @@ pytestmark = [
 if not os.environ.get("CI"):
     pytest.importorskip("playwright")
 
-#: The least contrast of every text with what is behind it, by WCAG 2.2 (1.4.3).
+#: The lowest contrast between any text and its background, as defined by WCAG 2.2 (1.4.3).
 CONTRAST = """() => {
   const light = (rgb) => {
     const [r, g, b] = rgb.map((v) => ((v /= 255) <= 0.04045 ? v / 12.92 : ((v + 0.055) / 1.055) ** 2.4));
@@ -117,7 +117,7 @@ def test_a_reader_finds_reads_and_copies_with_the_keyboard(opened):
     page.click(".toc a[href='#create_sandbox']")
     page.locator("#create_sandbox").get_by_text("Fields of ResourceParams").click()
     page.get_by_text("Fraction of one CPU core that placement reserves.").first.wait_for()
-    assert heard == [], "the page asks for nothing, and nothing in it fails"
+    assert heard == [], "the page makes no requests and raises no errors"
 
 
 @pytest.mark.parametrize("scheme", ["light", "dark"])

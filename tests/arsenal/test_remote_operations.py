@@ -46,7 +46,7 @@ same_route = operation("GET", "/greetings/{whom}", access="read", timeout=1.0)(s
 
 
 class Guest:
-    """The process of `guest.py`, which is started again where a test has killed it."""
+    """The process of `guest.py`, restarted if a test has killed it."""
 
     def __init__(self) -> None:
         self.start()
@@ -60,7 +60,7 @@ class Guest:
         )
 
     def tell(self, line: str) -> None:
-        """Have it register `greet` at a path, or take it away; returns when it has."""
+        """Have it register `greet` at a path, or unregister it; return once that is done."""
         self.process.stdin.write(f"{line}\n")
         self.process.stdin.flush()
         assert self.process.stdout.readline() == "done\n"
@@ -89,7 +89,7 @@ def guest(lasting_guest) -> Guest:
 
 @pytest.fixture(params=["server", pytest.param("jupyter", marks=pytest.mark.full)])
 def ask(request, guest):
-    """Ask a server: our own, or Jupyter's."""
+    """Send a request to our own server or to Jupyter's."""
     served = request.getfixturevalue(request.param)
 
     def ask(path: str, *, access: str = "admin", **options) -> Answer:
@@ -100,7 +100,7 @@ def ask(request, guest):
     return ask
 
 
-# -- Everywhere ----------------------------------------------------------------------------------------
+# -- All interfaces ------------------------------------------------------------------------------------
 
 
 def test_operation_is_routed_immediately_and_runs_in_its_process(ask, guest, world):
@@ -204,7 +204,7 @@ def test_operation_is_a_method_in_other_processes(guest, cluster):
         cluster.ops.greet("ann")
 
 
-# -- Who it belongs to -----------------------------------------------------------------------------------
+# -- Ownership -------------------------------------------------------------------------------------------
 
 
 def test_process_exit_removes_operation_and_notifies_callers(guest, server):

@@ -56,7 +56,7 @@ def test_a_restored_state_can_be_undone(cluster, world):
     sandbox.call("Counter", "increment")
     sandbox.restore(first["epoch"], first["seq"])
     assert sandbox.get_state("Counter") == 1
-    undo = sandbox.checkpoints().found[1]  # what there was before, taken by the restoration itself
+    undo = sandbox.checkpoints().found[1]  # the previous state, which the restore has saved
     sandbox.restore(undo.epoch, undo.seq)
     assert sandbox.get_state("Counter") == 2
 

@@ -14,7 +14,7 @@ from superlearner.cli import demo_app
 
 pytestmark = [pytest.mark.full, pytest.mark.slow, pytest.mark.timeout(400)]
 
-#: What there is, so that not all that is asked ends with 404.
+#: Existing objects, so that not every request gets a 404.
 SETTINGS = """
 [dictionaries]
 sandboxes = { values = ["shop"] }
@@ -37,8 +37,8 @@ applications = { values = ["superlearner.cli.demo_app:Counter"] }
 include-operation-id = "send_message"
 checks.not_a_server_error.expected-statuses = ["2xx", "3xx", "4xx", "503", "504"]
 """
-#: They would end what the others are asked about: nodes, or that one sandbox. They get only what they must refuse;
-#: test_contract.py carries them out.
+#: These would destroy the nodes or the sandbox that other requests need, so they get only invalid requests;
+#: test_contract.py executes them.
 ENDING = ["add_node", "drain_node", "remove_node", "kill", "inject_fault", "run_schedule"]
 ENDING += ["destroy_sandbox", "destroy_sandboxes"]
 
@@ -61,7 +61,7 @@ def keeps_to_its_document(folder: Path, url: str, authorization: str) -> None:
 
 @pytest.fixture
 def shop(cluster):
-    """A sandbox with what the settings name."""
+    """A sandbox with the objects that the settings name."""
     sandbox = cluster.create_sandbox("shop", demo_app.application())
     yield sandbox
     sandbox.stop()

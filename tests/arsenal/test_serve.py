@@ -26,7 +26,7 @@ from superlearner.server.standalone import serve_path
 @pytest.mark.full
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_serve_runs_until_stopped_and_leaks_nothing(number, tmp_path, monkeypatch):
-    """With a cluster of its own, which it takes along, and with an operation of somebody else's module."""
+    """It starts and stops its own cluster, and serves an operation from a third-party module."""
     with tempfile.TemporaryDirectory(prefix="run-") as folder:  # short: it holds Unix sockets
         monkeypatch.setenv("SUPERLEARNER_RUNTIME_DIR", folder)
         monkeypatch.setenv("SUPERLEARNER_STATE_DIR", str(tmp_path / "state"))
@@ -52,10 +52,12 @@ def serves_until_it_is_stopped(number, tmp_path):
     assert not psutil.wait_procs(family, timeout=10)[1]
 
 
-# -- With a cluster that runs already ------------------------------------------------------------------
+# -- With a running cluster ----------------------------------------------------------------------------
 
 
-@pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")  # tornado's, of the taken port
+@pytest.mark.filterwarnings(
+    "ignore::pytest.PytestUnraisableExceptionWarning"
+)  # Tornado's, for the port that is in use
 def test_startup_failure_is_reported(cluster):
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))

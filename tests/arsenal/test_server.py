@@ -40,7 +40,7 @@ def is_failure(answer, status: int, code: str) -> None:
     assert answer.headers["X-Content-Type-Options"] == "nosniff"
 
 
-# -- Who is let in
+# -- Authentication
 
 
 PATHS = [STATUS, SANDBOXES, "/api/v1/openapi.json", "/api/v1/", "/", "/x", "/api/v1/events/stream"]
@@ -50,7 +50,7 @@ PATHS = [STATUS, SANDBOXES, "/api/v1/openapi.json", "/api/v1/", "/", "/x", "/api
 def test_token_is_required(server, path):
     is_failure(fetch(server.url + path), 401, "unauthenticated")
     is_failure(fetch(server.url + path, token="forged"), 401, "unauthenticated")
-    # One header for each: Chromium asks for no password where both stand in one.
+    # Separate headers: Chromium does not prompt for a password if both schemes share one.
     assert [told.split()[0] for told in fetch(server.url + path).headers.get_all("WWW-Authenticate")] == [
         "Basic",
         "Bearer",
@@ -139,7 +139,7 @@ def test_corrupt_token_file_rejects_everyone(tmp_path, text):
         TokenFile(path)
 
 
-# -- What is refused
+# -- Rejected requests
 
 
 def test_each_refusal_has_its_status(server):
@@ -203,7 +203,7 @@ def test_invalid_body_is_rejected(small_server, raw, kind, status, code):
 
 @pytest.fixture(scope="module")
 def small_server(cluster, tmp_path_factory):
-    """A server that takes little, slowly."""
+    """A server with low limits."""
     limits = Limits(body=1_000_000, body_time=0.3)
     running = Running(tmp_path_factory.mktemp("tokens") / "tokens.json", limits=limits)
     try:
@@ -249,7 +249,7 @@ def test_rate_limit_is_per_client(cluster, tmp_path):
         running.close()
 
 
-# -- What fails
+# -- Failures
 
 
 class Nothing(Params):
@@ -338,7 +338,7 @@ def test_server_reports_missing_cluster_and_finds_it_later(cluster, tmp_path):
             raise ClusterNotFound("No local cluster is running.")
         made.append(await to_local())
         if len(made) == 1:
-            await made[0].close()  # as one that has ended since the last request
+            await made[0].close()  # like a cluster that has stopped since the last request
         return made[-1]
 
     running = Running(tmp_path / "tokens.json", connect=connect)
@@ -353,7 +353,7 @@ def test_server_reports_missing_cluster_and_finds_it_later(cluster, tmp_path):
         running.close()
 
 
-# -- What is told
+# -- Reporting
 
 
 def test_openapi_document_is_valid(server):
@@ -413,7 +413,7 @@ def test_numbers_beyond_64_bits_break_nothing(server, cluster):
     assert told["parameters"]["arguments"] == [hex(2**70), hex(-(2**70))]
 
 
-# -- Live
+# -- Event streams
 
 
 def lines(answer, number):
@@ -457,7 +457,7 @@ def test_stream_rejects_unknown_parameters(server, query):
     is_failure(answer, 422, "invalid_parameters")
 
 
-# -- Many
+# -- Concurrency
 
 
 CLIENTS = 200

@@ -11,7 +11,7 @@ from superlearner.otp import GenServer, Reply, child, supervisor
 
 
 class Clerk(GenServer):
-    """Keeps what it is told, and answers with it."""
+    """Stores what it receives, and replies with it."""
 
     def init(self, *first):
         return list(first)
@@ -32,7 +32,7 @@ class Clerk(GenServer):
 
 
 class Stubborn(Clerk):
-    """Does not end when it is asked to."""
+    """Ignores requests to exit."""
 
     trap_exit = True
 
@@ -50,7 +50,7 @@ def shop() -> Any:
 
 
 def after(sandbox: sl.Sandbox, kind: str, act: Callable[[], Any], count: int = 1) -> Any:
-    """Do something, and return what it returns once the cluster's log has that many events of a kind for it."""
+    """Run an action, and return its result once the cluster's log has that many events of a kind."""
     told, done = [], threading.Event()
 
     def note(event):

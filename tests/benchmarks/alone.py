@@ -1,4 +1,4 @@
-"""One measurement in a process of its own: nothing that it imports, starts or leaves disturbs the next one."""
+"""Runs one measurement in its own process, so that its imports and leftovers cannot affect the next one."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ import psutil
 
 #: Seconds that a measurement may take.
 _TIMEOUT = 900.0
-#: Seconds that what it started may take to end after it.
+#: Seconds that its child processes may take to exit after it.
 _GRACE = 10.0
 
 
 class MeasurementFailed(Exception):
-    """A measurement came to no values; says why in its last line."""
+    """A measurement produced no values; the last line of the message says why."""
 
 
 def measure(module: str, function: str, arguments: Sequence[Any], runs: int) -> list[Any]:
@@ -35,7 +35,7 @@ def measure(module: str, function: str, arguments: Sequence[Any], runs: int) -> 
     with tempfile.TemporaryDirectory(prefix="bench-", ignore_cleanup_errors=True) as directory:
         log = Path(directory, "log")
         environment = os.environ | {"TMPDIR": directory}
-        # The peers were installed with their bytecode; a source tree is to have its own, too.
+        # The peers were installed with bytecode, so compile the source tree too.
         environment.pop("PYTHONDONTWRITEBYTECODE", None)
         command = [sys.executable, __file__, module, function, json.dumps(list(arguments)), str(runs)]
         try:
@@ -61,7 +61,7 @@ def measure(module: str, function: str, arguments: Sequence[Any], runs: int) -> 
 
 
 def _clear(directory: str) -> None:
-    """Wait for the processes of a measurement to end; kill those that do not, and name them."""
+    """Wait for the processes of a measurement to exit; kill and list those that do not."""
     _, alive = psutil.wait_procs(_of(directory), timeout=_GRACE)
     for process in alive:
         print(f"left behind and killed: {process}", file=sys.stderr)
@@ -75,7 +75,7 @@ def _of(directory: str) -> list[psutil.Process]:
         try:
             if process.environ().get("TMPDIR", "").startswith(directory):
                 found.append(process)
-        except psutil.Error:  # it ended, or belongs to somebody else
+        except psutil.Error:  # it has exited, or belongs to another user
             continue
     return found
 
@@ -97,7 +97,7 @@ def _values(
 
 
 def _main(module: str, function: str, arguments: str, runs: str) -> None:
-    # What else writes to standard output, as a peer may, must not get between the values.
+    # Keep other output, such as a peer's, from mixing with the values.
     with os.fdopen(os.dup(1), "w") as answers:
         os.dup2(2, 1)
         warnings.simplefilter("ignore")

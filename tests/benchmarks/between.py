@@ -1,4 +1,4 @@
-"""Figures of what sandboxes say to each other. Each function yields one value for each time that it was measured."""
+"""Benchmarks of messages between sandboxes. Each function yields one value per measurement."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _serials = count(1)
 
 
 class Caller(GenServer):
-    """Measures how long its calls to a process of another sandbox take, or how many casts a second arrive there."""
+    """Measures the latency of its calls to a process in another sandbox, or the throughput of its casts."""
 
     def init(self):
         return "ready"
@@ -67,5 +67,5 @@ def sandbox_call_same_node() -> Iterator[float]:
 
 
 def sandbox_casts_between_nodes() -> Iterator[float]:
-    """Casts a second from a process to one of a sandbox on another node."""
+    """Casts per second from a process to one in a sandbox on another node."""
     yield from _between("beta", "casts", 20_000)

@@ -1,4 +1,4 @@
-"""What an event costs in the pure machine of the control plane, by how many sandboxes there are already."""
+"""The cost of an event in the control plane's pure machine, by the number of existing sandboxes."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ _SIZE = 1000
 
 
 class Machine:
-    """The machine with something that does at once whatever it instructs to do."""
+    """The machine, with a driver that executes its instructions immediately."""
 
     def __init__(self, nodes: int) -> None:
         self.state = ControlState()
@@ -47,7 +47,7 @@ class Machine:
         self.tell(CreateRequested(SandboxSpec(id), cause=f"create-{id}", at=1.0))
 
     def round(self, n: int) -> None:
-        """Create a sandbox; let one store a checkpoint, a node tell how busy it is, and a sandbox move."""
+        """Create a sandbox, then report a checkpoint and a node's load, and migrate a sandbox."""
         id = f"new-{n}"
         self.create(id)
         record = self.state.sandboxes[id]
@@ -56,7 +56,7 @@ class Machine:
         )
         self.tell(NodeSampled(f"node-{n % self.nodes}", cpu=n % 10 / 10, cause="sample", at=2.0))
         self.tell(MigrationRequested(id, cause=f"move-{id}", at=3.0))
-        assert self.state.sandboxes[id].epoch == record.epoch + 1, "it has moved"
+        assert self.state.sandboxes[id].epoch == record.epoch + 1, "it has migrated"
 
 
 def _outcome(instruction: Instruction) -> list[ControlEvent]:
@@ -78,7 +78,7 @@ def _outcome(instruction: Instruction) -> list[ControlEvent]:
 
 
 def control_event(sandboxes: int, nodes: int = 10) -> Iterator[float]:
-    """Yield the mean cost of an event in us, again and again beside a few more sandboxes each time."""
+    """Yield the mean cost of an event in us, with a few more sandboxes each time."""
     machine = Machine(nodes)
     for n in range(sandboxes):
         machine.create(f"old-{n}")

@@ -27,7 +27,7 @@ text { font: 11px system-ui, sans-serif; fill: #4b5563 }
 
 @dataclass(frozen=True)
 class Panel:
-    """One curve, with a dashed line from its first point: what it would cost if all grew linearly."""
+    """One curve, with a dashed line from its first point that shows linear growth."""
 
     title: str
     points: Mapping[int, float]

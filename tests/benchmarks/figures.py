@@ -1,6 +1,6 @@
-"""Our own figures. Each function yields a value for each time that it measures: a number, or several by name.
+"""Benchmarks of superlearner. Each function yields one value per measurement: a number, or a dict of numbers.
 
-It may be called again for more, and closed before it has yielded all.
+A function may be called again for more values, and its generator may be closed early.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from superlearner.cluster.local.launch import start_daemon, stop_daemon
 from superlearner.otp import GenServer, Reply, Runtime, call, cast, child, supervisor
 
 _serials = count(1)
-#: Seconds for which a cluster is left alone before something in it is killed: what its nodes prepare is ready then.
+#: Seconds that a cluster idles before something in it is killed, so that its nodes have finished warming up.
 REST = 2.0
 
 
@@ -38,7 +38,7 @@ class Counter(GenServer):
 
 
 class Heavy(Counter):
-    """A counter that carries 1 MB along, and whose `init` takes next to no time."""
+    """A counter with a state of 1 MB and a fast `init`."""
 
     def init(self):
         return [bytes(1_000_000), 0]
@@ -49,7 +49,7 @@ class Heavy(Counter):
 
 
 class Pinger(GenServer):
-    """Calls, or casts to, its neighbour as often as it is told to, and answers how many a second that were."""
+    """Calls or casts to its neighbour a given number of times, and replies with the rate per second."""
 
     def init(self):
         return 0
@@ -63,7 +63,7 @@ class Pinger(GenServer):
         else:
             for _ in range(times):
                 cast("echo", "value")
-            await call("echo", "value")  # handled last: the burst has been worked off
+            await call("echo", "value")  # handled last, so the whole burst has been processed
         return Reply(times / (time.perf_counter() - began), state)
 
 
@@ -186,7 +186,7 @@ def actor_latency() -> Iterator[dict[str, float]]:
 
 
 def call_latency_sync() -> Iterator[float]:
-    """The mean of a thousand calls from a plain cell, after as many that are not measured."""
+    """The mean of a thousand calls from a plain cell, after as many warm-up calls."""
     with sl.Cluster(nodes=3) as cluster:
         box = cluster.create_sandbox(fresh(), app())
         for _ in range(1000):
@@ -208,7 +208,7 @@ def calls_in_flight(boxes: int) -> Iterator[float]:
 
 
 def durable_call(in_flight: int) -> Iterator[dict[str, float]]:
-    """What durable calls, without and with ids, take in relation to plain ones, turn about."""
+    """The latency of durable calls, with and without ids, relative to plain ones; measured alternately."""
     durable = sl.Checkpoint(durability="reply")
 
     async def run() -> dict[str, float]:
@@ -225,7 +225,7 @@ def durable_call(in_flight: int) -> Iterator[dict[str, float]]:
                 for name, call_it in calls.items():
                     began = time.perf_counter()
                     await asyncio.gather(*(call_it() for _ in range(in_flight)))
-                    if turn >= (100 if in_flight == 1 else 5):  # what came before warms up
+                    if turn >= (100 if in_flight == 1 else 5):  # the earlier rounds are the warm-up
                         seen[name].append(time.perf_counter() - began)
             medians = {name: statistics.median(times) for name, times in seen.items()}
             return {name: median / medians["plain"] for name, median in medians.items()}
@@ -281,7 +281,7 @@ def restart_host() -> Iterator[float]:
 
 
 def failover_30(rest: float = REST) -> Iterator[dict[str, float]]:
-    """From a node's SIGKILL until its first and last sandbox answer with their state, and how many do not."""
+    """From a node's SIGKILL until its first and last sandbox reply with their state, and how many do not."""
 
     async def kill(cluster: sl.Cluster) -> None:
         (victim,) = [node.pid for node in await cluster.nodes() if node.name == "alpha"]
@@ -291,7 +291,7 @@ def failover_30(rest: float = REST) -> Iterator[dict[str, float]]:
 
 
 def scheduler_killed_30() -> Iterator[dict[str, float]]:
-    """From the scheduler's SIGKILL until the first and last of 30 sandboxes answer with their state."""
+    """From the scheduler's SIGKILL until the first and last of 30 sandboxes reply with their state."""
 
     async def kill(cluster: sl.Cluster) -> None:
         await cluster.chaos.kill_scheduler()
@@ -325,7 +325,7 @@ async def _failover(
 
 
 def migration_pause() -> Iterator[float]:
-    """The longest that one of three callers waited while a sandbox with 1 MB of state moved."""
+    """The longest wait of three callers during the migration of a sandbox with 1 MB of state."""
     yield from asyncio.run(_migrations())
 
 
@@ -343,13 +343,15 @@ async def _migrations() -> list[float]:
                 began = time.perf_counter()
                 answer = await box.call("counter", "increment", 20)
                 longest = max(longest, time.perf_counter() - began)
-                assert answer > last, "no call is lost or carried out twice, and their order is kept"
+                assert answer > last, "no call is lost, executed twice or reordered"
                 last = answer
 
         callers = [asyncio.create_task(caller()) for _ in range(3)]
         for node in ("beta", "gamma", "alpha", "beta", "gamma", "alpha"):
             await box.migrate(node)
-            await box.call("counter", "value", 20)  # what waited for the move is answered before this
+            await box.call(
+                "counter", "value", 20
+            )  # calls that waited for the migration get their replies before this one
             pauses.append(1e3 * longest)
             longest = 0.0
         moving = False

@@ -4,7 +4,7 @@
 
 Measured in turn, each in a new browser without any stored file: Pyodide alone, which prints a number; a notebook of
 JupyterLite with `print(1)` and nothing else; and the first cell of a lesson, from the opening of its link. Prints one
-JSON object with the seconds, the processor seconds of the browser, which a busy machine changes less, and the megabytes
+JSON object with the seconds, the CPU seconds of the browser, which depend less on other load, and the megabytes
 that were loaded, compressed with gzip; each with its ratio to Pyodide alone.
 `--keep` builds both sites into a folder, or uses those that are there.
 """
@@ -34,7 +34,7 @@ sys.path.insert(0, str(Path(__file__).parents[1] / "views"))
 from lab import FLAGS, chromium
 from static import served
 
-#: No other host has an address.
+#: Other host names do not resolve.
 ALONE = "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"
 PYODIDE = """<!DOCTYPE html>
 <title>Pyodide alone</title>
@@ -68,7 +68,7 @@ def build_plain(folder: Path) -> None:
 
 
 def processor_time() -> float:
-    """Return the processor seconds of the browser."""
+    """Return the CPU seconds of the browser."""
     browser = [each for each in psutil.Process().children(recursive=True) if "chrom" in each.name()]
     return sum(sum(each.cpu_times()[:2]) for each in browser)
 
@@ -95,7 +95,7 @@ def visit(folder: Path, path: str) -> dict[str, float]:
 
 
 def measure(folder: Path, lesson: str, repeat: int) -> dict[str, Any]:
-    """Return the figures of all pages."""
+    """Return the results for all pages."""
     lessons = find_lessons(lessons_folder())
     if not (folder / "site").exists():
         print(site.build_site(folder / "site", lessons, record=False), end="", file=sys.stderr)

@@ -3,10 +3,10 @@
     python tests/benchmarks/growth.py [--sandboxes N ...] [--nodes N ...] [--plot FILE.svg]
 
 Measures the given numbers of sandboxes on three nodes, a tenth of them busy, and the given numbers of nodes with 30
-sandboxes. Each is measured in a process of its own, and stored in ``growth.json`` at once: so each can be a run of its
-own, when the machine has nothing else to do. Then all that is stored is printed; ``--plot`` draws it.
+sandboxes. Each size is measured in its own process and stored in ``growth.json`` immediately, so the sizes can be
+measured in separate runs, whenever the machine is idle. All stored results are then printed; ``--plot`` draws them.
 
-A measurement that would leave too little memory free ends before that.
+A measurement stops early if it would leave too little memory free.
 """
 
 from __future__ import annotations
@@ -33,19 +33,19 @@ import superlearner as sl
 
 STORED = Path(__file__).with_suffix(".json")
 TITLE = "Cost by cluster size, on logarithmic scales; dashed lines show linear growth"
-#: What does not change while the other number grows.
+#: The value of each number while the other one grows.
 NODES, SANDBOXES = 3, 30
 #: The share of the machine's memory that is left free.
 FREE = 1 / 3
-#: How many sandboxes are asked for at the same time.
+#: How many sandboxes are created concurrently.
 TOGETHER = 20
-#: Seconds until a cluster has done what it puts off while sandboxes start, and seconds for which it is watched then.
+#: Seconds for a cluster to finish the work that it defers while sandboxes start, and seconds of measurement after that.
 REST, WATCHED = 8.0, 10.0
-#: Of so many sandboxes one is busy: it is called every second, which changes its state.
+#: One in this many sandboxes is busy: it is called every second, which changes its state.
 BUSY = 10
 
 
-#: By what grows: what is measured at each size, in words and with its unit.
+#: For each growing number: the metrics measured at each size, with their labels and units.
 STEPS = {
     "sandboxes": {
         "start": ("create all", "s"),
@@ -131,7 +131,7 @@ async def started(cluster: sl.Cluster) -> Any:
 
 
 async def each(number: int, work: Callable[[int], Awaitable[Any]]) -> list[Any]:
-    """Do something that many times, a few at a time."""
+    """Run an action that many times, with limited concurrency."""
     free = asyncio.Semaphore(TOGETHER)
 
     async def one(n: int) -> Any:
@@ -154,7 +154,7 @@ async def called(boxes: Sequence[Any]) -> AsyncIterator[None]:
     await asyncio.sleep(2)  # each has been called, and has stored a checkpoint
     try:
         yield
-        assert not any(one.done() for one in callers), "every call was answered"
+        assert not any(one.done() for one in callers), "every call got a reply"
     finally:
         for one in callers:
             one.cancel()
@@ -178,19 +178,19 @@ def tree(root: psutil.Process) -> list[psutil.Process]:
 def processor_time(processes: Sequence[psutil.Process]) -> float:
     seconds = 0.0
     for process in processes:
-        with suppress(psutil.NoSuchProcess):  # a host that stood by
+        with suppress(psutil.NoSuchProcess):  # a spare host
             seconds += sum(process.cpu_times()[:2])
     return seconds
 
 
 async def share(processes: Sequence[psutil.Process]) -> float:
-    """Return what processes use of one core, in percent."""
+    """Return the CPU use of some processes, in percent of one core."""
     began, before = time.perf_counter(), processor_time(processes)
     await asyncio.sleep(WATCHED)
     return 100 * (processor_time(processes) - before) / (time.perf_counter() - began)
 
 
-# -- Showing -------------------------------------------------------------------------------------------------------
+# -- Output --------------------------------------------------------------------------------------------------------
 
 Found = Mapping[str, float]
 
@@ -207,7 +207,7 @@ def times(sizes: Mapping[int, Found], name: str) -> str:
 
 
 def table(what: str, sizes: Mapping[int, Found]) -> str:
-    """Return all that was measured of one number."""
+    """Return all results for one growing number."""
     last = max(sizes)
     rows = [[what, *(f"{n:,}" for n in sizes), f"{last:,} to {last // 10:,}"], ["---"] * (len(sizes) + 2)]
     for name, (words, unit) in STEPS[what].items():
@@ -218,7 +218,7 @@ def table(what: str, sizes: Mapping[int, Found]) -> str:
 
 
 def figure(value: float) -> str:
-    """Return a number with two digits that count.
+    """Format a number with two significant digits.
 
     >>> figure(1234.5), figure(12.3), figure(0.0123)
     ('1,234', '12', '0.012')
@@ -256,7 +256,7 @@ def plot(measured: Mapping[str, Any]) -> str:
     return drawn(TITLE, curves)
 
 
-# -- What is stored ------------------------------------------------------------------------------------------------
+# -- Stored results ------------------------------------------------------------------------------------------------
 
 
 def load() -> dict[str, Any]:
@@ -279,7 +279,7 @@ def store(what: str, size: int, found: Found) -> None:
 
 
 def main() -> None:
-    """Measure what is asked for, and show everything."""
+    """Measure the requested sizes, and print all results."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
     for what in STEPS:
         parser.add_argument(f"--{what}", type=int, nargs="+", default=[], metavar="N")

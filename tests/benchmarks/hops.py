@@ -1,6 +1,6 @@
 """Where the time of a call goes: ``python tests/benchmarks/hops.py``.
 
-Prints the processor time that each process on the way of a call uses for it, in microseconds: for calls over the Unix
+Prints the CPU time that each process on the path of a call spends on it, in microseconds: for calls over the Unix
 socket of the machine, for calls over TLS, and for the echo of Dask's RPC over TLS.
 """
 
@@ -29,13 +29,13 @@ CALLS = 2000
 
 
 def used(pid: int) -> float:
-    """Return the processor time of a process in us, by the kernel's scheduler."""
+    """Return the CPU time of a process in us, as reported by the kernel's scheduler."""
     threads = Path(f"/proc/{pid}/task").glob("*/schedstat")
     return sum(int(thread.read_text().split()[0]) for thread in threads) / 1e3
 
 
 async def measure(call: Callable[[], Awaitable[Any]], pids: Mapping[str, int]) -> dict[str, int]:
-    """Return the time of a call, and its processor time in each process."""
+    """Return the latency of a call, and its CPU time in each process."""
     for _ in range(CALLS // 10):
         await call()
     began, before = time.perf_counter(), {name: used(pid) for name, pid in pids.items()}

@@ -1,7 +1,7 @@
 """What a hostile neighbour costs: the latency of calls to a quiet sandbox, alone and beside a busy loop.
 
-The peer is a plain ``while True`` process of the same priority outside of the cluster: what two of them share
-of the machine's processors is the kernel's doing, and a busy sandbox should cost its neighbour no more than that.
+The baseline is a plain ``while True`` process of the same priority outside the cluster. The kernel decides how two
+processes share the CPUs, and a busy sandbox should cost its neighbour no more than that process does.
 """
 
 from __future__ import annotations

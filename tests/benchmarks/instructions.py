@@ -41,7 +41,7 @@ class Count:
 
     @contextmanager
     def counting(self) -> Iterator[None]:
-        """Count what this thread carries out in functions that are called, or resumed, within the block."""
+        """Count the instructions that this thread executes in functions called or resumed within the block."""
         before = sys.gettrace()
         sys.settrace(self._enter)
         try:
@@ -59,7 +59,7 @@ class Count:
 
 
 def control_events(count: Count) -> None:
-    """Handle the events of sandboxes that are created, store a checkpoint and move, among 1,000 others."""
+    """Handle the events of sandboxes that are created, checkpointed and migrated, among 1,000 others."""
     machine = Machine(10)
     for n in range(1000):
         machine.create(f"old-{n}")

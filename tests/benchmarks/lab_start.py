@@ -20,7 +20,7 @@ from tornado.httpclient import AsyncHTTPClient, HTTPRequest
 from tornado.websocket import websocket_connect
 
 LESSONS = Path(__file__).parents[2] / "notebooks"
-#: Seconds between attempts to reach JupyterLab, whose log tells its address before it listens there.
+#: Seconds between attempts to reach JupyterLab, which logs its address before it listens.
 _AGAIN = 0.01
 
 
@@ -35,7 +35,7 @@ def first_cell(program: str, cell: str) -> Iterator[float]:
                 "JUPYTER_RUNTIME",
                 "SUPERLEARNER_RUNTIME",
                 "SUPERLEARNER_STATE",
-            )  # nothing of this user's own is used
+            )  # ignore this user's configuration
         }
         root = shutil.copytree(LESSONS, Path(directory, "lessons"))
         commands = {

@@ -99,7 +99,7 @@ def burn(share: Any) -> None:
 
 
 def neighbour(rounds: int = 4, seconds: float = 15.0) -> None:
-    """Compare the slowest hundredth of calls beside a sandbox of 64 MB with that beside equal load."""
+    """Compare the 99th percentile of calls beside a sandbox of 64 MB with the same percentile under equal load."""
     with sl.Cluster(nodes=1) as cluster:
         large = cluster.create_sandbox("large", child(Array, 64, name="array"))
         small = cluster.create_sandbox(
@@ -138,7 +138,7 @@ def neighbour(rounds: int = 4, seconds: float = 15.0) -> None:
 
 
 def move(runs: int = 7) -> None:
-    """Compare the pause of callers while 64 MB move with that for 1 MB."""
+    """Compare the callers' pause during migrations of 64 MB and of 1 MB."""
     pauses: dict[int, list[float]] = {1: [], 64: []}
     with sl.Cluster(nodes=3) as cluster:
         sandboxes = {

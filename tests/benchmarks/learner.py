@@ -2,10 +2,10 @@
 
     python tests/benchmarks/learner.py [LESSON ...] [--class N] [--arrive SECONDS] [--pause SECONDS]
 
-Runs the cells of a solved lesson, and prints one JSON object: by lesson the memory, the processor time, and how long
+Runs the cells of a solved lesson, and prints one JSON object: by lesson the memory, the CPU time, and how long
 cells took. With ``--class`` one learner first runs the lesson alone, and then all N run it at the same time. Each has
 files of their own, as the users of one server have. Before each cell they wait a random time, `--pause` seconds on
-average; with ``--pause 0`` all run all cells at once. With ``--arrive 10`` one learner opens JupyterLab every ten
+average; with ``--pause 0`` nobody waits between cells. With ``--arrive 10`` one learner opens JupyterLab every ten
 seconds, instead of all at the same moment.
 
 The browsers, which run on the learners' own machines, are not part of it.
@@ -43,19 +43,19 @@ from superlearner.teaching.authoring.build import notebook
 from superlearner.teaching.lesson import find_lesson
 
 NOTEBOOKS = Path(__file__).parents[2] / "notebooks"
-#: Seconds between two looks at the memory, for each learner: a look takes some milliseconds.
+#: Seconds between memory samples, per learner: a sample takes some milliseconds.
 INTERVAL = 1.0
-#: Seconds for which a class does nothing before it begins.
+#: Seconds for which a class is idle before it begins.
 REST = 6.0
-#: Seconds in which a cell has to end.
+#: The timeout of a cell, in seconds.
 CELL_TIMEOUT = 120
-#: The first word of a verdict that is not the one which a solved lesson gets.
+#: Matches a verdict that a solved lesson should not get.
 UNEXPECTED = re.compile(r"^\[(?!passed|as you said)[\w ]+\].*", re.MULTILINE)
 
 
 @dataclass
 class Learner:
-    """One learner's programs, and what became of each cell."""
+    """One learner's processes, and the outcome of each cell."""
 
     root: psutil.Process
     client: BlockingKernelClient
@@ -69,7 +69,7 @@ class Learner:
         return [self.root, *self.root.children(recursive=True)]
 
     def memory(self) -> float:
-        """Return the memory of all processes in MB; pages that several share are shared out."""
+        """Return the memory of all processes in MB; shared pages are divided among them."""
         with suppress(psutil.NoSuchProcess):  # a lesson kills processes
             now = proportional(self.processes())
             self.peak = max(self.peak, now)
@@ -77,7 +77,7 @@ class Learner:
         return 0.0
 
     def processor_time(self) -> float:
-        """Return the seconds of processor time of all processes, with those of their ended children."""
+        """Return the CPU seconds of all processes, including their exited children."""
         total = 0.0
         for process in self.processes():
             with suppress(psutil.NoSuchProcess):
@@ -135,12 +135,12 @@ def learner(folder: Path) -> Iterator[Learner]:
 
 
 def until_ready(lab: subprocess.Popen[str]) -> Iterator[str]:
-    """Yield the lines that tell an address, until JupyterLab and the cluster are there."""
+    """Yield the lines that contain an address, until JupyterLab and the cluster are ready."""
     awaited = {"JupyterLab", "The cluster is ready"}
     assert lab.stdout is not None
     while awaited:
         line = lab.stdout.readline()
-        assert line, "JupyterLab has ended"
+        assert line, "JupyterLab has exited"
         if ": " in line:
             awaited.discard(line.partition(": ")[0])
             yield line
@@ -165,7 +165,7 @@ def kernel(address: str, folder: Path) -> BlockingKernelClient:
 
 @contextmanager
 def watched(learners: Sequence[Learner]) -> Iterator[dict[str, float]]:
-    """Measure the memory and the processor time of some learners during a block."""
+    """Measure the memory and the CPU time of some learners during a block."""
     measured, ended = {"MB PSS": 0.0}, threading.Event()
 
     def look() -> None:
@@ -231,7 +231,7 @@ def measure(lesson: str, folder: Path, number: int, arrive: float, pause: float)
 
 
 def say(what: str, measured: dict[str, Any]) -> None:
-    """Tell how far a long measurement is."""
+    """Report the progress of a long measurement."""
     print(f"{what}: {json.dumps(measured)}", file=sys.stderr, flush=True)
 
 

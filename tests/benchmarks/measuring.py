@@ -1,4 +1,4 @@
-"""What our figures and those of the peers are measured with, so that both are measured alike."""
+"""Measurement helpers shared by our benchmarks and the peers', so that both use the same method."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from typing import Any
 
 import psutil
 
-#: Callers that each wait for their answer before they call again.
+#: Concurrent callers, each of which waits for its reply before it calls again.
 IN_FLIGHT = 1000
 
 
@@ -37,7 +37,7 @@ def percentiles(seen: Sequence[float]) -> dict[str, float]:
 async def rate(targets: Sequence[Callable[[], Awaitable[int]]], total: int) -> float:
     """Return the calls per second of callers that share the targets evenly.
 
-    A target counts its calls. The answers that one caller sees must grow: its order was kept.
+    A target counts its calls, so the replies that one caller sees must increase if their order was kept.
     """
 
     async def caller(call: Callable[[], Awaitable[int]]) -> None:
@@ -53,7 +53,7 @@ async def rate(targets: Sequence[Callable[[], Awaitable[int]]], total: int) -> f
 
 
 def processor_time(*arguments: str) -> float:
-    """Return the processor seconds of a Python process with these arguments, and of all that it awaits."""
+    """Return the CPU seconds of a Python process with these arguments, including the children that it waits for."""
 
     def used() -> float:
         usage = resource.getrusage(resource.RUSAGE_CHILDREN)
@@ -65,18 +65,18 @@ def processor_time(*arguments: str) -> float:
 
 
 def start_time(program: str) -> float:
-    """Return the seconds from the start of a Python program until its first line; it ends when its input closes."""
+    """Return the seconds from the start of a Python program until its first line; it exits when its input closes."""
     began = time.perf_counter()
     with subprocess.Popen(
         [sys.executable, "-c", program], stdin=subprocess.PIPE, stdout=subprocess.PIPE
     ) as started:
         assert started.stdout is not None
-        assert started.stdout.readline(), "it ended before it was ready"
+        assert started.stdout.readline(), "it exited before it was ready"
         return time.perf_counter() - began
 
 
 def idle_share() -> float:
-    """Return what this process and all below it use of one core, in percent, over 20 s after a rest."""
+    """Return the CPU use of this process and its descendants, in percent of one core, over 20 s after a pause."""
 
     def used() -> float:
         mine = psutil.Process()
@@ -89,5 +89,5 @@ def idle_share() -> float:
 
 
 def proportional(processes: Iterable[psutil.Process]) -> float:
-    """Return the proportional memory (PSS) of processes in MB: pages that several share are shared out."""
+    """Return the proportional memory (PSS) of processes in MB: shared pages are divided among them."""
     return sum(process.memory_full_info().pss for process in processes) / 1e6

@@ -1,9 +1,9 @@
-"""What an open dashboard uses while a cluster breaks all the time: neither kernel nor page may grow by more than 20 MB.
+"""An open dashboard's memory under continuous faults: neither kernel nor page may grow by more than 20 MB.
 
     python tests/benchmarks/open_dashboard.py --minutes 60
 
 JupyterLab shows the dashboard of three nodes in a headless Chromium. Every six seconds a sandbox or a node is killed or
-frozen, or a link is cut. Each round of half a minute prints a line; the exit code tells whether both kept their size.
+frozen, or a link is cut. Each round of half a minute prints a line; the exit code is 0 if both kept their size.
 """
 
 from __future__ import annotations
@@ -91,7 +91,7 @@ def main() -> int:
     parser.add_argument("--minutes", type=float, default=60.0)
     options = parser.parse_args()
     with tempfile.TemporaryDirectory(prefix="sl-") as directory:
-        for name in ("RUNTIME", "STATE"):  # nothing of this user's own is used
+        for name in ("RUNTIME", "STATE"):  # ignore this user's configuration
             os.environ[f"SUPERLEARNER_{name}_DIR"] = str(Path(directory, name.lower()))
         connection = start_daemon(["alpha", "beta", "gamma"], detached=True)
         try:

@@ -71,7 +71,7 @@ HEADING = (
 
 
 def shown(value: float, unit: str) -> str:
-    """Return a figure with two digits that count, in a unit that suits it."""
+    """Format a result with two significant digits, in a suitable unit."""
     for small, large in (("us", "ms"), ("ms", "s")):
         if unit == small and value >= 1000:
             value, unit = value / 1000, large
@@ -127,13 +127,13 @@ def headlines(page: str) -> str:
 
 
 def within(text: str, new: str) -> str:
-    """Return a text with something new between its marks."""
+    """Return a page with the text between its markers replaced."""
     before, _, rest = text.partition(BEGIN)
     return f"{before}{BEGIN}{new}{END}{rest.partition(END)[2]}"
 
 
 def hardware() -> str:
-    """Say on what is measured."""
+    """Describe the machine."""
     cpu = re.search(r"^model name\s*: (.+)$", Path("/proc/cpuinfo").read_text(), re.MULTILINE)
     memory = psutil.virtual_memory().total / 2**30
     return (
@@ -143,7 +143,7 @@ def hardware() -> str:
 
 
 def machine(busy: float) -> str:
-    """Say on what was measured, and what else the processors did."""
+    """Describe the machine, and the other load on its CPUs."""
     return (
         f"Measured on {dt.datetime.now(dt.UTC):%Y-%m-%d} with `.venv/bin/python tests/benchmarks/page.py`: "
         f"{hardware()}. Background CPU load: {busy:.0f} %.\n"

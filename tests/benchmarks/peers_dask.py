@@ -1,4 +1,4 @@
-"""Raw Dask as a peer: what a person has who uses its actors, or its messages, without superlearner."""
+"""Raw Dask as a peer: its actors and its messages, without superlearner."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ def start() -> Iterator[float]:
 
 
 def idle_memory() -> Iterator[dict[str, float]]:
-    """Dask's scheduler lives in its client, so that only both together can be told."""
+    """Dask's scheduler runs in its client's process, so only their sum can be measured."""
     mine = psutil.Process()
     with _cluster():
         yield {"with client": proportional([mine, *mine.children(recursive=True)])}
@@ -105,7 +105,7 @@ async def _ask(address: str, security: Security) -> dict[str, float]:
 
 
 class Counter:
-    """Dask's actors answer one call after the other."""
+    """Sequential calls to Dask's actors."""
 
     def __init__(self) -> None:
         self.n = 0

@@ -37,5 +37,5 @@ def tell() -> Iterator[float]:
         began = time.perf_counter()
         for _ in range(50_000):
             echo.tell(1)
-        echo.ask(1)  # handled last: the burst has been worked off
+        echo.ask(1)  # handled last, so the whole burst has been processed
         yield 50_000 / (time.perf_counter() - began)

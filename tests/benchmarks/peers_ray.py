@@ -22,7 +22,7 @@ os.environ.update(
 import ray
 from measuring import IN_FLIGHT, percentiles, proportional
 
-#: Ray needs half a minute, and 47 MB each, for a hundred: a fifth of them shows as much.
+#: A hundred actors would take Ray half a minute and 47 MB each; twenty are as informative.
 ACTORS = 20
 
 
@@ -79,7 +79,7 @@ def idle_memory() -> Iterator[dict[str, float]]:
 
 
 def create() -> Iterator[float]:
-    """Twenty actors, created and answering."""
+    """Twenty actors, from their creation to their first reply."""
     with _cluster():
         began = time.perf_counter()
         actors = [Counter.remote() for _ in range(ACTORS)]
@@ -107,7 +107,7 @@ def call() -> Iterator[dict[str, float]]:
 
 
 def in_flight(actors: int) -> Iterator[float]:
-    """A thousand calls sent before the first answer is read, ten times: again Ray's quickest way."""
+    """A thousand calls sent before the first reply is read, ten times: again Ray's quickest way."""
     with _cluster():
         made = [Counter.remote() for _ in range(actors)]
         ray.get([actor.increment.remote() for actor in made])

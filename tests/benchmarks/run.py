@@ -1,8 +1,8 @@
 """The benchmarks: ``python tests/benchmarks/run.py [NAME ...] [--json] [--repeat N] [--list]``.
 
-Each figure is measured several times in this run, together with the peers that are installed; machines differ
-and are shared, so the ratio to a peer says more than the absolute figure. Nothing is asserted here. Our own
-figures and each peer's are measured in processes of their own (`alone`), so that none disturbs the other.
+Each benchmark is repeated in this run, together with the peers that are installed; machines differ
+and are shared, so the ratio to a peer says more than the absolute result. Nothing is asserted here. Our own
+benchmarks and each peer's run in separate processes (`alone`), so that they do not disturb each other.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ class Source:
     module: str
     function: str
     arguments: tuple[Any, ...] = ()
-    #: The part that counts, where several are measured at once.
+    #: The part to report, if one measurement yields several.
     part: str | None = None
 
 
@@ -37,13 +37,13 @@ class Figure:
 
     unit: str
     source: Source
-    #: Peers by name, the first word of which is the package; each yields figures of the same unit.
+    #: Peers by name, whose first word is the package; all yield values in the same unit.
     peers: Mapping[str, Source] = field(default_factory=dict)
     #: How often, unless ``--repeat`` says otherwise.
     runs: int = 5
-    #: Another figure of ours that this one is put in relation to.
+    #: Another of our benchmarks that this one is compared with.
     against: str | None = None
-    #: What has to be known to read it fairly.
+    #: Caveats for interpreting the result.
     note: str = ""
 
 
@@ -338,14 +338,14 @@ FIGURES = {
 
 
 class Measurements:
-    """What was measured in this run; figures that are parts of one measurement share it."""
+    """The measurements of this run, cached so that benchmarks can share one."""
 
     def __init__(self, repeat: int | None) -> None:
         self._repeat = repeat
         self._seen: dict[tuple[str, str, tuple[Any, ...]], list[Any]] = {}
 
     def figure(self, name: str) -> dict[str, Any]:
-        """Return our own figure and those of its peers."""
+        """Return our own result and the peers' results."""
         figure = FIGURES[name]
         own = self._summary(figure.source, figure.runs)
         result: dict[str, Any] = {"unit": figure.unit, **own, "peers": {}, "missing": [], "failed": {}}
@@ -382,7 +382,7 @@ def _ratio(own: Mapping[str, float], other: Mapping[str, float]) -> float | None
 
 
 def _line(name: str, figure: Mapping[str, Any]) -> str:
-    """Return a figure as a line of text, its peers below."""
+    """Format a result as a line of text, with its peers below it."""
     text = f"{name:<28} {figure['median']:>12,.2f} {figure['unit']:<9}"
     text += f" ({figure['minimum']:,.2f} to {figure['maximum']:,.2f}, {figure['runs']} runs)"
     for peer, seen in figure["peers"].items():
@@ -397,7 +397,7 @@ def _line(name: str, figure: Mapping[str, Any]) -> str:
 
 
 def main() -> int:
-    """Measure the named figures, or all; say 1 when one of ours could not be measured."""
+    """Run the named benchmarks, or all; return 1 if one of ours failed."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("names", nargs="*", metavar="NAME", help="what to measure; all, unless given")
     parser.add_argument("--json", action="store_true", help="print one JSON object")
@@ -413,7 +413,7 @@ def main() -> int:
         parser.error("--repeat is a number of times, at least 1")
     signal.signal(
         signal.SIGTERM, lambda *_: sys.exit(143)
-    )  # what a measurement started ends with it, as on Ctrl-C
+    )  # clean up the measurement's processes, as on Ctrl-C
     measurements = Measurements(asked.repeat)
     results: dict[str, Any] = {}
     failed = 0
@@ -428,7 +428,7 @@ def main() -> int:
                 continue
             if not asked.json:
                 print(_line(name, results[name]), flush=True)
-    finally:  # what was measured before an interruption is told too
+    finally:  # also print the results from before an interruption
         if asked.json:
             print(json.dumps(results, indent=2))
     return failed

@@ -1,7 +1,7 @@
 """Where the time goes after the kill of a scheduler: ``python tests/benchmarks/scheduler_killed.py``.
 
-Prints when each step was reached, in milliseconds after the kill, and the processor time that the processes have used
-until all of 30 sandboxes answered, in milliseconds: of each the lowest of some kills.
+Prints when each step was reached, in milliseconds after the kill, and the CPU time that the processes used
+until all 30 sandboxes replied, in milliseconds. Each value is the minimum over several kills.
 """
 
 from __future__ import annotations
@@ -27,12 +27,12 @@ STEPS = {
 
 
 def spent() -> dict[tuple[str, int], float]:
-    """Return the processor time of each process of the cluster, by its name and pid."""
+    """Return the CPU time of each process of the cluster, by its name and pid."""
     return {(name, process.pid): used(process.pid) / 1e3 for name, process in ours(psutil.Process())}
 
 
 async def measure() -> tuple[Counter[str], Counter[str]]:
-    """Return when each step was reached, and the processor time of each kind of process."""
+    """Return when each step was reached, and the CPU time of each kind of process."""
     async with sl.Cluster(nodes=3, asynchronous=True) as cluster:
         boxes = [await cluster.create_sandbox(fresh(), app()) for _ in range(SANDBOXES)]
         await asyncio.gather(*(box.checkpoint() for box in boxes))

@@ -1,4 +1,4 @@
-"""Figures of the operations over HTTP: the server is a process of its own, as ``superlearner serve`` starts it."""
+"""Benchmarks of the operations over HTTP, with the server in its own process, as ``superlearner serve`` starts it."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ CLIENTS = 8
 
 @dataclass(frozen=True)
 class Door:
-    """Where a server listens, and what it wants to see."""
+    """A server's address and credentials."""
 
     host: str
     token: str
@@ -71,7 +71,7 @@ def serving() -> Iterator[Door]:
             told = ""
             while not told.endswith("}\n"):
                 line = server.stdout.readline()
-                assert line, "the server has ended"
+                assert line, "the server has exited"
                 told += line
             where = json.loads(told)
             tokens = read(Path(where["token_file"]))
@@ -100,7 +100,7 @@ def lists_300() -> Iterator[dict[str, float]]:
 
 
 def requests_per_second() -> Iterator[float]:
-    """Requests a second of clients that keep their connections, each for one sandbox."""
+    """Requests per second from clients with persistent connections, each asking for one sandbox."""
     with served(3) as (cluster, door):
         sandbox = cluster.create_sandbox(fresh(), app())
         path = f"/distributed/sandboxes/{sandbox.id}"

@@ -1,7 +1,7 @@
 """Where the time of a start goes: ``python tests/benchmarks/starts.py``.
 
-Prints the processor time that each process has used when three nodes are ready, in milliseconds, for a cluster of this
-package and for Dask's `LocalCluster`: of each the lowest of some starts.
+Prints the CPU time that each process has used when three nodes are ready, in milliseconds, for a cluster of this
+package and for Dask's `LocalCluster`. Each value is the minimum over several starts.
 """
 
 from __future__ import annotations
@@ -53,7 +53,7 @@ def main() -> None:
                 [sys.executable, "-c", program], stdin=subprocess.PIPE, stdout=subprocess.PIPE
             ) as started:
                 assert started.stdout is not None
-                assert started.stdout.readline(), "it ended before it was ready"
+                assert started.stdout.readline(), "it exited before it was ready"
                 for name, process in names(psutil.Process(started.pid)):
                     found[name] += round(used(process.pid) / 1e3)
             lowest = {name: min(spent, lowest.get(name, spent)) for name, spent in found.items()}

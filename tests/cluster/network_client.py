@@ -1,4 +1,4 @@
-"""A client for `network_kit.Remote`: it evaluates the expressions that come, one a line, and prints what they give.
+"""A client for `network_kit.Remote`: it evaluates one expression per line of input, and prints the results.
 
 An expression knows ``cluster``, ``sl``, ``shop`` and ``wait(kind, seconds, **fields)``, which waits for an event
 that came after the last ``mark()``, and returns its time.
@@ -18,7 +18,7 @@ import superlearner as sl
 
 
 def tell(answer: list[Any]) -> None:
-    """Send an answer, as one line."""
+    """Send a response as one line."""
     sys.stdout.write(f"{json.dumps(answer, default=str)}\n")
     sys.stdout.flush()
 

@@ -167,7 +167,7 @@ class Remote:
     def _read(self) -> Any:
         assert self._process.stdout is not None
         line = self._process.stdout.readline()
-        assert line, "the client has ended; its standard error tells why"
+        assert line, "the client has exited; see its standard error"
         well, value = json.loads(line)
         if not well:
             raise Refused(value)

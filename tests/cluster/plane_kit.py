@@ -22,7 +22,7 @@ class Plane(ControlDriver):
     def __init__(self, journal=None):
         super().__init__()
         self._journal_path = journal
-        #: Those of the sandbox that comes and goes.
+        #: The options of the sandbox that is created and destroyed.
         self.options = {}
         self.published = []
         self.begin(ControlPolicy(partition="quorum"))

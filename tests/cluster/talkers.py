@@ -1,4 +1,4 @@
-"""The application of the tests of what sandboxes say to each other."""
+"""The application for the tests of messages between sandboxes."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from superlearner.otp._processes import process as _process
 
 
 class Talker(GenServer):
-    """Does what it is told, and remembers what it is sent."""
+    """Executes requests, and records the messages that it receives."""
 
     def init(self):
         return {"seen": [], "waiting": None}
@@ -48,7 +48,7 @@ class Talker(GenServer):
     handle_info = handle_cast
 
     def told(self, state):
-        """Answer who waits for so many messages."""
+        """Reply to the callers that wait for this many messages."""
         if state["waiting"] is not None and len(state["seen"]) >= state["waiting"][0]:
             reply(state["waiting"][1], state["seen"])
             state["waiting"] = None

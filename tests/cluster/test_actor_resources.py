@@ -1,4 +1,4 @@
-"""Actors that hold files, connections, threads and data frames keep their state, or the caller is told."""
+"""Actors that hold files, connections, threads and data frames keep their state, or report its loss."""
 
 from __future__ import annotations
 

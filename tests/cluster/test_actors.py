@@ -31,7 +31,7 @@ class Counter:
         self.made_by = threading.get_ident()
 
     def increment(self, by=1):
-        """Count on."""
+        """Increment the count."""
         self.n += by
         return self.n
 
@@ -93,7 +93,7 @@ class Own(BaseException):
 
 
 class Revoked(CancelledError):
-    """As of a cancelled future of Dask."""
+    """Like the error of a cancelled Dask future."""
 
 
 class Sums:
@@ -117,7 +117,7 @@ def test_methods_complete_with_signature_and_docstring(cluster, fresh):
         assert {"increment", "n", "pauses", "result"} <= set(dir(counter))
         assert [name for name in vars(counter) if not name.startswith("_")] == []
         assert str(inspect.signature(counter.increment)) == "(by=1)"
-        assert counter.increment.__doc__ == "Count on."
+        assert counter.increment.__doc__ == "Increment the count."
         assert counter.n == 41
 
 
@@ -199,7 +199,7 @@ def test_init_error_is_raised_and_leaks_nothing(cluster):
         cluster.actor(Refuses, Revoked("the price list"))
     with pytest.raises(RuntimeError, match="StopIteration"):
         cluster.actor(Refuses, StopIteration())
-    assert {sandbox.id for sandbox in cluster.sandboxes()} <= before  # those without a proxy end
+    assert {sandbox.id for sandbox in cluster.sandboxes()} <= before  # those without a proxy are destroyed
 
 
 def test_creation_failure_is_in_history(cluster, fresh):
@@ -360,7 +360,7 @@ def test_only_os_process_exit_restarts_without_init(cluster, fresh):
 
 @pytest.fixture
 def pipe(tmp_path):
-    """A named pipe: whoever opens it for writing waits until the method reads from it, which ends when it is closed."""
+    """A named pipe: a writer blocks until the method opens it, and the method returns when the writer closes it."""
     path = tmp_path / "pipe"
     os.mkfifo(path)
     return path

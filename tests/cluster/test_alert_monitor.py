@@ -55,7 +55,7 @@ def test_repeated_failures_are_flapping_but_manual_restarts_are_not(cluster, fre
         alert = fired()
         assert alert.detail["rule"] == "flapping"
     *_, last = cluster.events(kind="host_exited", sandbox=fresh)
-    assert alert.seq > last.seq, "it takes the fourth failure: what was asked for does not count"
+    assert alert.seq > last.seq, "it takes a fourth failure: requested restarts do not count"
     (only,) = cluster.events(kind="alert_firing", sandbox=fresh)
     assert only.seq == alert.seq
     assert "more than 3 times within 300 s" in cluster.alerts("firing")[0].summary

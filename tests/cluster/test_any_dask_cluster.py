@@ -27,7 +27,7 @@ class Counter:
 
 
 def retire(cluster, client, name):
-    """Have Dask retire a worker, and wait until it does not count any more."""
+    """Have Dask retire a worker, and wait until it is no longer a member."""
     with awaiting(cluster, "node_forgotten", node=name) as forgotten:
         assert len(client.retire_workers(names=[name])) == 1
         forgotten()
@@ -159,7 +159,7 @@ def test_a_worker_that_is_busy_when_a_sandbox_starts_can_be_retired(tmp_path):
 
 
 class Stream:
-    """Counts with an actor, one call after the other, until it is told to stop."""
+    """Calls an actor's counter sequentially until it is stopped."""
 
     def __init__(self, counter):
         self.answers, self.answered = [], threading.Event()
@@ -169,14 +169,12 @@ class Stream:
 
     def _count(self, counter):
         while not self._stop.is_set():
-            with suppress(
-                sl.NoConnection, sl.ProcessDied
-            ):  # it was in flight: nobody knows whether it took effect
+            with suppress(sl.NoConnection, sl.ProcessDied):  # it was in flight, so its outcome is unknown
                 self.answers.append(counter.increment().result())
                 self.answered.set()
 
     def goes_on(self):
-        """Wait for the next answer."""
+        """Wait for the next reply."""
         self.answered.clear()
         assert self.answered.wait(scaled(30))
 
@@ -207,14 +205,14 @@ def test_busy_worker_restarts_lose_no_acknowledged_call(tmp_path):
         finally:
             answers = [stream.end() for stream in streams]
         for seen in answers:
-            assert seen == sorted(set(seen)), "an answer was given twice"
+            assert seen == sorted(set(seen)), "a count was returned twice"
 
 
 @pytest.mark.slow
 @pytest.mark.full
 def test_actor_without_worker_shows_saved_state_and_requests_one(tmp_path):
     async def asks_for_worker(dask_scheduler):
-        # There is no event for it. An adaptive cluster looks at the same figure.
+        # There is no event for it. An adaptive cluster polls the same metric.
         while dask_scheduler.adaptive_target() == 0:  # noqa: ASYNC110
             await asyncio.sleep(0.01)
 

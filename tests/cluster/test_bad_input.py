@@ -27,7 +27,7 @@ MIB = 2**20
 
 
 class Answers(GenServer):
-    """Counts what it has handled, and answers with what is asked for."""
+    """Counts its requests, and replies with the requested value."""
 
     def init(self):
         return 0
@@ -95,7 +95,7 @@ class Loops(GenServer):
 
 
 class Plain:
-    """No application at all."""
+    """Not an application."""
 
 
 def function():
@@ -103,7 +103,7 @@ def function():
 
 
 def one_sentence(error: BaseException) -> str:
-    """Return what a person reads, once it is sure that it is short and bears no trace of the inside."""
+    """Return an error's message, after checking that it is short and exposes no internals."""
     text = str(error)
     assert "\n" not in text
     assert ".." not in text.replace("...", "")
@@ -512,7 +512,7 @@ def test_large_message_spares_neighbours_and_memory(cluster, fresh):
     thread.start()
     try:
         assert len(one.call("answers", b"x" * 60 * MIB, timeout=60)) == 60 * MIB
-        # The answer to this one leaves behind all of that one, on the same connection.
+        # This reply is sent after all of the previous one, on the same connection.
         assert one.call("answers", 1, timeout=30) == 1
     finally:
         done.set()

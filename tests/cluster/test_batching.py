@@ -1,4 +1,4 @@
-"""Calls that leave in one batch travel as one message where that changes nothing."""
+"""Calls that are sent together are batched into one message if that does not change their meaning."""
 
 from __future__ import annotations
 

@@ -98,7 +98,7 @@ async def end_of(target):
 
 
 def watched(sandbox, target="talker"):
-    """Wait until somebody watches a process."""
+    """Wait until a process is monitored."""
     while sandbox.call(target, "watchers") == 0:
         continue
 
@@ -480,7 +480,7 @@ def test_the_sandboxes_of_a_local_manager_talk_to_each_other(meanwhile):
 
 
 def test_stale_lookup_does_not_route_to_lost_node():
-    """The look-up was answered, and the node lost, before whoever asked could go on: a wait for its time-out."""
+    """The node is lost after the look-up has returned, but before its caller resumes; the caller must not hang."""
 
     class Answered(ClusterTransport):
         asked = 0
@@ -524,7 +524,7 @@ def test_subscription_filters_by_kind(cluster, fresh):
         await asyncio.to_thread(cluster.create_sandbox, fresh, talkers())
         await asyncio.to_thread(cluster.destroy_sandbox, fresh)
         await over.wait()
-        await link_.ask("hello")  # everything that was pushed before has come
+        await link_.ask("hello")  # all earlier pushes have arrived
         await link_.close()
         await every.close()
         return {event.kind for event in heard if event.sandbox == fresh}

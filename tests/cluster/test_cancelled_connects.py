@@ -83,7 +83,7 @@ def test_a_cancelled_attempt_closes_its_socket(scheme, security, sockets):
 
 
 @pytest.mark.parametrize("how", ["abort", "close"])
-def test_a_channel_that_ends_as_soon_as_it_is_open_fails_its_requests_and_closes(how, security, sockets):
+def test_a_channel_that_breaks_as_soon_as_it_is_open_fails_its_requests_and_closes(how, security, sockets):
     async def work():
         server, args = await silent_server("tcp", security)
         async with server:

@@ -163,7 +163,7 @@ def test_cancellation_is_kept_when_node_is_abandoned(unused_port):
         pool.abandon(address)
         cancelled.cancel()
         done = await asyncio.gather(cancelled, waiting, return_exceptions=True)
-        # Taken for a lost node, it would be tried again, and nobody would cancel it a second time.
+        # If it were treated as a lost node, it would be retried, and the retry would never be cancelled.
         assert [type(outcome) for outcome in done] == [asyncio.CancelledError, ConnectionError]
         await pool.close()
 
@@ -175,7 +175,7 @@ def test_new_request_fails_immediately_when_node_is_abandoned(unused_port):
         nodes = ChannelNodeClient({})
         address = f"tcp://127.0.0.1:{unused_port}"
         answer = nodes.start_request(address, "store", b"", limit=60)
-        nodes.abandon(address)  # before the loop has come to what was begun
+        nodes.abandon(address)  # before the loop has run the new task
         with pytest.raises(ConnectionError, match="is gone"):
             await answer
         await nodes.close()
@@ -213,7 +213,7 @@ def test_channels_are_preopened_while_there_are_few(unused_port):
 
 @pytest.fixture
 def reset_between_the_handshakes(monkeypatch):
-    """Close each connection between the handshakes of TCP and TLS, as the loop does which learns of its reset."""
+    """Close each connection between the TCP and TLS handshakes, as the event loop does after a reset."""
     start_tls = IOStream.start_tls
 
     def reset_before(stream, *args, **options):
@@ -257,7 +257,7 @@ def test_silent_server_times_out(scheme):
 
 
 def test_closing_server_reads_all_sent_data():
-    """A client that goes on asking learns of each request whether it was answered or never sent."""
+    """A client that keeps sending learns for each request whether it got a reply or was never sent."""
     channels, answered, not_sent = ServedChannels(), [], []
 
     async def accept(comm):
@@ -289,7 +289,7 @@ def test_closing_server_reads_all_sent_data():
 
     run(work())
     assert len(not_sent) == 2
-    assert len(answered) == sum(not_sent), "each request before them was answered"
+    assert len(answered) == sum(not_sent), "every earlier request got a reply"
 
 
 def test_closing_server_replies_while_considered_lost():

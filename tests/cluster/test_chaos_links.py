@@ -19,7 +19,7 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture(scope="module")
 def cluster():
-    """Its leases are long: here nodes are to be silent for a while without being given up."""
+    """It has long leases, so that nodes can be silent for a while without being declared lost."""
     with dask.config.set({"superlearner.lease": 60.0}), sl.Cluster(nodes=3) as running:
         yield running
 
@@ -62,7 +62,7 @@ def test_partitioned_node_is_unreachable_until_healed(cluster, counters):
         assert increment(counters["beta"]) == increment(counters["beta"]) - 1
         assert [fault.id for fault in cluster.chaos.faults()] == [partition.id]
         assert {node.status for node in cluster.nodes()} == {"up"}  # no connection has closed
-    # The call that timed out was on its way: a timeout does not say that it did not happen.
+    # The call that timed out was in flight: a timeout does not mean that it had no effect.
     assert increment(counters["alpha"]) == before + 2
 
 
@@ -91,7 +91,7 @@ def test_partitioned_client_can_heal(cluster, counters):
 def test_delay_has_requested_length(cluster, counters):
     value(counters["alpha"])
     with cluster.chaos.delay("client", "alpha", 0.15):
-        assert took(lambda: value(counters["alpha"])) >= 0.3  # there and back
+        assert took(lambda: value(counters["alpha"])) >= 0.3  # a round trip
         assert took(lambda: value(counters["beta"])) < 0.15
     assert took(lambda: value(counters["alpha"])) < 0.15
 

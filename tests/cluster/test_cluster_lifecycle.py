@@ -274,7 +274,7 @@ match os.environ.get("PRETEND"):
 
 @contextmanager
 def dask_that_has(folder, scheduler_has, workers_have):
-    """Start Dask's own commands, each with what it shall pretend; give the scheduler's address."""
+    """Start Dask's own commands, each with its simulated installation; yield the scheduler's address."""
     (folder / "sitecustomize.py").write_text(SITE)
     path = os.pathsep.join([str(folder), *sys.path])
 

@@ -56,7 +56,7 @@ def test_a_closed_client_leaves_no_timer_that_could_log_a_timeout(cluster):
     assert client.scheduler_comm.stopped.is_set()
 
 
-def test_an_asynchronous_client_used_synchronously_is_refused_at_once(cluster):
+def test_an_asynchronous_client_used_synchronously_is_refused_immediately(cluster):
     async def mistake():
         async with Client(cluster.address, security=cluster.security, asynchronous=True) as client:
             with pytest.raises(sl.InvalidSpec, match="await connect"):

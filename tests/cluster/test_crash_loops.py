@@ -32,12 +32,12 @@ def cluster():
 
 @pytest.fixture(autouse=True)
 def every_node_is_there(cluster):
-    """Wait for the nodes that the test before has killed."""
+    """Wait for the nodes that the previous test has killed."""
     wait_for_nodes(cluster, len(NODES))
 
 
 async def die_soon():
-    """End the OS process, after the start has been told."""
+    """Exit the OS process after its start has been reported."""
     await asyncio.sleep(0.05)
     os.kill(os.getpid(), signal.SIGKILL)
 
@@ -75,7 +75,7 @@ def test_crash_loop_tries_each_node_and_fails_until_restarted(cluster, fresh):
 
 
 def on_the_scheduler(sandbox):
-    """Return what keeps the start of a move's new instance from the machine, and what then has it checkpoint.
+    """Return two functions: one hides the start of a migration's new instance from the machine, one checkpoints it.
 
     They are closures so that they travel by value: the scheduler does not know this module.
     """
@@ -125,7 +125,7 @@ def test_owner_checkpoints_count_after_aborted_migration(cluster, fresh):
     with awaiting(cluster, "sandbox_restarted", sandbox=fresh) as restarted:
         cluster.chaos.kill_node("alpha")
         restarted()
-    assert sandbox.call("counter", "value") == 2, "what was counted after the move was given up is there"
+    assert sandbox.call("counter", "value") == 2, "the increments after the aborted migration are kept"
     cluster.destroy_sandbox(fresh)
 
 
@@ -187,4 +187,4 @@ def test_lost_node_gets_no_requests(cluster):
         cluster.chaos.kill_node("beta")
         # Such an order may have been given before its loss, and arrive after it.
         took = client.run(fetching, there["beta"], workers=[there["alpha"]])
-    assert took[there["alpha"]] < PEER_TIMEOUT / 2, "nobody listens there: it would have tried all the time"
+    assert took[there["alpha"]] < PEER_TIMEOUT / 2, "nothing listens there, so it would have retried forever"

@@ -12,7 +12,7 @@ import superlearner as sl
 
 
 class Stream:
-    """A caller that increments a counter, one call after the other, until it is told to stop."""
+    """A caller that increments a counter sequentially until it is stopped."""
 
     def __init__(self, sandbox):
         self.answers = []
@@ -37,11 +37,11 @@ def test_a_node_is_drained_under_a_stream_of_calls_and_retired():
             await asyncio.gather(*(box.call("counter", "value") for box in boxes))
             assert sorted(await cluster.drain("alpha")) == [box.id for box in boxes]
             assert [node.name for node in await cluster.nodes()] == ["beta", "gamma"]
-            assert (await cluster.status()).quorum, "a node that was retired does not count any more"
-            assert await cluster.events(kind="alert_firing") == [], "what was planned is no failure"
+            assert (await cluster.status()).quorum, "a retired node is no longer a member"
+            assert await cluster.events(kind="alert_firing") == [], "a planned migration is not a failure"
             answers = await asyncio.gather(*(stream.end() for stream in streams))
             for seen in answers:
-                assert seen == list(range(1, len(seen) + 1)), "lost, doubled or out of order"
+                assert seen == list(range(1, len(seen) + 1)), "lost, duplicated or out of order"
             assert {(await box.info()).node for box in boxes} == {"beta", "gamma"}
             with pytest.raises(sl.UnknownNode):
                 await cluster.drain("alpha")

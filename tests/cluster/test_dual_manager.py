@@ -34,7 +34,7 @@ def ids(manager) -> dict[str, str]:
 
 
 class Asked:
-    """Stands between a manager and its cluster: each verb in `does` is answered by its function."""
+    """Sits between a manager and its cluster, and handles each verb in `does` with the given function."""
 
     def __init__(self, monkeypatch, **does: Callable) -> None:
         real = ClusterTransport.ask

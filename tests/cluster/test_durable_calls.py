@@ -19,17 +19,17 @@ from superlearner.errors import NotDurable
 from superlearner.otp import GenServer, Reply, call, child, supervisor
 
 ROUNDS = 10
-#: Answers between two kills, at least.
+#: The minimum number of replies between two kills.
 BETWEEN = 25
 #: Seconds that a call may take while its node is lost: a loaded machine has to start another worker meanwhile.
 PATIENCE = 30.0
 DURABLE = sl.Checkpoint(durability="reply")
-#: Each round waits for a worker to start, and has a limit of its own: together they may take a loaded machine long.
+#: Each round waits for a worker to start and has its own timeout; on a loaded machine their sum can be long.
 ALL_ROUNDS = pytest.mark.timeout(300)
 
 
 class Ledger(GenServer):
-    """Keeps what it is told, and answers at which place."""
+    """Appends each entry, and replies with its index."""
 
     def init(self):
         return []
@@ -43,7 +43,7 @@ class Ledger(GenServer):
 
 
 class LastEntry(GenServer):
-    """What a ledger becomes: it tells its last entry."""
+    """The ledger's next version, which also returns its last entry."""
 
     def init(self):
         return []
@@ -53,7 +53,7 @@ class LastEntry(GenServer):
 
 
 class Shop(GenServer):
-    """Notes its orders in a ledger of another sandbox."""
+    """Records its orders in a ledger in another sandbox."""
 
     def init(self):
         return 0
@@ -69,11 +69,11 @@ def ledger():
 
 
 class Client:
-    """Calls one ledger again and again, each time with something new, until it is told to stop."""
+    """Keeps appending new entries to one ledger until it is stopped."""
 
     def __init__(self, name, ask, news, *, again):
         self.name = name
-        #: Entry -> the place that it was answered to have.
+        #: Entry -> the index in its reply.
         self.answered = {}
         self.stopping = False
         self._ask, self._news, self._again = ask, news, again
@@ -88,7 +88,7 @@ class Client:
                 try:
                     self.answered[entry] = await self._ask(entry)
                 except (sl.NoConnection, sl.ProcessDied, sl.CallTimeout, NotDurable):
-                    if not self._again:  # it may have happened, and is not to happen twice
+                    if not self._again:  # it may have taken effect, and must not do so twice
                         break
             self._news.set()
 
@@ -98,7 +98,7 @@ class Client:
 
 
 def with_id(sandbox):
-    """Return what notes an entry in the ledger, with an id."""
+    """Return a function that appends an entry to the ledger, with a request id."""
     return lambda entry: sandbox.call("ledger", ("note", entry), PATIENCE, request_id=id_of(entry))
 
 
@@ -107,11 +107,11 @@ def id_of(entry):
 
 
 def check(kept, clients):
-    """Check that all that was answered is there, where it was said to be, and nothing twice."""
-    assert len(kept) == len(set(kept)), "doubled"
+    """Check that every acknowledged entry is stored exactly once, at the index in its reply."""
+    assert len(kept) == len(set(kept)), "duplicated"
     answered = {entry: place for client in clients for entry, place in client.answered.items()}
     lost = {entry for entry, place in answered.items() if kept[place : place + 1] != [entry]}
-    assert not lost, "answered, and not there"
+    assert not lost, "acknowledged, but lost"
 
 
 async def more_answers(clients, news, how_many):
@@ -124,7 +124,7 @@ async def more_answers(clients, news, how_many):
 
 @asynccontextmanager
 async def killing(cluster):
-    """Give what kills the node of a sandbox, and returns when another worker has taken its place."""
+    """Provide a function that kills a sandbox's node, and returns once another worker has replaced it."""
     joined = asyncio.Queue()
     loop = asyncio.get_running_loop()
     stop = cluster.subscribe(lambda event: loop.call_soon_threadsafe(joined.put_nowait, event), "node_joined")
@@ -143,7 +143,7 @@ async def killing(cluster):
 
 
 async def kill_under_a_stream(cluster, connect):
-    """Kill the ledger's node, again and again, at a random instant of a stream of calls."""
+    """Kill the ledger's node repeatedly, at random points in a stream of calls."""
     box = await cluster.create_sandbox("bank", ledger(), checkpoint=DURABLE)
     shop = await cluster.create_sandbox("shop", Shop, checkpoint=DURABLE)
     news = asyncio.Event()
@@ -237,7 +237,7 @@ def test_replies_do_not_wait_for_unreachable_peer(cluster, fresh):
             )
         assert box.checkpoint()["nodes"] == [node, other]
     assert box.call("ledger", "all", idempotent=True) == [0, 1, 2, 3]
-    while silent not in box.checkpoint()["nodes"]:  # until the node has heard of it again
+    while silent not in box.checkpoint()["nodes"]:  # until the node uses it as a peer again
         pass
     cluster.destroy_sandbox(fresh)
 

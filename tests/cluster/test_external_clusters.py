@@ -43,7 +43,7 @@ def counts(cluster):
 
 
 def as_a_script(function, *args):
-    """Run a function of this file as a script of its own: such Dask clusters leave sockets and processes behind."""
+    """Run a function of this file as a separate script: such Dask clusters leave sockets and processes behind."""
     command = [sys.executable, __file__, function.__name__, json.dumps(args)]
     subprocess.run(command, check=True, env={**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)})
 
@@ -93,7 +93,7 @@ def test_commands_with_keys_in_files(tmp_path):
 
 @contextmanager
 def ssh_server(folder, port):
-    """Run an SSH server on this machine that knows one new key; give what a client needs."""
+    """Run an SSH server on this machine that accepts one new key; yield the client's options."""
     for name in ("host", "user"):
         subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", folder / name], check=True)
     (folder / "config").write_text(

@@ -42,9 +42,9 @@ def test_durable_state_survives_scheduler_death(tmp_path):
 
     with dask_by_hand(tmp_path, ["a", "b"]) as address, sl.connect(address, state_dir=state) as cluster:
         assert cluster.actor("counter").increment().result() == 4
-        assert cluster.events(kind="cluster_started")[0].seq == 1  # the history goes on, too
+        assert cluster.events(kind="cluster_started")[0].seq == 1  # the history continues too
 
-    # Also without anybody who connects, by the preload; and after an orderly end.
+    # The preload also recovers the state when no client connects, and after a graceful shutdown.
     options = ["--preload", "superlearner.cluster.preload"]
     env = {"DASK_SUPERLEARNER__STATE_DIR": str(state)}
     with (

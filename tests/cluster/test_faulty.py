@@ -26,7 +26,7 @@ _versions = itertools.count(1)
 
 
 class Pair:
-    """An end called alpha that connects, and one called beta that listens and keeps what it reads."""
+    """An endpoint called alpha that connects, and one called beta that listens and records what it reads."""
 
     def __init__(self, monkeypatch, *, tls: bool = False, names=("alpha", "beta")):
         self.ends = {name: Endpoint(name) for name in names}
@@ -41,7 +41,7 @@ class Pair:
     def rules(self, rules=None):
         version = next(_versions)
         for end in self.ends.values():
-            if end.name != "client":  # clients are told nothing
+            if end.name != "client":  # clients are not notified
                 end.adopt(version, plain_rules(rules or {}))
 
     @asynccontextmanager
@@ -78,7 +78,7 @@ def scenario(pair: Pair, work):
 
 
 async def nothing_comes(read) -> bool:
-    """Tell whether a task still waits after everything that could happen at once has happened."""
+    """Return whether a task is still pending after all ready callbacks have run."""
     done, _ = await asyncio.wait([read], timeout=0.05)
     return not done
 
@@ -196,7 +196,7 @@ def test_delay_applies_to_messages_concurrently(pair):
         for number in range(20):
             await here.write(number)
         assert [await there.read() for _ in range(20)] == list(range(20))
-        assert 0.2 <= loop.time() - start < 2.0  # twenty after each other would take four seconds
+        assert 0.2 <= loop.time() - start < 2.0  # twenty in sequence would take four seconds
 
     scenario(pair, work)
 
@@ -282,7 +282,7 @@ def test_cancelled_read_loses_nothing(pair):
         await here.write(1)
         pair.rules({FORTH: CUT})
         reading = asyncio.create_task(there.read())
-        assert await nothing_comes(reading)  # it has read the message and may not have it
+        assert await nothing_comes(reading)  # it has read the message, but must not deliver it
         reading.cancel()
         await asyncio.wait([reading])
         pair.rules()

@@ -16,7 +16,7 @@ from pace import scaled
 
 import superlearner as sl
 
-#: Long enough for a machine that is busy with other tests; it is proved with shorter ones in `core`.
+#: Long enough for a machine that is busy with other tests; the tests of `core` use shorter ones.
 LEASE = 2.0
 
 
@@ -52,7 +52,7 @@ def test_a_frozen_node_is_replaced_and_fenced_when_it_wakes(cluster, fresh):
         with frozen(cluster, "alpha"):
             began = time.monotonic()
             assert sandbox.call("counter", "value", timeout=15, idempotent=True) == 3
-            assert time.monotonic() - began > LEASE / 4, "its lease was outwaited"
+            assert time.monotonic() - began > LEASE / 4, "the failover waited for its lease to expire"
             assert sandbox.info().node in {"beta", "gamma"}
             assert sandbox.info().epoch == 2
             assert host.status() == psutil.STATUS_STOPPED, "suspended, while its worker could do nothing"
@@ -68,14 +68,14 @@ def test_a_frozen_node_is_replaced_and_fenced_when_it_wakes(cluster, fresh):
     assert sandbox.call("counter", "increment") == 4
     with awaiting(cluster, "checkpoint_stored", sandbox=fresh) as stored:
         sandbox.checkpoint()
-        assert "alpha" in stored().detail["nodes"], "it is asked again, at the address that was given up"
+        assert "alpha" in stored().detail["nodes"], "it is reachable again at its old address"
     cluster.destroy_sandbox(fresh)
 
 
 @pytest.mark.slow
 @pytest.mark.full
 def test_node_recovers_fully_after_long_partition(fresh):
-    lease = scaled(0.5)  # nodes that have to wait for a processor lose shorter ones
+    lease = scaled(0.5)  # nodes that wait for a CPU would lose shorter leases
     with dask.config.set({"superlearner.lease": lease}), sl.Cluster(nodes=3) as parted:
         sandbox = parted.create_sandbox(fresh, shop(), node="beta")
         sandbox.checkpoint()
@@ -139,7 +139,7 @@ def test_decisions_pause_without_quorum_and_then_resume(cluster, fresh):
         with awaiting(cluster, "sandbox_lost") as lost, frozen(cluster, "alpha", "beta"):
             lost()
             assert cluster.status().quorum is False
-            assert staying.call("counter", "increment") == 1, "what holds its lease goes on"
+            assert staying.call("counter", "increment") == 1, "a node with a valid lease keeps serving"
             with pytest.raises(sl.NoQuorum, match="no quorum"):
                 cluster.create_sandbox(f"{fresh}-c", shop())
             with pytest.raises(sl.NoQuorum):
@@ -165,6 +165,6 @@ def test_both_sides_continue_under_availability(fresh):
             with frozen(cluster, "alpha", "beta"):
                 assert sandbox.call("counter", "increment", timeout=15, idempotent=True) == 1
                 assert sandbox.info().node == "gamma"
-                assert host.is_running(), "the old one lives: two owners, by choice"
+                assert host.is_running(), "the old instance is alive: this policy allows two owners"
             rejoined()
         host.wait(5)

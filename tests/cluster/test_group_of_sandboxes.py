@@ -16,7 +16,7 @@ LABELS = {"alpha": {"zone": "a"}, "beta": {"zone": "b"}, "gamma": {"zone": "b", 
 
 @pytest.fixture(scope="module")
 def cluster():
-    # A busy machine must not be taken for a frozen node: an epoch more would be counted here.
+    # A busy machine must not be taken for a frozen node: that would add an epoch here.
     with dask.config.set({"superlearner.lease": 30.0}), sl.Cluster(nodes=LABELS) as running:
         yield running
 
@@ -147,7 +147,9 @@ def test_members_of_lost_node_recover_once_in_order(cluster, group):
         joined()
     assert epochs(cluster, *ids) == [2, 2, 2, 2]
     info = cluster.group(group)
-    assert (info.status, info.restarts) == ("running", 1), "the loss of a node takes nothing from the budget"
+    assert (info.status, info.restarts) == ("running", 1), (
+        "the loss of a node does not count against the restart intensity"
+    )
     assert next(node for node in cluster.nodes() if node.name == "gamma").labels == LABELS["gamma"]
 
 
@@ -197,7 +199,7 @@ def test_a_node_can_be_added_with_labels(cluster, fresh):
     cluster.remove_node("epsilon")
 
 
-# -- Looking ----------------------------------------------------------------------------------------
+# -- Inspection -------------------------------------------------------------------------------------
 
 
 def test_queries_reflect_each_change_immediately(cluster, fresh):

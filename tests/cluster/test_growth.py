@@ -38,7 +38,7 @@ def groups(plane, number):
 
 
 def members(plane, number):
-    """It comes into a group with so many members."""
+    """A sandbox joins a group of the given size."""
     plane.tell(GroupCreateRequested, GroupSpec("team"))
     plane.options["group"] = "team"
     for n in range(number):
@@ -46,14 +46,14 @@ def members(plane, number):
 
 
 def draining(plane, number):
-    """A node with so many sandboxes gives them away."""
+    """A node with the given number of sandboxes is drained."""
     for n in range(number):
         plane.create(f"s-{n}", node="alpha")
     plane.tell(DrainRequested, "alpha")
 
 
 def alerts(plane, number):
-    """So many sandboxes have failed, and an alert is firing for each."""
+    """The given number of sandboxes have failed, and an alert is firing for each."""
     for n in range(number):
         plane.create(f"s-{n}", restart="temporary")
         plane.tell(InstanceExited, f"s-{n}", 1, "it broke", True)
@@ -62,7 +62,7 @@ def alerts(plane, number):
 
 
 def callers(plane, number):
-    """So many callers wait for a sandbox that is starting."""
+    """The given number of callers wait for a sandbox that is starting."""
     plane.tell(CreateRequested, SandboxSpec("slow"))
     record = plane.state.sandboxes["slow"]
     plane.callers = [plane.wait_record_change(record) for _ in range(number)]
@@ -71,12 +71,12 @@ def callers(plane, number):
 
 
 def test_alert_checks_use_bounded_share_of_time():
-    """Each looks at every sandbox, and the loss of a node is an event for each of its sandboxes."""
+    """Each check visits every sandbox, and the loss of a node is an event for each of its sandboxes."""
 
     async def work():
         plane = Plane()
         monitor, loop = plane.alert_monitor, asyncio.get_running_loop()
-        clock = itertools.count(loop.time(), 0.5)  # half a second passes between two looks at it
+        clock = itertools.count(loop.time(), 0.5)  # it is checked every half second
         monitor._loop = SimpleNamespace(
             time=lambda: next(clock), call_later=loop.call_later, call_at=loop.call_at
         )
@@ -108,7 +108,7 @@ def test_full_snapshots_get_rarer_with_more_sandboxes(monkeypatch):
 
 @pytest.fixture
 def count(monkeypatch):
-    """What counts instructions."""
+    """The class that counts instructions."""
     monkeypatch.syspath_prepend(BENCHMARKS)
     return importlib.import_module("instructions").Count
 

@@ -43,7 +43,7 @@ def neighbour(cluster, fresh):
 
 
 def while_it_lasts(neighbour, work):
-    """Run `work` in a thread of its own; the neighbour answers again and again meanwhile."""
+    """Run `work` in another thread, while checking that the neighbour keeps replying."""
     thread = threading.Thread(target=work)
     thread.start()
     answered = 0
@@ -132,7 +132,7 @@ def fork_server_of(sandbox):
 
 
 def breed_and_leave():
-    """Leave programs in sessions of their own, files, and threads; then end without a word."""
+    """Leave behind detached processes, files and threads; then exit silently."""
     import subprocess
     import tempfile
 
@@ -160,7 +160,7 @@ def test_twenty_hostile_sandboxes_leave_nothing_behind_on_their_node(cluster, ne
             sandbox.call("it", abuses[number % len(abuses)])
         sandbox.stop()
 
-    suffer(0)  # whatever is made once and kept, is made now
+    suffer(0)  # warm-up: one-time allocations happen here
     before = [threads_and_files(node.pid), threads_and_files(server), sorted(folder.iterdir())]
     for number in range(20):
         suffer(number)

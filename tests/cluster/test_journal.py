@@ -187,7 +187,7 @@ def test_two_histories_are_never_mixed(tmp_path):
         other = Journal(path)
         other.append(Event("another cluster", 1))
         other.close()
-        await asyncio.sleep(0.1)  # what must not happen tells nobody that it has not
+        await asyncio.sleep(0.1)  # there is no event for something that does not happen
         recorder.close()
         assert [event.kind for event in heard.events] == ["journal_failed"]
 

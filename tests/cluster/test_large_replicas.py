@@ -45,7 +45,7 @@ def files(folder):
 
 
 class Node(NodeAgent):
-    """What two node agents need to copy states, without Dask's workers and hosts."""
+    """The minimum that two node agents need to replicate states, without Dask's workers and hosts."""
 
     def __init__(self, folder):
         super().__init__()
@@ -202,7 +202,7 @@ def test_a_control_plane_keeps_a_state_whose_node_and_files_are_gone(tmp_path):
     run(work())
 
 
-def test_a_copy_whose_source_has_gone_is_not_stored(tmp_path, far_apart):
+def test_a_replica_whose_source_has_gone_is_not_stored(tmp_path, far_apart):
     async def work():
         async with Node(tmp_path) as alpha, Node(tmp_path) as beta:
             head = CheckpointVersion.of("shop", 1, 1, state_of(alpha.states)).head()
@@ -216,7 +216,7 @@ def test_a_copy_whose_source_has_gone_is_not_stored(tmp_path, far_apart):
 @pytest.mark.slow
 @pytest.mark.full
 @pytest.mark.parametrize("trouble", ["lost", "full", "source"])
-def test_the_file_of_a_dropped_state_is_deleted_at_once_after_trouble(
+def test_the_file_of_a_dropped_state_is_deleted_immediately_after_an_error(
     tmp_path, far_apart, no_collections, monkeypatch, trouble
 ):
     def full(*_):
@@ -242,7 +242,7 @@ def test_the_file_of_a_dropped_state_is_deleted_at_once_after_trouble(
     run(work())
 
 
-def test_the_file_of_a_dropped_state_is_deleted_at_once_after_a_failed_write(
+def test_the_file_of_a_dropped_state_is_deleted_immediately_after_a_failed_write(
     tmp_path, no_collections, monkeypatch
 ):
     def full(*_, **__):

@@ -12,7 +12,7 @@ from superlearner.sandbox.spawn.shared_lease import SharedLease
 
 
 class Clock(asyncio.SelectorEventLoop):
-    """A loop whose time is the test's; timers that are due run when it is turned."""
+    """An event loop with a manual clock; advancing it runs the timers that are due."""
 
     now = 0.0
 
@@ -57,7 +57,7 @@ def test_lease_renews_four_times_per_period_and_counts_from_request():
         assert node.lease.until == 6.0
         assert node.extended == 1
         node.lease.granted(1)
-        assert node.lease.until == 6.0, "an older grant shortens nothing"
+        assert node.lease.until == 6.0, "an older grant does not shorten the lease"
         node.lease.end()
 
     on_a_clock(work)
@@ -70,7 +70,7 @@ def test_lease_expires_once_without_grant():
         await turn(loop, 3.9)
         assert node.lease.holds
         await turn(loop, 4.0)
-        assert not node.lease.holds, "it refuses at once"
+        assert not node.lease.holds, "it refuses immediately"
         await turn(loop, 4.2)
         assert node.ran_out == 1
         await turn(loop, 20)

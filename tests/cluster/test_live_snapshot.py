@@ -42,7 +42,7 @@ class Follower:
             self._new.notify()
 
     def wait(self, wanted: Callable[[ClusterSnapshot], bool]) -> ClusterSnapshot:
-        """Fold what comes until the picture is as wanted."""
+        """Fold incoming events until the snapshot satisfies a condition."""
         with self._new:
             while not wanted(self.picture):
                 assert self._new.wait_for(lambda: self._came, timeout=scaled(20)), self.picture
@@ -50,7 +50,7 @@ class Follower:
         return self.picture
 
     def catch_up(self) -> tuple[ClusterSnapshot, ClusterSnapshot]:
-        """Return the folded picture and the control plane's own, of the same moment."""
+        """Return the folded snapshot and the control plane's own, taken at the same moment."""
         own = self._cluster.snapshot()
         return self.wait(lambda picture: picture.seq >= own.seq), own
 
@@ -67,7 +67,7 @@ def follower(cluster):
 
 
 def told(picture: ClusterSnapshot) -> str:
-    """Return what a picture shows, but for what changes between events: measures, scores, the newest checkpoints."""
+    """Return a snapshot without the data that changes between events: metrics, scores and the newest checkpoints."""
     rows = to_plain(replace(picture.rows(), at=0.0, trees={}, health=None))
     for sandbox in rows.get("sandboxes", {}).values():
         sandbox.pop("checkpoint", None)
@@ -75,7 +75,7 @@ def told(picture: ClusterSnapshot) -> str:
 
 
 def agree(follower: Follower) -> None:
-    for _ in range(5):  # something may happen between the answer and the last event before it
+    for _ in range(5):  # something may happen between the last event and the response
         folded, own = follower.catch_up()
         if folded.seq == own.seq:
             assert told(folded) == told(own)
@@ -127,7 +127,7 @@ def test_a_suspended_process_is_seen_without_an_event(cluster, follower, fresh):
 
 
 def test_node_death_and_its_sandboxes_update_atomically(follower, cluster, fresh):
-    """No picture shows a sandbox on a node that is down."""
+    """No snapshot shows a sandbox on a node that is down."""
     cluster.create_sandbox(fresh, shop(), node="gamma")
     follower.catch_up()
     cluster.chaos.kill_node("gamma")
@@ -141,7 +141,7 @@ def test_node_death_and_its_sandboxes_update_atomically(follower, cluster, fresh
 
 
 class TestLiveSnapshot:
-    """What all views of one connection look at."""
+    """The snapshot that all views of one connection share."""
 
     @pytest.fixture
     def seen(self, cluster):
@@ -207,7 +207,7 @@ async def _on_its_loop(work: Callable[[], None]) -> None:
 
 
 async def make_a_storm() -> None:
-    """Cause more events in one turn than are told, and start a process among them."""
+    """Cause more events in one loop iteration than are delivered, including the start of a process."""
     for _ in range(3000):
         register("storm")
         unregister("storm")
@@ -223,7 +223,7 @@ def test_frozen_node_lease_only_counts_down(cluster, follower):
 
 
 def test_sampled_data_persists_across_events():
-    """Else a recorded run would show a fault for ever whose node has ended without an event of its own."""
+    """Otherwise a recorded run would show a fault forever if its node exits without an event."""
 
     async def told() -> list[object]:
         picture = Plane().snapshots

@@ -98,7 +98,7 @@ def test_stopping_dead_cluster_spares_its_successor(own_folders):
 
 
 def test_stop_reports_success_even_if_deletion_fails(tmp_path):
-    (tmp_path / STARTING).mkdir()  # what stands there cannot be written
+    (tmp_path / STARTING).mkdir()  # makes the path unwritable
     ended = ConnectionInfo("tls://x", 1, 0.0, ("alpha",), {}, state=str(tmp_path / "cluster"))
     with pytest.raises(
         SuperlearnerError, match="the cluster has stopped, but its sandboxes were not deleted"
@@ -183,7 +183,7 @@ def test_the_schema_describes_every_setting_and_no_other():
 
     def keys(value, at=""):
         for key, below in value.items():
-            nested = isinstance(below, dict) and below  # an empty one is a setting of its own
+            nested = isinstance(below, dict) and below  # an empty mapping is itself a setting
             yield from keys(below, f"{at}.{key}") if nested else [f"{at}.{key}"]
 
     def described(node, at=""):

@@ -448,12 +448,12 @@ def test_closed_manager_leaks_nothing(subject, cluster):
         sandbox = opened.create_sandbox("last", shop())
         if subject == "dual in a cluster":
             opened.create_sandbox("local-too", shop(), node="local")
-        # Not what lies below the shared cluster's daemon: its nodes fork and end spare hosts at any time.
+        # Exclude the shared cluster's processes: its nodes start and stop spare hosts at any time.
         started = set(psutil.Process().children()) - known
         started |= {process for parent in started for process in parent.children(recursive=True)}
         assert started
         if subject == "dual in a cluster":
-            opened.destroy_sandbox("last")  # what lives in a cluster outlives a connection to it
+            opened.destroy_sandbox("last")  # a cluster's sandboxes outlive a connection to it
     _, alive = psutil.wait_procs(started, timeout=10)
     assert not alive
     with pytest.raises(sl.ClusterClosed):

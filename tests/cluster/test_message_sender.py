@@ -25,7 +25,7 @@ from superlearner.sandbox.protocol.statuses import process_died
 
 
 class Box:
-    """An instance as an receiver sees it: takes requests, or refuses them as one that has moved does."""
+    """An instance as a receiver sees it: it accepts requests, or refuses them as if it had migrated."""
 
     def __init__(self, epoch=1):
         self.epoch = epoch
@@ -83,7 +83,7 @@ class PeerChannel:
 
 
 class World:
-    """One sender, and one sandbox that lives where it is told to."""
+    """One sender, and one sandbox whose location the test controls."""
 
     def __init__(self):
         self.loop = asyncio.get_running_loop()
@@ -98,14 +98,14 @@ class World:
         self.sender = MessageSender(1, "bank", "shop", self.locate, self._answer, self._end)
 
     def _answer(self, answer):
-        assert answer[0] not in self.answers, "answered twice"
+        assert answer[0] not in self.answers, "replied twice"
         self.answers[answer[0]] = answer[1:]
 
     def _end(self, sender):
         self.ended = True
 
     async def locate(self, sandbox, stale, patience):
-        """Play the way: of the sender, over a route; of outgoing messages, by its short cut."""
+        """Simulate the transport: a route for the sender, and a direct path for outgoing messages."""
         if sandbox != "shop" or self.sender.idle:
             return InstanceAddress("there", self.box.epoch), None
         self.reached.append((stale, patience))
@@ -154,7 +154,7 @@ def in_a_world(test):
 async def _in_order(world):
     for n in range(5):
         world.send("cast" if n % 2 else "ask", str(n), number=0 if n % 2 else n + 100)
-    assert not world.box.got, "the way is not known yet"
+    assert not world.box.got, "the route is not known yet"
     await world.settle()
     assert [body for _, body in world.box.got] == list("01234")
     world.box.answer_all()
@@ -180,7 +180,7 @@ async def _moved(world):
     await world.settle()
     assert [body for _, body in world.box.got] == ["0", "1", "2", "call", "after"]
     assert [body for _, body in world.old.got] == ["before"]
-    assert world.reached[1][0] == ("there", 1), "the place that refused is not asked for again"
+    assert world.reached[1][0] == ("there", 1), "the location that refused is not tried again"
 
 
 def test_messages_refused_after_migration_are_resent_in_order():
@@ -193,9 +193,7 @@ async def _rolled_back(world):
     await world.settle()
     world.box.quiet = True
     world.send("cast", "1")
-    world.loop.call_soon(
-        setattr, world.box, "quiet", False
-    )  # message_router the two: the move was rolled back
+    world.loop.call_soon(setattr, world.box, "quiet", False)  # between the two, the migration was rolled back
     world.send("cast", "2")
     await world.settle()
     assert [body for _, body in world.box.got] == ["before", "1", "2"]
@@ -374,7 +372,7 @@ async def _dropped(world):
     world.sender.cancel(watch)
     world.sender.cancel(asked)
     await world.settle()
-    assert list(world.box.open) == [watch.seq], "the watch is answered by its host, the call by nobody"
+    assert list(world.box.open) == [watch.seq], "the host responds to the watch, and the call gets no reply"
     (_, key) = world.box.got[1]
     assert [body for _, body in world.box.got] == ["kept", key, b"asked", key], (
         "a cast, a watch by its key, a call, and the end of the watch"
@@ -459,7 +457,7 @@ async def _follows(world):
     world.send("ask", b"no post", number=1)
     world.sender.after(lambda: happened.append("after the first"))
     await world.settle()
-    assert happened == ["at once", "after the first"], "it does not wait for answers"
+    assert happened == ["at once", "after the first"], "it does not wait for replies"
     world.move()
     world.send("cast", b"second")
     world.sender.after(lambda: happened.append("after the second"))
@@ -492,7 +490,7 @@ def test_queued_bytes_are_bounded():
 
 
 async def flood(world):
-    """Send until the host would have to wait; return the list of the times that it was let go on."""
+    """Send until the host would block; return the list that records each time it is resumed."""
     world.send("cast", b"")
     await world.settle()
     while not world.sender.congested:

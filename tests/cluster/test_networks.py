@@ -21,7 +21,7 @@ from network_kit import Network, Refused, Remote, why_not
 
 NODES = ("alpha", "beta", "gamma")
 LEASE = 2.0
-#: Seconds that TCP may take after a cut to try again: it waits longer each time.
+#: Seconds that TCP may take to retransmit after a cut, because of its exponential backoff.
 AGAIN = 40.0
 VALUE = "cluster.call('shop/counter', 'value', timeout=15, idempotent=True)"
 EPOCH = "cluster.sandbox('shop').info().epoch"
@@ -96,16 +96,16 @@ def test_partitioned_node_is_replaced_and_fences_itself(place, counter, how):
     lost = ann("wait('node_lost', 1, node='alpha')")
     # Its last heartbeat arrived up to a quarter of its lease before the cut.
     assert LEASE / 4 <= suspected - began <= LEASE
-    assert LEASE * 3 / 4 <= lost - began <= LEASE + 1.0, "not before its lease has surely ended"
-    assert counter.status() == psutil.STATUS_STOPPED, "its node has suspended it, without being told"
+    assert LEASE * 3 / 4 <= lost - began <= LEASE + 1.0, "not before its lease has expired"
+    assert counter.status() == psutil.STATUS_STOPPED, "its node has suspended it without an order"
     with pytest.raises(Refused, match=r"^(CallTimeout|NoConnection|StaleEpoch)"):
-        bob(INCREMENT.format(1.0))  # the minority does not answer
+        bob(INCREMENT.format(1.0))  # the minority does not serve
     network.plug("alpha")
     for kind in ("node_joined", "node_fenced"):
         ann(f"wait({kind!r}, {AGAIN}, node='alpha')")
     counter.wait(5)
     assert ann("[node.status for node in cluster.nodes()]") == ["up"] * 3
-    assert bob(INCREMENT.format(AGAIN)) == 4, "and the call that was refused has not happened"
+    assert bob(INCREMENT.format(AGAIN)) == 4, "the refused call had no effect"
     assert ann(VALUE) == 4
 
 
@@ -119,7 +119,7 @@ def test_decisions_pause_without_quorum_and_resume_after_healing(place, counter)
         network.silence(name)
     ann("wait('sandbox_lost', 15, sandbox='bank')")
     assert ann("cluster.status().quorum") is False
-    assert ann(INCREMENT.format(5.0)) == 4, "what holds its lease goes on"
+    assert ann(INCREMENT.format(5.0)) == 4, "a node with a valid lease keeps serving"
     with pytest.raises(Refused, match=r"^NoQuorum"):
         ann("cluster.create_sandbox('mail', shop())")
     with pytest.raises(Refused, match=r"^NoQuorum"):
@@ -143,15 +143,15 @@ def test_cut_link_blocks_only_its_users(place, counter):
     assert bob(VALUE) == 3
     assert ann("[node.status for node in cluster.nodes()]") == ["up"] * 3
     network.heal("ann", "alpha")
-    # The call that timed out was on its way: it is carried out before the next one.
+    # The call that timed out was in flight: it is executed before the next one.
     assert ann(INCREMENT.format(AGAIN)) == 5
     assert ann(EPOCH) == epoch
 
 
 @pytest.mark.timeout(300)
 def test_node_exits_after_long_partition_and_can_be_restarted(tmp_path):
-    # TCP gives up after 12 s here (in Dask: after 30 s). A Dask worker that has lost its scheduler ends, with its
-    # nanny: whoever looks after its machine starts the next one.
+    # TCP gives up after 12 s here (in Dask: after 30 s). A Dask worker that has lost its scheduler exits with its
+    # nanny, and the machine's process manager has to start another.
     with cluster(tmp_path, DASK_DISTRIBUTED__COMM__TIMEOUTS__TCP="12s") as place:
         ann, network = place.ann, place.network
         ann("cluster.create_sandbox('shop', shop(), node='alpha').id")

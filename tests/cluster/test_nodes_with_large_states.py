@@ -15,7 +15,7 @@ from superlearner.cluster.storage.connection_file import find_connection
 from superlearner.otp import GenServer, Reply, child
 
 pytestmark = [pytest.mark.slow, pytest.mark.full]
-#: Events of a node that did not answer in time, or was replaced.
+#: Events of a node that did not respond in time, or was replaced.
 TROUBLE = {"node_lost", "node_fenced", "node_down", "sandbox_lost", "checkpoint_failed", "checkpoint_refused"}
 
 

@@ -49,7 +49,7 @@ def test_offer_is_served_until_withdrawn(cluster, other):
     assert listed(other, mark) is None
     assert (ask(other, SHOUT), ask(cluster, SHOUT)) == (b"HELLO", b"HELLO")
     cluster.run(cluster.offers.withdraw("speak"))
-    cluster.run(cluster.offers.withdraw("speak"))  # twice is as good as once
+    cluster.run(cluster.offers.withdraw("speak"))  # withdrawing is idempotent
     assert listed(other, mark)[1] == []
     with pytest.raises(NotOffered, match="nothing was done"):
         ask(other, SHOUT)
@@ -75,7 +75,7 @@ def test_offer_has_one_owner_at_a_time(cluster, other):
     assert ask(other, SHOUT) == b"HELLO"
     add(other, mine, whisper, replace=True)
     assert ask(cluster, mine) == b"hello"
-    cluster.run(cluster.offers.withdraw("speak"))  # it is not the first one's any more
+    cluster.run(cluster.offers.withdraw("speak"))  # the first client no longer owns it
     assert listed(cluster)[1] == [mine]
     with awaiting(cluster, "operation_removed") as removed:
         other.close()

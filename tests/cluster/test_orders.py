@@ -34,7 +34,7 @@ WHO = ("shop", "alpha", "tcp://a", 3)
 
 
 class FakeNodeClient:
-    """Answers what is asked with the next of its answers."""
+    """Responds to each request with the next of its scripted responses."""
 
     def __init__(self, *answers):
         self.answers = list(answers)
@@ -161,7 +161,7 @@ def test_superseded_order_is_not_retried():
 
         plane = Plane(overtaken)
         await plane._send_order(ResumeInstance(*WHO), "resume")
-        assert plane.nodes.asked == ["resume"], "it would wake what is to be at rest"
+        assert plane.nodes.asked == ["resume"], "it would resume an instance that must stay quiesced"
 
     run(work())
 

@@ -20,8 +20,8 @@ RELEASED = Path(__file__).parents[1] / "released"
 
 @pytest.fixture(scope="module")
 def ended(tmp_path_factory):
-    """The history of a cluster in which a sandbox was moved, lost its node and was destroyed; and its last picture."""
-    with pytest.MonkeyPatch.context() as patch:  # the journal has this run alone
+    """The history of a cluster whose sandbox migrated, lost its node and was destroyed; and its last snapshot."""
+    with pytest.MonkeyPatch.context() as patch:  # the journal contains only this run
         patch.setenv("SUPERLEARNER_STATE_DIR", str(tmp_path_factory.mktemp("state")))
         yield _run()
 

@@ -338,6 +338,6 @@ def test_unchanged_rows_are_parsed_once_and_lists_are_not_shared(cluster, fresh)
         first.clear()
         return same and bool(second)
 
-    assert any(read_once() for _ in range(100)), "only now and then a node is heard of in between"
+    assert any(read_once() for _ in range(100)), "heartbeats only occasionally arrive between two reads"
     restarted = cluster.restart_sandbox(fresh)
-    assert restarted.pid in {info.pid for info in cluster.sandboxes()}, "a change is seen at once"
+    assert restarted.pid in {info.pid for info in cluster.sandboxes()}, "a change is visible immediately"

@@ -41,7 +41,7 @@ def test_killed_scheduler_restores_sandboxes_and_history():
                 for box in boxes
             ]
             daemon.kill()
-            # Told through the subscription that was there before, over the new connection.
+            # The existing subscription delivers it over the new connection.
             assert [wait().epoch for wait in back] == [2] * 6
         assert [box.call("counter", "value", timeout=20) for box in boxes] == list(range(6))
         assert boxes[0].call("counter", "increment") == 1
@@ -51,7 +51,7 @@ def test_killed_scheduler_restores_sandboxes_and_history():
         assert kinds.count("sandbox_created") == 1, "its history is still there"
         assert kinds.count("sandbox_restarted") == 1
         seqs = [event.seq for event in cluster.events()]
-        assert seqs == sorted(set(seqs)), "numbered on"
+        assert seqs == sorted(set(seqs)), "the sequence numbers continue"
         _, staying = psutil.wait_procs(old, timeout=10)
         assert not staying, "nothing of the old one is left"
         cluster.destroy_sandbox("shop-5")
@@ -101,7 +101,7 @@ def grouped(cluster, group, *ids, **options):
 
 @pytest.mark.full
 def test_groups_recover_with_scheduler():
-    ids = ("web", "db", "cache")  # in another order than that of their names
+    ids = ("web", "db", "cache")  # not in alphabetical order
     with sl.Cluster(nodes=2) as cluster:
         boxes = grouped(cluster, "shop", *ids, strategy="rest_for_one", max_restarts=2, max_seconds=50.0)
         cluster.create_group("empty", strategy="one_for_all")
@@ -116,7 +116,7 @@ def test_groups_recover_with_scheduler():
         assert {group.id: group for group in cluster.groups()} == before
         assert before["shop"].members == ids
         restarted = [event.sandbox for event in cluster.events(kind="sandbox_restarted")]
-        assert restarted == list(ids), "in start order, and nobody else"
+        assert restarted == list(ids), "only the members, in start order"
         assert [box.call("counter", "value", timeout=20) for box in boxes] == [1, 2, 3]
         assert {cluster.sandbox(id).info().status for id in ("bad", "ugly")} == {"failed"}
         with pytest.raises(GroupFailed):
@@ -167,7 +167,7 @@ def test_groups_survive_death_of_all_processes():
             assert again.sandbox("web").call("counter", "value", timeout=20) == 1
         finally:
             stop_daemon(connection)
-    assert not Path(state_path() / "groups").exists(), "a cluster that is stopped ends its groups"
+    assert not Path(state_path() / "groups").exists(), "stopping a cluster destroys its groups"
 
 
 @pytest.mark.full
@@ -184,7 +184,7 @@ def test_stored_state_survives_death_of_all_processes():
             assert again.sandbox("shop").call("counter", "increment", timeout=20) == 42
         finally:
             stop_daemon(connection)
-    assert not Path(state_path() / "sandboxes").exists(), "a cluster that is stopped ends its sandboxes"
+    assert not Path(state_path() / "sandboxes").exists(), "stopping a cluster destroys its sandboxes"
 
 
 @pytest.mark.full
@@ -200,5 +200,5 @@ def test_crash_looping_cluster_gives_up_and_reports_it():
                     seen.add(daemon.pid)
                     daemon.kill()
                     daemon.wait()
-        assert len(seen) == 6, "the first, and five that were started again"
+        assert len(seen) == 6, "the first start and five restarts"
         assert not Path(connection.directory).exists()

@@ -11,7 +11,7 @@ import superlearner as sl
 from superlearner.testing import SimulatedManager
 
 DURABLE = sl.Checkpoint(every=None, durability="reply")
-#: Those that have several nodes, and those whose nodes may be killed here.
+#: The managers that have several nodes, and those whose nodes may be killed here.
 SPREAD = ("cluster", "dual in a cluster", "simulated", "virtual")
 ALL = (*SUBJECTS, "simulated")
 
@@ -26,12 +26,12 @@ def manager(request):
 
 
 def spread(*subjects):
-    """Let a test have only some of the managers."""
+    """Restrict a test to some of the managers."""
     return pytest.mark.parametrize("manager", subjects, indirect=True)
 
 
 def create(manager, id, **options):
-    """Create a sandbox whose process ``counter`` counts up; the answers of a durable one are stored before."""
+    """Create a sandbox whose process ``counter`` counts up; a durable one stores its state before it replies."""
     options.setdefault("checkpoint", DURABLE)
     if isinstance(manager, SimulatedManager):
         return manager.create_sandbox(id, **options)

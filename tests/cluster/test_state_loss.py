@@ -1,4 +1,4 @@
-"""On real clusters, state either survives or the caller is told."""
+"""On real clusters, state either survives or its loss is reported."""
 
 from __future__ import annotations
 

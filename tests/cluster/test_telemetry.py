@@ -44,7 +44,7 @@ def test_event_loop_lag_matches_blocking_time():
         return found
 
     longest, afterwards = asyncio.run(block())
-    assert 0.29 - TICK < longest < 2, "it may have been blocked between two looks"
+    assert 0.29 - TICK < longest < 2, "it may have been blocked between two samples"
     assert afterwards == 0.0
 
 

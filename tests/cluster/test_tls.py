@@ -54,7 +54,7 @@ def test_a_healthy_connection_does_not_take_over_the_error_of_a_broken_one():
         _, healthy = pair(stack, security)
         client, broken = pair(stack, security)
         with pytest.raises(ssl.SSLWantReadError):
-            client.recv(1)  # takes what belongs to the handshake, so that its end is a plain one
+            client.recv(1)  # consumes the rest of the handshake, so that the connection closes cleanly
         client.close()
         select.select([broken], [], [])
         with suppress(BrokenPipeError):  # which end is seen depends on the version of OpenSSL

@@ -1,4 +1,4 @@
-"""The transport of a client when its control plane or a node goes away."""
+"""A client's transport when its control plane or a node becomes unreachable."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ def test_scheduler_without_control_plane_gets_no_requests_until_connect(connects
             answers = {"hello": HELLO, "events": [], "status": "well"}
             await channel.serve(lambda m: channel.answer(m[1], 0, payload.dumps(answers.get(m[0]))))
 
-        def events(topic):  # as Dask's schedulers answer
+        def events(topic):  # the response of a plain Dask scheduler
             asked.append(topic)
             if connects and len(asked) == 3:
                 server.handlers[CONTROL_OP] = accept
@@ -90,7 +90,7 @@ def test_scheduler_without_control_plane_gets_no_requests_until_connect(connects
             else:
                 with pytest.raises(ClusterClosed, match="was restarted, and runs no sandboxes until"):
                     await transport.ask("status")
-                assert len(asked) < 6  # the pauses grow
+                assert len(asked) < 6  # the backoff grows
             await transport.close()
 
     with dask.config.set({"superlearner.connect-timeout": 10 if connects else 0.5}):
@@ -100,7 +100,7 @@ def test_scheduler_without_control_plane_gets_no_requests_until_connect(connects
 
 @pytest.mark.parametrize("at_last", ["refused", "asked"])
 def test_possibly_executed_request_is_never_reported_as_not_executed(at_last):
-    """The first time its connection breaks; made again, it is refused, or there is no quorum to find its sandbox."""
+    """The connection breaks on the first attempt; the retry is refused, or finds no quorum to locate its sandbox."""
 
     class Breaks:
         async def request(self, *_, **__):

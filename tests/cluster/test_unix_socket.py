@@ -20,7 +20,7 @@ faulty.register()
 
 
 class Node(Server):
-    """Answers requests with what they carry, at a port and at a Unix socket."""
+    """An echo server that listens on a port and on a Unix socket."""
 
     def __init__(self):
         self.endpoint = Endpoint("alpha")
@@ -74,7 +74,7 @@ def test_local_client_uses_unix_socket_in_order():
 def test_remote_clients_use_the_port(why, monkeypatch):
     async def work():
         async with node() as server:
-            if why == "another node":  # faults of its own link to this one must act
+            if why == "another node":  # faults on the link between the two must still apply
                 monkeypatch.setattr(LOCAL_ENDPOINT, "name", "beta")
             else:
                 server.endpoint.nearby = ("superlearner-elsewhere", b"")

@@ -24,7 +24,7 @@ COUNTER = "superlearner.cli.demo_app:Counter"
 
 @pytest.fixture
 def posted() -> Iterator[tuple[str, queue.SimpleQueue]]:
-    """A server that takes what is posted, and its URL."""
+    """A server that records POST requests, and its URL."""
     taken: queue.SimpleQueue = queue.SimpleQueue()
 
     class Takes(BaseHTTPRequestHandler):

@@ -1,4 +1,4 @@
-"""The tiny cluster of `driver`, which checks after each event that what the machine says and knows is in order."""
+"""The tiny cluster of `driver`, with the machine's invariants checked after each event."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from superlearner.core.supervision.events import ChildExited
 
 
 def _comes_back(kept):
-    """Whether a member of a group still is one in the next run."""
+    """Whether a member of a group is still a member in the next run of the control plane."""
     return kept.down is not None or kept.spec.restart != "temporary"
 
 
@@ -29,13 +29,13 @@ class Sim(Driver):
         self.started: set[tuple[str, int]] = set()
 
     def tell(self, event):
-        """Hand an event to the machine, carry out what is done at once, and check the invariants."""
+        """Pass an event to the machine, execute its immediate instructions, and check the invariants."""
         before = self.state.groups
         self.state._groups.changed.clear()
         out = super().tell(event)
         groups = self.state.groups
         changed = {id for id in before | groups if before.get(id) != groups.get(id)}
-        assert changed <= self.state._groups.changed, "a group has changed, and nobody is told"
+        assert changed <= self.state._groups.changed, "a group has changed without an event"
         for instruction in out:
             if isinstance(instruction, StartInstance):
                 self._check_epoch(instruction)
@@ -45,7 +45,7 @@ class Sim(Driver):
         for sandbox, record in self.state.sandboxes.items():
             assert record.epoch >= self.epochs.get(sandbox, 0), "an epoch went down"
             self.epochs[sandbox] = record.epoch
-        assert max(self.answers.values(), default=0) <= 1, "answered twice"
+        assert max(self.answers.values(), default=0) <= 1, "replied twice"
         return out
 
     def _check_epoch(self, start):
@@ -55,9 +55,9 @@ class Sim(Driver):
         self.started.add(key)
 
     def _check_order(self, instruction, event):
-        """Whoever starts in an ordered group starts after all before it; a new one comes when it comes.
+        """A member of an ordered group starts after all earlier members; a new member may start at any time.
 
-        A pending start continues elsewhere when its node is lost, and a move until it is its turn to be stopped.
+        A pending start fails over when its node is lost, and a migration continues until its turn to be stopped.
         """
         if isinstance(event, NodeLost | NodeJoined):
             return
@@ -70,7 +70,7 @@ class Sim(Driver):
         if group is None or group.spec.strategy == "one_for_one" or asked:
             return
         before = list(group.members)[: list(group.members).index(spec.id)]
-        # An end that waits for its turn is not known to the supervisor yet, as in OTP.
+        # As in OTP, the supervisor does not know of an exit that is still queued.
         unheard = {heard.event.key for heard in group.inbox if isinstance(heard.event, ChildExited)}
         phases = {id: self.state._registry.entries[id].phase for id in before if id not in unheard}
         assert not set(phases.values()) & set(DOWN), f"{spec.id} {phases}\n{self.state.story()}"
@@ -83,7 +83,7 @@ class Sim(Driver):
                 assert not (unwanted and unwanted <= other.spec.labels.items()), (name, one, other)
 
     def crash(self, checkpointed=frozenset()):
-        """Let the control plane end; the next one knows all groups, and leaves down what was down."""
+        """Restart the control plane; the next one knows all groups, and stopped members stay stopped."""
         groups = {id: group for id, group in self.state._groups.by_id.items() if not group.destroying}
         for id in set(self.epochs) - set(self.kept):
             del self.epochs[id]
@@ -91,7 +91,7 @@ class Sim(Driver):
         before, kept = self.state, dict(self.kept)
         super().crash(checkpointed)
         for id, group in groups.items():
-            # One that was being destroyed comes back like the others: nobody was told that it is gone.
+            # A sandbox that was being destroyed recovers like the others: its destruction was never acknowledged.
             named = [member for member, was in kept.items() if was.spec.group == id]
             members = [member for member in dict.fromkeys([*group.members, *named]) if member in named]
             members = tuple(member for member in members if _comes_back(kept[member]))
@@ -106,7 +106,7 @@ class Sim(Driver):
     # -- The end --
 
     def settle(self):
-        """End all faults, let everything happen, and check that the cluster is whole."""
+        """Heal all faults, run until nothing is left to do, and check that the cluster has recovered."""
         super().settle()
         self.check_whole()
 
@@ -143,7 +143,7 @@ class Sim(Driver):
         assert not unanswered, f"{unanswered}\n{story}"
 
     def _homeless(self):
-        """Return the sandboxes that wait for a node, as no arrangement is made for labels, and those behind them."""
+        """Return the sandboxes that wait for a node with their labels, and the members after them."""
         lost = {id for id, record in self.state.sandboxes.items() if record.status == "lost"}
         for id in lost:
             assert self.state._nodes.place(self.state.sandboxes[id].spec).node is None, self.state.story(id)

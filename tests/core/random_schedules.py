@@ -1,4 +1,4 @@
-"""Random schedules for the control machine: what may happen to it, one thing after another."""
+"""Random schedules of events for the control machine."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def options(pick, groups=()):
 
 
 def step(sim, rng, groups=()):
-    """Play one random thing that can happen."""
+    """Play one random step."""
     flip = lambda share: rng.random() < share
     names = MANY if groups else SANDBOXES
     moves = [lambda: sim.create(rng.choice(names), **options(rng.choice, groups))]
@@ -83,16 +83,16 @@ def step(sim, rng, groups=()):
 
 
 class Leased(Driver):
-    """The same cluster with leases: nodes fall silent and are given up; what they said before may come late."""
+    """The same cluster with leases: nodes go silent and are declared lost, and their reports may arrive late."""
 
     policy = ControlPolicy(lease=LEASE, partition="quorum")
 
     def __init__(self, state: ControlState | None = None):
         super().__init__(state or ControlState(self.policy))
-        #: Token -> when its time is over.
+        #: Token -> when its timer expires.
         self.due: dict[str, float] = {}
         self.silent: dict[str, None] = {}
-        #: Node -> which life of its process this is, and when that process began.
+        #: Node -> the incarnation of its process, and when that process started.
         self.lives: Counter[str] = Counter()
         self.began: dict[str, float] = {}
         self.said: list[NodeJoined] = []
@@ -118,7 +118,7 @@ class Leased(Driver):
         self.tell(joined)
 
     def say_again(self, index):
-        """Deliver a join once more, however long ago it was said."""
+        """Deliver a duplicate of a join, however old it is."""
         self.tell(replace(self.said[index], at=self.at()))
 
     def hear(self):
@@ -140,7 +140,7 @@ class Leased(Driver):
         self.tell(ApplicationReplaced(*key, application, cause=self.cause(), at=self.at()))
 
     def fire(self, index):
-        """Fire a timer when its time is over; those that were due before it are late."""
+        """Advance to a timer's deadline and fire it; timers that were due earlier are late."""
         token = self.timers.pop(index)
         self.now = max(self.at(), self.due.pop(token))
         self.tell(TimerFired(token, cause=self.cause(), at=self.now))
@@ -153,7 +153,7 @@ class Leased(Driver):
         self.now = max(self.now, end)
 
     def calm(self):
-        """End all faults, and let everything happen for some leases."""
+        """Heal all faults, and run for several leases."""
         self.silent.clear()
         for name in NODES[:3]:
             if name not in self.nodes:
@@ -165,7 +165,7 @@ class Leased(Driver):
 
 
 def leased_step(sim: Leased, rng: random.Random):
-    """Play one random thing that can happen where there are leases."""
+    """Play one random step of a cluster with leases."""
     if rng.random() < 0.8:
         sim.hear()
     moves = [lambda: step(sim, rng, GROUPS)] * 8
@@ -187,7 +187,7 @@ def leased_step(sim: Leased, rng: random.Random):
 
 
 def play(sim: Driver, seed: int) -> None:
-    """Play a schedule of sandboxes that are alone."""
+    """Play a schedule of sandboxes without groups."""
     rng = random.Random(seed)
     for name in NODES[: rng.randrange(5)]:
         sim.join(name)

@@ -79,7 +79,7 @@ def test_each_problem_is_one_condition(facts, rule, severity, says):
     assert says in found.summary
 
 
-def test_value_at_limit_or_unmeasured_is_no_condition():
+def test_value_at_limit_or_unmeasured_is_not_a_condition():
     nodes = [NodeFacts("a"), NodeFacts("b", processes=10, memory=100, machine=0.95)]
     boxes = [SandboxFacts("s", "running"), SandboxFacts("t", "migrating", memory=0.9, responsive=True)]
     assert conditions(nodes, boxes, thresholds=LIMITS) == []
@@ -208,7 +208,7 @@ def test_full_disk_is_a_condition_and_lowers_score(disk, severity, says, score):
     assert conditions([], [], disk=DiskFacts("/state", ROOM)) == []
 
 
-# -- Life
+# -- Life cycle
 
 
 def wrong(node="a", severity="warning", says="It is.", rule="resource_exhaustion"):
@@ -238,7 +238,7 @@ def test_unsaved_state_is_a_condition_until_saved():
     assert told("checkpoint_failed", **full)[0] is False
     assert told("checkpoint_written", **full) == (True, None)
     assert told("checkpoint_failed", **full)[0]
-    assert told("sandbox_moved") == (True, None), "the next node tells by itself"
+    assert told("sandbox_moved") == (True, None), "the new node reports its own failures"
     assert told("state_on_self", **{"class": "Till", "attributes": ["total"]})[0]
     assert told("sandbox_destroyed") == (True, None)
     assert told("sandbox_destroyed") == (False, None)
@@ -317,7 +317,7 @@ def test_an_alert_that_becomes_critical_fires_again_as_the_same_alert():
     assert (worse.id, worse.fired_at, worse.acknowledged.by) == (first.id, 0.0, "ann")
     assert (worse.severity, worse.summary) == ("critical", "Worse.")
     assert book.evaluate([wrong(severity="critical")], 3.0).fired == ()
-    assert book.evaluate([wrong()], 4.0).fired == (), "it is better, which is no alarm"
+    assert book.evaluate([wrong()], 4.0).fired == (), "an improvement is not an alarm"
     other = AlertManager()
     other.restore(
         [
@@ -365,7 +365,7 @@ def test_sandbox_event_includes_its_location():
 
 
 def test_alerts_are_rebuilt_from_events():
-    """But for what was only pending, which no event tells: such a one is forgotten, also when it is acknowledged."""
+    """Pending alerts are the exception: they have no events, and are forgotten even if acknowledged."""
     book, events = AlertManager({"flapping": 10.0}), [Event("node_lost", node="a")]
 
     def evaluate(found, at):

@@ -110,7 +110,7 @@ def test_bottlenecks_are_sorted_worst_first():
     assert (found.judged, found.unjudged) == (7, 0)
 
 
-def test_mailbox_that_emptied_once_is_no_bottleneck():
+def test_mailbox_that_emptied_once_is_not_a_bottleneck():
     (_, _, mail) = of_sandbox(SandboxFacts("s", "running"), [{"mailbox": n} for n in (9, 9, 0, 9, 9)])
     assert mail == Resource("s", "sandbox", "mailboxes", None, 0)
     assert bottlenecks([mail], Thresholds()).found == ()

@@ -153,9 +153,7 @@ class TestSnapshot:
         other = folded(BEGAN, EventWithRows("node_joined", seq=2, rows=Rows(at=11.0, nodes={"beta": beta})))
         both = folded(BEGAN, JOINED, CREATED).beside(other)
         assert [node.name for node in both.nodes()] == ["alpha", "beta"]
-        assert (both.seq, both.status().reachable_nodes) == (3, 1), (
-            "the cluster as a whole stays the first one"
-        )
+        assert (both.seq, both.status().reachable_nodes) == (3, 1), "cluster-wide fields come from the first"
 
     def test_unknown_name_is_reported(self):
         with pytest.raises(NoSandbox, match="shpo"):

@@ -1,4 +1,4 @@
-"""What a `DurableDict` keeps beside its records follows the live ones."""
+"""The code table of a `DurableDict` holds only what its live records use."""
 
 from hypothesis import given
 from hypothesis import strategies as st

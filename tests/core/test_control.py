@@ -163,7 +163,7 @@ def test_a_creation_whose_start_fails_is_refused_and_forgotten():
     assert isinstance(sim.values[cause], StartFailed)
     assert not sim.state.sandboxes
     sim.create("shop")
-    assert shop(sim).epoch == 2, "epochs go on where they were"
+    assert shop(sim).epoch == 2, "epochs continue from the last one"
 
 
 def test_initial_checkpoint_is_stored_before_each_start_until_serving():
@@ -296,7 +296,7 @@ def test_a_delayed_report_does_not_count_a_restarted_node_as_a_holder():
     assert shop(sim).checkpoint.nodes == ("alpha", "gamma")
 
 
-def test_the_last_peers_are_asked_for_copies_whose_report_was_lost():
+def test_the_last_peers_are_asked_for_replicas_whose_report_was_lost():
     sim = running("alpha", "beta", "gamma")
     sim.lose("alpha")
     assert {node for node, _ in sim.orders[0].sources} == {"beta", "gamma"}
@@ -349,7 +349,9 @@ def test_a_known_name_with_a_new_address_is_lost_and_joined():
     out = sim.tell(NodeJoined("alpha", "tcp://new", **WHY))
     assert kinds(out) == ["node_lost", "sandbox_restarting", "node_joined"]
     assert shop(sim).node == "beta"
-    assert sim.tell(NodeLost("alpha", "tcp://old", **WHY)) == [], "late news of the former one"
+    assert sim.tell(NodeLost("alpha", "tcp://old", **WHY)) == [], (
+        "a late report from the previous incarnation"
+    )
 
 
 def test_rejoin_at_same_address_only_updates_node():
@@ -446,7 +448,7 @@ def test_a_starting_instance_learns_of_new_peers_when_it_runs():
     assert SetPeers.match(peers=(("beta", sim.nodes["beta"]),)) in out
 
 
-# -- Ends and restarts ------------------------------------------------------------------------------
+# -- Exits and restarts -----------------------------------------------------------------------------
 
 
 def test_root_exit_restarts_in_place_with_next_epoch():
@@ -478,7 +480,7 @@ def test_each_node_is_tried_once_before_one_is_tried_again():
         sim.rest()
     assert tried[0] == "alpha"
     assert set(tried[:3]) == {"alpha", "beta", "gamma"}
-    assert tried[3] in tried[:3], "where it failed is better than nowhere"
+    assert tried[3] in tried[:3], "the node where it failed is better than none"
 
 
 def test_node_failures_are_forgotten_after_stable_period():
@@ -533,7 +535,7 @@ def test_a_restart_that_cannot_start_is_tried_elsewhere_and_then_anywhere():
     assert shop(sim).epoch == 3
     drain_one_failure(sim)
     sim.fire(0)
-    assert shop(sim).node in ("beta", "gamma"), "where it failed is better than nowhere"
+    assert shop(sim).node in ("beta", "gamma"), "the node where it failed is better than none"
 
 
 def drain_one_failure(sim):
@@ -643,11 +645,11 @@ def test_epochs_increase_after_tombstone_eviction():
     assert shop(sim).epoch == 3
 
 
-# -- Moving -----------------------------------------------------------------------------------------
+# -- Migration --------------------------------------------------------------------------------------
 
 
 def moving(*nodes, until="start", **options):
-    """``shop`` on its way from alpha to beta: told to rest, or its new instance being started."""
+    """``shop`` migrating from alpha to beta: it is quiescing, or its new instance is starting."""
     sim = running(*(nodes or ("alpha", "beta")), **options)
     sim.tell(MigrationRequested("shop", "beta", cause="move", at=100.0))
     if until == "start":
@@ -748,7 +750,9 @@ def test_only_migration_target_is_on_trial_until_confirmed():
     sim.lose("alpha")
     sim.perform(0)
     assert sim.instances["shop", 2].tentative
-    assert SetPeers.match(epoch=2) in sim.tell(sim.reports.pop()), "also when the source was lost on the way"
+    assert SetPeers.match(epoch=2) in sim.tell(sim.reports.pop()), (
+        "even if the source was lost during the migration"
+    )
     sim.tell(InstanceExited("shop", 2, "crash", **WHY))
     assert not next(order for order in sim.orders if isinstance(order, StartInstance)).tentative
 
@@ -857,7 +861,7 @@ def test_destroy_during_migration_stops_both_instances():
     assert not sim.state.sandboxes
 
 
-# -- Late news --------------------------------------------------------------------------------------
+# -- Late reports -----------------------------------------------------------------------------------
 
 
 def test_instance_with_stale_epoch_is_stopped():

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 from random_schedules import GROUPS, NODES, REASONS, SANDBOXES, STRATEGIES, options, play, play_groups, step
 
-#: Batches of seeds, as many as the profile is thorough.
+#: Batches of seeds; a more thorough Hypothesis profile runs more of them.
 BATCHES = pytest.mark.parametrize("batch", range(settings().max_examples // 20))
 
 
@@ -38,7 +38,7 @@ def test_same_seed_gives_same_events():
 
 
 class Schedules(RuleBasedStateMachine):
-    """The same cluster, with schedules that Hypothesis shortens when one fails."""
+    """The same cluster, with schedules that Hypothesis shrinks when one fails."""
 
     def __init__(self):
         super().__init__()

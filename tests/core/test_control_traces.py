@@ -42,11 +42,11 @@ def test_every_kind_of_run_is_recorded():
     assert runs["scenes"] == len(traces.SCENES)
 
 
-# -- The means themselves --
+# -- The trace tooling --
 
 
 class Late(ControlState):
-    """Looks at its nodes a microsecond later from some time on."""
+    """From some point on, checks its nodes a microsecond later."""
 
     def handle(self, event):
         out = super().handle(event)

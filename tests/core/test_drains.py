@@ -41,7 +41,7 @@ def test_drain_migrates_in_small_batches():
     assert at(sim, "alpha") == []
     assert sorted(sim.values[cause]) == [f"s{n}" for n in range(10)]
     assert all(record.restarts == 0 for record in sim.state.sandboxes.values()), (
-        "a planned move is no restart"
+        "a planned migration is not a restart"
     )
     assert [event.kind for event in sim.records if event.node == "alpha"][-1] == "node_drained"
 
@@ -82,7 +82,7 @@ def test_failed_migration_is_retried_before_drain_aborts():
     cause = sim.drain("alpha")
     for _ in range(MAX_ATTEMPTS):
         assert cause not in sim.answers
-        sim.perform(0)  # at rest
+        sim.perform(0)  # quiesced
         sim.deliver(0)
         starts = [n for n, order in enumerate(sim.orders) if isinstance(order, StartInstance)]
         sim.perform(starts[0], well=False)

@@ -20,19 +20,19 @@ from superlearner.errors import InvalidSpec
 
 
 class Gate(RuleBasedStateMachine):
-    """A host that answers and takes checkpoints, some of which are stored, in any order, and some never."""
+    """A host that replies and takes checkpoints, which are stored in any order, or never."""
 
     def __init__(self):
         super().__init__()
         self.gate: ReplyGate[int] = ReplyGate()
         self.answers = 0
-        #: How many answers each checkpoint, by mark, has the effects of.
+        #: By mark: the number of replies whose effects the checkpoint contains.
         self.has: dict[int, int] = {}
         self.stored = 0
         self.frozen = False
         self.left: list[int] = []
         self.refused: list[int] = []
-        #: By answer: the last write that it depends on, which is itself unless it is a read.
+        #: By reply: the last write that it depends on, which is itself unless it is a read.
         self.needs: list[int] = []
 
     @rule()
@@ -113,7 +113,7 @@ def test_a_read_shares_the_fate_of_the_write_before_it():
     assert not gate.follow("retry")
     gate.stored(gate.mark())
     assert gate.due() == ["retry"]
-    gate.mark()  # a checkpoint that no answer waits for
+    gate.mark()  # a checkpoint that no reply waits for
     assert (gate.follow("read"), gate.due()) == (True, ["read"])
 
 
@@ -180,7 +180,7 @@ NODES = st.sets(st.sampled_from("abcd"))
 @given(
     st.lists(
         st.tuples(NODES, NODES, NODES, st.booleans(), st.booleans()).map(
-            # The owner is always among those asked, and always has it; of the others each may have it, and may say so.
+            # The owner is always asked and always has it; each other node may have it, and may respond.
             lambda t: (t[0] | {"a"}, (t[1] & t[0]) | {"a"}, (t[2] & t[1] & t[0]) | {"a"}, *t[3:])
         ),
         max_size=20,

@@ -16,7 +16,7 @@ PACKAGE = Path(superlearner.__file__).parent
 
 
 def made_kinds(file: Path):
-    """Yield each kind that is written where a file makes an event."""
+    """Yield the kind of each event that a file creates."""
     for node in ast.walk(ast.parse(file.read_text(encoding="utf-8"))):
         if isinstance(node, ast.Call) and node.args and isinstance(node.args[0], ast.Constant):
             function = node.func

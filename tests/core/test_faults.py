@@ -25,7 +25,7 @@ def begin(seed: str):
 
 
 def side_of(links: tuple[tuple[str, str], ...], end: str) -> set[str]:
-    """The ends that `end` still reaches."""
+    """The endpoints that `end` can still reach."""
     ends = {*NODES, "scheduler", "client"}
     return {other for other in ends if (end, other) not in links and (other, end) not in links}
 

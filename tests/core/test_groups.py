@@ -58,7 +58,7 @@ def statuses(sim):
 
 
 def steps(sim):
-    """Let everything happen, and return the stops and starts in their order."""
+    """Run until nothing is left to do, and return the stops and starts in order."""
     taken = []
     while sim.orders or sim.reports:
         for order in sim.orders:
@@ -97,7 +97,7 @@ def test_the_others_stop_in_reverse_order_and_all_start_in_order(strategy, taken
     sim = group(strategy)
     end(sim, "web")
     exited = next(event for event in sim.records if event.kind == "sandbox_exited")
-    assert exited.detail == {"gave_up": False}, "it did as it was told"
+    assert exited.detail == {"gave_up": False}, "it was stopped on request"
     assert steps(sim) == taken
     assert set(statuses(sim).values()) == {"running"}
     assert info(sim) == GroupInfo("shop", strategy, 3, 60.0, "running", IDS, restarts=1)
@@ -109,7 +109,7 @@ def test_member_reports_exit_instead_of_restarting_itself():
     sim.group("shop")
     sim.create("db", group="shop", max_restarts=7)
     assert sim.orders[0].spec.max_restarts == 0
-    assert sim.state.sandboxes["db"].spec.max_restarts == 7, "what was asked for is remembered"
+    assert sim.state.sandboxes["db"].spec.max_restarts == 7, "the request is remembered"
 
 
 def test_members_restart_on_their_nodes_with_next_epoch():
@@ -188,7 +188,8 @@ def test_manually_restarted_lost_member_waits_for_a_node():
     sim.rest()
     sim.lose("alpha")
     assert statuses(sim)["db"] == "lost"
-    sim.tell(NodeJoined("beta", "beta", memory=2000, **WHY))  # more room, but nothing tells the lost
+    # There is more room now, but nothing triggers a retry of the lost member.
+    sim.tell(NodeJoined("beta", "beta", memory=2000, **WHY))
     sim.restart("db")
     sim.rest()
     assert sim.values[sim.asked[-1]].status == "running"
@@ -341,7 +342,7 @@ def fail_the_start(sim):
 def test_failed_start_is_retried_with_backoff_before_later_members():
     sim = group("rest_for_one", policy=ControlPolicy(backoff=Backoff(first=1.0)))
     end(sim, "web")
-    fail_the_start(sim)  # tried again at once
+    fail_the_start(sim)  # retried immediately
     fail_the_start(sim)
     assert len(sim.timers) == 1
     assert statuses(sim) == {"db": "running", "web": "restarting", "mail": "restarting"}
@@ -369,7 +370,7 @@ def test_unordered_group_members_do_not_wait():
     started = {order.spec.id: order for order in sim.orders if isinstance(order, StartInstance)}
     sim.orders.clear()
     sim.tell(InstanceStartFailed("web", "alpha", started["web"].epoch, "no luck", **WHY))
-    assert len(sim.timers) == 1, "web waits for its next try"
+    assert len(sim.timers) == 1, "web waits for its next retry"
     work = sim.state._registry.entries["db"]
     sim.state._registry.set(work, spec=replace(work.record.spec, node_selector={"zone": "a"}))
     sim.tell(InstanceStartFailed("db", "alpha", started["db"].epoch, "no luck", **WHY))
@@ -387,7 +388,7 @@ def test_new_member_that_cannot_start_is_refused():
     assert isinstance(sim.values[sim.asked[-1]], StartFailed)
     sim.create("slow", group="shop")
     sim.create("picky", group="shop", node_selector={"zone": "a"})
-    assert isinstance(sim.values[sim.asked[-1]], NoPlacement), "at once"
+    assert isinstance(sim.values[sim.asked[-1]], NoPlacement), "immediately"
     sim.tell(NodeJoined("gamma", "c", labels={"zone": "a"}, **WHY))
     sim.nodes["gamma"] = "c"
     sim.create("picky", group="shop", node_selector={"zone": "a"})
@@ -450,13 +451,13 @@ def test_manual_restart_is_satisfied_by_group_restart():
     assert epochs(sim)["mail"] == 2, "it was started once"
 
 
-# -- Leaving and ending -----------------------------------------------------------------------------
+# -- Leaving and destroying -------------------------------------------------------------------------
 
 
 def test_a_member_may_be_destroyed_while_its_group_waits_for_it():
     sim = group("one_for_all")
     end(sim, "db")
-    sim.destroy("mail")  # the group waits for its end
+    sim.destroy("mail")  # the group waits for it to exit
     sim.rest()
     assert info(sim).members == ("db", "web")
     assert set(statuses(sim).values()) == {"running"}
@@ -546,7 +547,7 @@ def test_recovered_members_start_in_order_with_retries():
     assert [order.spec.id for order in sim.orders] == ["db"]
     sim.perform(0, well=False)
     sim.deliver(0)
-    assert statuses(sim)["db"] == "restarting", "it is a restart that failed, not a creation"
+    assert statuses(sim)["db"] == "restarting", "a restart has failed, not a creation"
     sim.settle()
     assert set(statuses(sim).values()) == {"running"}
     started = [event.sandbox for event in sim.records if event.kind == "sandbox_restarted"]
@@ -593,7 +594,7 @@ def test_shutdown_while_giving_up_leaves_no_member_running():
     assert statuses(sim) == {"db": "failed", "web": "restarting"}
     assert "restart_group('back')" in sim.state.sandboxes["db"].reason
     assert sim.state.sandboxes["web"].spec.group is None, "its group is not known"
-    assert info(sim).members == (), "a group that is there stays as it is"
+    assert info(sim).members == (), "an existing group is unchanged"
 
 
 def test_exited_member_stays_down_and_in_group_across_runs():
@@ -644,7 +645,9 @@ def test_anti_affinity_spreads_and_refuses_excess():
     assert (set(nodes), set(nodes.values())) == ({"one", "two"}, {"alpha", "beta"})
     assert "it carries 'one', and their labels keep the two apart" in str(sim.values[sim.asked[-1]])
     sim.create("innocent", labels={"app": "db"})
-    assert isinstance(sim.values[sim.asked[-1]], NoPlacement), "whoever came first"
+    assert isinstance(sim.values[sim.asked[-1]], NoPlacement), (
+        "the earlier sandboxes' anti-affinity applies to it too"
+    )
     sim.create("other", labels={"app": "web"}, anti_affinity={"app": "db", "tier": "back"})
     assert "other" in sim.state.sandboxes, "only one of the two labels is there"
     sim.create("similar", labels={"app": "web", "tier": "back"}, anti_affinity={"app": "db", "tier": "front"})
@@ -683,7 +686,7 @@ def test_the_table_says_why_a_node_is_not_selected():
     ]
 
 
-# -- What the machine checks ------------------------------------------------------------------------
+# -- The machine's invariants -----------------------------------------------------------------------
 
 
 def of(state):

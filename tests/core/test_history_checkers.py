@@ -83,7 +83,7 @@ def test_epochs_are_monotonic_with_one_node_each():
 
 @given(correct(REGISTER))
 def test_correct_object_has_each_effect_once(history: list[Operation]):
-    # Of those of unknown outcome any may have happened: the first half of them has.
+    # Any operation with an unknown outcome may have taken effect; here the first half of them have.
     doubtful = [o.number for o in history if o.outcome == "unknown"]
     happened = set(doubtful[: len(doubtful) // 2])
     happened |= {o.number for o in history if o.outcome == "ok" and o.kind == "write"}
@@ -118,7 +118,7 @@ def test_repeated_violations_are_counted():
     )
 
 
-# -- Figures
+# -- Statistics
 
 
 def test_recovery_time_runs_from_fault_to_first_new_reply():

@@ -35,7 +35,7 @@ def test_policy_checkpoint_is_replicated_and_reported():
             | {"addresses": dict(PEERS)},
         )
     ]
-    assert node.of(to_do.SettleReplies) == [], "no answer waits"
+    assert node.of(to_do.SettleReplies) == [], "no reply is waiting"
 
 
 def test_only_the_newest_of_several_checkpoints_is_copied():
@@ -92,7 +92,7 @@ def test_a_checkpoint_that_the_node_refuses_is_not_copied():
     assert node.of(to_do.ReplicateVersion) == []
 
 
-# -- Durable answers
+# -- Durable replies
 
 
 def test_durable_replies_are_sent_once_stored():
@@ -204,11 +204,11 @@ def test_newer_stored_checkpoint_covers_older_one():
 def test_requested_checkpoint_releases_durable_replies():
     node = running(checkpoint=DURABLE)
     stored = node.run(node.state.checkpoint(first="beta"))
-    assert stored["nodes"] == ["alpha", "beta", "gamma"], "answers wait for all copies"
+    assert stored["nodes"] == ["alpha", "beta", "gamma"], "replies wait for all replicas"
     assert node.of(to_do.SettleReplies) == [to_do.SettleReplies(1, None)]
 
 
-def test_a_late_copy_of_an_older_checkpoint_changes_nothing():
+def test_a_late_replica_of_an_older_checkpoint_changes_nothing():
     node = running()
     first = node.run(node.state.store(HostCheckpoint(b"one"), at=3.0))
     node.run(node.state.checkpoint())
@@ -251,7 +251,7 @@ def test_a_new_peer_gets_the_newest_checkpoint():
     assert [copy.to for copy in node.of(to_do.ReplicateVersion)] == [PEERS]
 
 
-# -- Moves
+# -- Migrations
 
 
 def test_final_checkpoint_goes_to_migration_target_first():
@@ -264,7 +264,7 @@ def test_final_checkpoint_goes_to_migration_target_first():
     assert node.state.status == "migrating"
 
 
-def test_the_other_peers_get_their_copies_when_the_old_instance_stops():
+def test_the_other_peers_get_their_replicas_when_the_old_instance_stops():
     node = running()
     node.run(quiescing.quiesce(node.state, "gamma"))
     node.done.clear()
@@ -274,7 +274,7 @@ def test_the_other_peers_get_their_copies_when_the_old_instance_stops():
 
 
 def in_the_directory(copy):
-    """Return what comes of a copy on a node with a state directory."""
+    """Return the result of storing a replica on a node with a state directory."""
     return Replication(tuple(node for node, _ in copy.to), in_directory=copy.written)
 
 
@@ -393,7 +393,7 @@ def test_leaving_node_flushes_replies_and_takes_final_checkpoint():
     assert node.done == [], "it does not serve again"
 
 
-def test_a_small_last_checkpoint_needs_no_copies():
+def test_a_small_last_checkpoint_needs_no_replicas():
     node = running()
     node.run(quiescing.leave(node.state, unreplicated=len(SAVED.payload)))
     assert (len(node.of(to_do.SaveState)), node.of(to_do.ReplicateVersion)) == (1, [])

@@ -26,7 +26,7 @@ def test_the_first_host_starts_from_the_newest_checkpoint_that_any_node_holds():
         ("beta", "tcp://b"),
         ("gamma", "tcp://c"),
     )
-    assert node.of(to_do.StartHost)[0].dirty, "it takes a checkpoint of its own at once"
+    assert node.of(to_do.StartHost)[0].dirty, "it takes its own checkpoint immediately"
     assert node.state.status == "running"
     assert node.done[-2:] == [to_do.ForwardRequests(), to_do.WatchHost()]
 
@@ -104,7 +104,7 @@ def test_an_instance_that_is_being_stopped_starts_nothing():
         node.run(node.state.start())
 
 
-# -- The end of a host
+# -- Host exits
 
 
 def test_host_restart_is_reported_to_registry_before_clients():
@@ -178,7 +178,7 @@ def test_a_stop_ends_the_restarts():
     assert node.of(to_do.StartHost) == []
 
 
-# -- Asked for
+# -- Requests
 
 
 def test_a_restart_takes_a_checkpoint_and_starts_from_it():

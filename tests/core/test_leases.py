@@ -167,7 +167,7 @@ def test_lost_node_must_rejoin():
     cluster.join("alpha", incarnation=2)
     assert cluster.hear("alpha", incarnation=2) == [GrantLease("alpha", "tcp://alpha", 7)]
     assert cluster.hear("alpha", incarnation=1) == [Rejoin("alpha", "tcp://alpha", 1)], (
-        "late words of its former life"
+        "late reports from its previous incarnation"
     )
 
 
@@ -180,7 +180,7 @@ def test_self_fenced_node_loses_its_sandboxes():
 
 
 def process(cluster, number, incarnation=1):
-    """Let a worker process of alpha say that it is ready; a later one has a higher number."""
+    """Report that a worker process of alpha is ready; a later one has a higher number."""
     return cluster.tell(NodeJoined, "alpha", f"tcp://alpha:{number}", incarnation=incarnation, began=number)
 
 
@@ -196,7 +196,7 @@ def test_late_heartbeat_of_dead_process_is_not_a_rejoin():
     cluster.run("shop", "beta")
     cluster.tell(MigrationRequested, "shop", "alpha")
     cluster.tell(Quiesced, "shop", 1, 1)
-    assert process(cluster, 1, incarnation=2) == [], "the move to the living process goes on"
+    assert process(cluster, 1, incarnation=2) == [], "the migration to the live process continues"
     assert cluster.state.nodes["alpha"].address == "tcp://alpha:2"
 
 
@@ -214,7 +214,7 @@ def test_new_process_at_same_address_has_no_sandboxes():
     cluster = Cluster("beta", "gamma")
     cluster.tell(NodeJoined, "alpha", "tcp://alpha", began=1.0)
     cluster.run("shop", "alpha")
-    assert cluster.tell(NodeJoined, "alpha", "tcp://alpha", began=1.0) == [], "told twice"
+    assert cluster.tell(NodeJoined, "alpha", "tcp://alpha", began=1.0) == [], "reported twice"
     out = cluster.tell(NodeJoined, "alpha", "tcp://alpha", began=2.0)
     assert [i.epoch for i in of(StartInstance, out)] == [2]
 
@@ -230,7 +230,7 @@ def test_process_with_earlier_clock_joins_after_old_lease_expires():
 
 def test_stalled_control_plane_reads_heartbeats_before_expiring_leases():
     cluster = Cluster("alpha", "beta", "gamma")
-    cluster.now = 20.0  # nothing ran meanwhile, neither its timers nor the news of its nodes
+    cluster.now = 20.0  # the scheduler was paused: no timers fired, and no reports were read
     for due in sorted(cluster.timers):
         cluster.timers.remove(due)
         cluster.tell(TimerFired, due[1])
@@ -303,7 +303,7 @@ def test_no_creation_or_migration_without_quorum():
     for request in ((CreateRequested, SandboxSpec("third")), (MigrationRequested, "shop", "auto")):
         (refused,) = of(Refuse, cluster.tell(*request))
         assert refused.error.args == NoQuorum(1, 3).args
-    assert cluster.state.sandboxes["shop"].status == "running", "what holds a lease goes on"
+    assert cluster.state.sandboxes["shop"].status == "running", "a node with a valid lease keeps serving"
 
 
 def test_failover_waits_for_quorum():
@@ -351,7 +351,7 @@ def test_forgotten_node_leaves_the_quorum():
     cluster.tell(NodeForgotten, "alpha")
     assert set(cluster.state.members) == {"alpha", "beta", "gamma"}, "it is there"
     cluster.tell(NodeForgotten, "gamma")
-    assert cluster.state.no_quorum is not None, "one of two is no majority"
+    assert cluster.state.no_quorum is not None, "one of two is not a majority"
     cluster.tell(NodeForgotten, "beta")
     assert cluster.state.no_quorum is None
     assert refusals(cluster.tell(CreateRequested, SandboxSpec("bank"))) == []

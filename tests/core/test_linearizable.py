@@ -54,7 +54,7 @@ def test_a_doubled_increment_is_refused():
     assert linearizable(history, Counter()).holds is False
     lost = Operation("bob", "increment", invoked=0.0, outcome="unknown")
     assert linearizable([*history, lost], Counter()).holds is True, (
-        "the one that was not answered explains it"
+        "the operation without a reply explains it"
     )
 
 
@@ -96,7 +96,7 @@ def test_equal_operations_are_ordered_by_start():
     assert linearizable([*history, *lost], Register()).holds is True
     third = Operation("ann", "read", value=7, invoked=20.0, completed=21.0)
     assert linearizable([*history, *lost, third], Register()).holds is False, (
-        "two writes explain no third one"
+        "two writes cannot explain a third value"
     )
 
 

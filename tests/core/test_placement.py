@@ -32,7 +32,7 @@ def test_least_loaded_picks_the_freest_by_its_weights(facts):
     }
     choice = place(spec(), Ranking(loads))
     assert free[choice.node] >= max(free.values()) - 0.1 - 1e-9
-    totals = [round(row.total, 1) for row in choice.rows]  # what differs by less counts as equal
+    totals = [round(row.total, 1) for row in choice.rows]  # smaller differences count as equal
     assert totals == sorted(totals, reverse=True)
     assert [row.node for row in choice.rows if row.chosen] == [choice.node]
     for row in choice.rows:
@@ -86,7 +86,7 @@ def clusters(draw):
 
 
 def fits(asked, load, node, avoid, beside):
-    """Say the rules again, in other words."""
+    """Restate the rules independently."""
     memory = asked.resources.memory_bytes
     room = load.memory_total is None or load.reserved_memory + (memory or 0) <= load.memory_total
     return (
@@ -124,7 +124,7 @@ def test_top_candidates_match_full_ranking(cluster, placement, memory, selector,
     keys = [(round(row.total, 1), -fit[row.node].sandboxes * (placement != "uniform")) for row in rows]
     assert keys == sorted(keys, reverse=True)
     if not fit and node is None:
-        assert quick.refusals == table.refusals, "each node's reason is told"
+        assert quick.refusals == table.refusals, "each node's reason is reported"
 
 
 def test_uniform_spreads_many_sandboxes():

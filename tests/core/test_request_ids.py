@@ -16,12 +16,12 @@ IDS = st.sampled_from(("a", "b", "c", "d"))
 
 
 class Server(RuleBasedStateMachine):
-    """A state with its memory of ids, checkpointed together, lost and restored; and clients that repeat themselves."""
+    """A state and its reply cache, which are checkpointed, lost and restored together; and clients that retry."""
 
     def __init__(self):
         super().__init__()
         self.memory = RequestMemory(limit=100, age=1000.0)
-        #: What the clock shows; after a crash it is another machine's.
+        #: The current time; after a crash it comes from another machine's clock.
         self.now = 0.0
         self.state: list[str] = []
         self.running: set[str] = set()
@@ -32,7 +32,7 @@ class Server(RuleBasedStateMachine):
     def ask(self, id):
         match self.memory.classify(id, id.encode(), self.now):
             case "new":
-                assert id not in self.state, "it would be carried out twice"
+                assert id not in self.state, "it would be executed twice"
                 self.running.add(id)
             case "running":
                 assert id in self.running | self.owed

@@ -21,7 +21,7 @@ class Writer:
 )
 @example([(step, False) for step in ("write", "begin", "write", "write", "finish", "write", "write")], 1)
 def test_a_power_cut_at_any_point_leaves_the_newest_synced_checkpoint(steps, keep):
-    """Only synced files survive, a released file is gone at once, and the previous owner may still be active."""
+    """Only synced files survive, a released file vanishes immediately, and the previous owner may still be active."""
     files, synced = set(), set()
     owner, previous = Writer(1), Writer(0)
     for seq, (step, late) in enumerate(steps):

@@ -271,7 +271,7 @@ class TestReload:
         w.do(TerminateRequested("a")).do(SpecChanged(SupervisorSpec([worker("b")]))).do(Prune())
         assert w.statuses() == {"b": "running"}
 
-    def test_a_child_that_cannot_start_is_refused_and_the_old_spec_can_come_back(self):
+    def test_child_that_cannot_start_is_refused_and_old_spec_can_be_restored(self):
         w = world("a")
         old = w.state.spec
         w.failing = {"c"}

@@ -49,7 +49,7 @@ class Model:
             self.pids[spec.id] = None
             self.start(spec.id)
 
-    # -- Doing ----------------------------------------------------------------------------------------
+    # -- Actions --------------------------------------------------------------------------------------
 
     def start(self, id):
         """do_start_child."""
@@ -83,7 +83,7 @@ class Model:
             self.stop(id)
         self.ended = "shutdown"
 
-    # -- Deciding -------------------------------------------------------------------------------------
+    # -- Decisions ------------------------------------------------------------------------------------
 
     def exit(self, id, reason, at):
         """do_restart."""
@@ -163,7 +163,7 @@ class Model:
 
 
 class SlowWorld(World):
-    """A world in which a death is seen later than it happens; the news of a stopped child is dropped."""
+    """A world in which exits are noticed late; the exit signal of a stopped child is dropped."""
 
     def __init__(self, spec):
         self.dead: dict = {}
@@ -191,7 +191,7 @@ STATUS = {"running": "alive", "restarting": "restarting", "stopped": None}
 
 
 class Comparison(RuleBasedStateMachine):
-    """Does the same to both, and compares what they did, whom they know and how they refused."""
+    """Applies each operation to both, and compares their actions, their children and their errors."""
 
     @initialize(
         strategy=st.sampled_from(["one_for_one", "one_for_all", "rest_for_one"]),

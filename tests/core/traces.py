@@ -1,6 +1,6 @@
-"""What the control machine has decided in thousands of runs, as short digests that are kept beside this file.
+"""Digests of the control machine's decisions in thousands of runs, stored beside this file.
 
-A change that is to leave every decision as it was leaves every digest as it was. Each run gives the machine the same
+A refactoring that changes no decision changes no digest. Each run gives the machine the same
 events each time: `superlearner.testing` simulates a cluster for a seed, and `random_schedules` and `scenes` reach what
 those seeds rarely do, such as groups, drains, and the next run of a control plane.
 
@@ -53,7 +53,7 @@ SHOWN = 400
 
 
 def text(value: Any) -> str:
-    """Return a value as text that depends on what it says alone: not on its class, nor on the order of a set.
+    """Return a value as text that depends only on its content, not on its class or on the order of a set.
 
     >>> text({"b": (1, 2.0), "a": None})
     "{'a': None, 'b': [1, 2.0]}"
@@ -95,7 +95,7 @@ def _fields(kind: type) -> tuple[tuple[str, Any], ...]:
 
 
 def step(event: Any, out: Iterable[Any]) -> str:
-    """Return what the machine was told and what it said, an instruction on each line."""
+    """Return the machine's events and instructions, one instruction per line."""
     return "\n  ".join(f"{type(told).__name__}{text(told)}" for told in (event, *out))
 
 
@@ -147,7 +147,7 @@ def steps(kind: str, number: int, base: type[ControlState] = ControlState) -> li
             return out
 
         def validate(self):
-            """Take no time for what other tests check."""
+            """Skip the checks that other tests cover."""
 
     KINDS[kind].play(Watched, number)
     return taken
@@ -157,7 +157,7 @@ def steps(kind: str, number: int, base: type[ControlState] = ControlState) -> li
 
 
 class Block(NamedTuple):
-    """Some runs of a kind, one after the other."""
+    """Consecutive runs of one kind."""
 
     kind: str
     first: int
@@ -182,7 +182,7 @@ def played(block: Block) -> Block:
 
 
 def differing(before: Iterable[Block], now: Iterable[Block]) -> Iterator[tuple[str, int, str]]:
-    """Yield the runs in which the machine decides otherwise now: their kind, their number and their old digest."""
+    """Yield the runs in which the machine now decides differently: their kind, their number and their old digest."""
     for was, block in zip(before, now, strict=True):
         pairs = zip(was.digests, block.digests, strict=True)
         yield from (
@@ -219,7 +219,7 @@ def as_recorded(kind: str, number: int) -> list[str]:
 
 
 def first_difference(before: Iterable[str], now: Iterable[str]) -> str | None:
-    """Return the first step that differs, with its number from 1 on, what was said before and what is said now."""
+    """Return the first step that differs: its number, counted from 1, and its old and new text."""
     for number, (one, other) in enumerate(zip_longest(before, now, fillvalue="nothing more"), start=1):
         if one != other:
             lines = zip_longest(one.splitlines(), other.splitlines(), fillvalue="  nothing more")
@@ -281,7 +281,7 @@ def check(most: int | None) -> None:
 @click.argument("kind", type=click.Choice(list(KINDS)))
 @click.argument("number", type=click.IntRange(0))
 def show(kind: str, number: int) -> None:
-    """Print what the machine was told in a run, and what it said."""
+    """Print the events and instructions of a run."""
     click.echo("\n\n".join(steps(kind, number)))
 
 

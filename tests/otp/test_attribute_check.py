@@ -68,7 +68,7 @@ class TestReported:
         assert [rt.call("it", add) for _ in range(3)] == [10, 20, 30]
         assert told(rt) == [("it", first, "Total", ["total", "seen"], "handle_call")]
         rt.terminate("it")
-        rt.which_children("root")  # when it answers, it has decided on that exit
+        rt.which_children("root")  # once it replies, it has handled that exit
         assert rt.call("it", add) == 10  # this is what the event warns of
         assert [pid for _, pid, *_ in told(rt)] == [first, str(rt.whereis("it"))]
         [warning] = [record for record in caplog.records if record.levelno == logging.WARNING]

@@ -30,13 +30,13 @@ from superlearner.otp import (
     unregister,
 )
 
-#: Seconds within which everything here ends, also on a machine that is busy: without help nothing of it ever would.
+#: A timeout that is generous even on a busy machine; without an interrupt, the code here would block forever.
 SOON = 20.0
 
 
 @pytest.fixture
 def give_up_at_once(monkeypatch):
-    """Give up at once what is never ended."""
+    """Give up immediately on code that cannot be interrupted."""
     monkeypatch.setattr("superlearner.otp._runtime.loop_thread._INTERRUPT_LIMIT", 0.1)
 
 
@@ -147,7 +147,7 @@ def in_time():
 
 
 def assert_story(rt, where):
-    """Check that the log names the interrupted process and its code, and that the tree has ended."""
+    """Check that the log names the interrupted process and its code, and that the tree has exited."""
     exits = {event.name: event for event in rt.events(kind="process_exited")}
     assert "Interrupted: It blocked the event loop" in exits["it"].reason
     assert "test_blocking.py" in exits["it"].detail["traceback"]
@@ -259,7 +259,7 @@ class TestShutdown:
         others.start()
         begun.wait()
         rt.stop(timeout=0)
-        others.join()  # whoever waits for an answer is told as well
+        others.join()  # waiting callers are notified too
         assert_story(rt, "handle_call")
         assert rt.wait(1) == "killed"
         [warning] = [record for record in caplog.records if record.levelno == logging.WARNING]
@@ -352,7 +352,7 @@ class TestInterrupt:
                 rt.call("silent", 1, timeout=None)
             for thread in threads:
                 thread.join()
-            assert rt.call("it", 1) == "alive"  # its supervisor has started it again
+            assert rt.call("it", 1) == "alive"  # its supervisor has restarted it
             assert rt.whereis("silent") == silent
             assert "Interrupted" in rt.events(kind="process_exited")[0].reason
 

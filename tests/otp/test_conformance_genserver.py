@@ -59,7 +59,7 @@ NOT_GIVEN = object()
 
 
 class Noting(GenServer):
-    """Tells `log` what `terminate` gets, and lets a message say what a handler returns or raises."""
+    """Logs the arguments of `terminate`; a message specifies what a handler returns or raises."""
 
     def init(self, log, state="first"):
         self.log = log
@@ -273,7 +273,7 @@ class TestTerminate:
                 case "crash":
                     await rt.cast("it", Exit("crash"))
             if how == "signal" and trapping:
-                # A stranger's signal is a message: this one returns it as its new state.
+                # A signal from an unrelated process arrives as a message, which this server returns as its new state.
                 assert isinstance(await rt.get_state("it"), ExitSignal)
                 called_with = None
             else:

@@ -108,7 +108,7 @@ class TestExitSignals:
         pid = await receive()
         send(pid, reason)
         if trapping:
-            # A process that leaves with "kill" by itself sends a signal that can be trapped.
+            # A process that itself exits with the reason "kill" sends a signal that can be trapped.
             assert await receive() == ("got", ExitSignal(pid, reason))
         elif reason == "normal":
             assert whereis(partner_pid) == partner_pid
@@ -186,7 +186,7 @@ class TestExitSignals:
 
         async def suicidal(state):
             partner = spawn(forever, link=True)
-            exit_(partner, "boom")  # the signal comes back along the link, at once
+            exit_(partner, "boom")  # the signal returns along the link immediately
             reached.append("after")
             await stuck
             reached.append("never")

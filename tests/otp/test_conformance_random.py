@@ -30,7 +30,7 @@ STEPS = 60
 
 
 class Chaos:
-    """What the servers of one run share: chance, and how often they fail."""
+    """What the servers of one run share: the random generator, and their failure rate."""
 
     def __init__(self, seed):
         self.random = random.Random(seed)
@@ -66,7 +66,7 @@ class Chaos:
 
 
 class Wild(GenServer):
-    """Does what chance says."""
+    """Behaves at random."""
 
     def init(self, chaos):
         if chaos.says(chaos.failing):

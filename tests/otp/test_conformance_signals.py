@@ -19,7 +19,7 @@ VERBS = {"link": 6, "unlink": 2, "exit": 3, "trap": 2, "monitor": 3, "demonitor"
 
 
 class Model:
-    """Processes by number: who traps, who is linked to whom, who watches whom, and what each has been told."""
+    """Processes by number: which trap exits, their links and monitors, and the messages that each has received."""
 
     def __init__(self):
         self.reasons = [None] * SIZE
@@ -93,7 +93,7 @@ class Model:
 
 
 class Real:
-    """The same, of real processes."""
+    """The same interface, with real processes."""
 
     def __init__(self, kernel):
         self.refs = {}
@@ -129,7 +129,7 @@ class Real:
                 case "leave":
                     process.crash(Exit(value))
 
-        with suppress(Exit):  # it has ended itself
+        with suppress(Exit):  # it has terminated itself
             process.context.run(act)
 
     def told(self, who):
@@ -143,7 +143,7 @@ class Real:
 
 
 def choose(chance, model):
-    """What happens next, to whom, and with what."""
+    """Return the next operation, the two processes involved, and its argument."""
     me, other = chance.randrange(SIZE), chance.randrange(SIZE)
     verb = chance.choices([*VERBS], [*VERBS.values()])[0]
     match verb:
@@ -176,6 +176,6 @@ async def test_signals_match_the_reference_model(seeds):
                     assert process.dead is not model.alive(n), where
                     assert process.reason == model.reasons[n], where
                     if not process.dead:
-                        # The order of the signals of one death is nobody's business, their number is.
+                        # The order of the signals from one exit is unspecified, but their number is not.
                         assert Counter(real.told(n)) == Counter(model.told[n]), where
                         assert {other.id for other in process.links} == model.links[n], where

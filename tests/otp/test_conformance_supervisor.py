@@ -66,7 +66,7 @@ def members(log, ids="abc", **options):
 
 
 class Stubborn(GenServer):
-    """Traps exits and never ends by itself."""
+    """Traps exits, and runs until it is killed."""
 
     trap_exit = True
 
@@ -618,7 +618,7 @@ class TestShutdown:
                 "killed"
             ]
             assert await rt.whereis("a") is None
-            # The stubborn one traps exits: nothing but a kill ends it, as in OTP.
+            # The stubborn one traps exits, so only a kill stops it, as in OTP.
             assert await rt.whereis("s") is not None
         assert await rt.events(kind="process_exited")
 

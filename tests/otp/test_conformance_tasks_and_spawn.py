@@ -392,7 +392,7 @@ async def test_names_registered_in_init_are_freed_on_exit():
 
 
 class Uncomparable:
-    """Like an array: comparing it says nothing."""
+    """Like an array, it cannot be compared to give a single boolean."""
 
     def __eq__(self, other):
         raise ValueError("ambiguous")

@@ -149,7 +149,7 @@ CALLS = st.lists(st.tuples(st.sampled_from(VERBS), st.integers(0, 7), st.integer
 
 
 @given(st.lists(st.tuples(CALLS, st.sampled_from([False] * 7 + [True])), max_size=30))
-def test_checkpoint_matches_that_of_a_dict(calls):
+def test_checkpoint_matches_a_plain_dicts_checkpoint(calls):
     disk, held = Disk(), ([[], []], [[], []])
     states = [{"rows": kind((n, [[n]]) for n in range(8)), "current": []} for kind in (DurableDict, dict)]
     with mock.patch.multiple(change_log, TAIL=48, PIECE=48):

@@ -191,7 +191,7 @@ CALLS = st.lists(st.tuples(st.sampled_from(VERBS), PATHS, PATHS, st.integers(0, 
 
 
 @given(st.lists(st.tuples(CALLS, st.sampled_from([False] * 5 + [True])), min_size=5, max_size=25))
-def test_a_restore_equals_that_of_plain_dicts_pickled_whole(calls):
+def test_restore_matches_a_pickle_of_plain_dicts(calls):
     def initial(kind):
         return {"rows": kind({0: WithoutEq(), 1: kind({0: [0], 1: kind({0: [1]})})}), "held": 0}
 

@@ -51,7 +51,7 @@ async def leave(reason):
 
 
 async def obey():
-    """Leave with the reason that comes."""
+    """Exit with the reason that is received."""
     raise Exit(await receive())
 
 

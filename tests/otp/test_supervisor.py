@@ -40,7 +40,7 @@ from tests.otp.otp_kit import Stack, asynchronous, inside, until
 
 
 class Worker(GenServer):
-    """Notes its start and its end."""
+    """Records its start and its exit."""
 
     trap_exit = True
 

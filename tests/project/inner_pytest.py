@@ -1,4 +1,4 @@
-"""Runs pytest below pytest, with what `tests/conftest.py` adds to it."""
+"""Runs pytest from within a test, with the hooks and fixtures of `tests/conftest.py`."""
 
 from __future__ import annotations
 

@@ -47,7 +47,7 @@ def test_results_are_one_json_object_with_peers(tmp_path):
 @pytest.mark.slow
 @pytest.mark.full
 def test_every_benchmark_is_listed_and_runnable():
-    """Whatever is listed names a function that is there; the peers' may need packages that are not."""
+    """Every listed benchmark names an existing function; the peers' may need packages that are not installed."""
     code = (
         "import importlib, run\n"
         "for figure in run.FIGURES.values():\n"
@@ -88,7 +88,7 @@ def test_instruction_counts_are_repeatable(monkeypatch):
         instructions.calls(count)
         return count.value
 
-    # Far closer than the tenth that counts as growth; a timer may come between.
+    # Far below the 10 % that counts as growth; a timer may fire in between.
     assert counted() == pytest.approx(counted(), rel=0.01)
     assert counted() > 0
 

@@ -63,7 +63,7 @@ def test_start_execs_its_arguments():
 
 
 def test_jupyter_starts_while_the_cluster_still_starts(tmp_path: Path):
-    """The cluster's start ends only once the command that stands for Jupyter has run."""
+    """The cluster finishes starting only after the stand-in for Jupyter has run."""
     os.mkfifo(tmp_path / "jupyter")
     command = tmp_path / "superlearner"
     command.write_text(f'#!/bin/bash\nread -r word < "{tmp_path}/jupyter"\necho "$word, then $*"\n')
@@ -101,7 +101,7 @@ def test_a_lesson_that_kills_a_node_fits_into_the_memory():
 @pytest.mark.slow
 @pytest.mark.timeout(600)
 def test_the_steps_of_binder_work_in_a_clean_environment(tmp_path: Path):
-    """Install the pins, run postBuild in a copy of the tree, then start with a command that looks around."""
+    """Install the pins, run postBuild in a copy of the tree, then start a command that inspects the result."""
     home, repository = tmp_path / "home", home_copy(tmp_path / "home")
     environment = tmp_path / "env"
     subprocess.run([sys.executable, "-m", "venv", str(environment)], check=True)
@@ -131,7 +131,7 @@ def test_the_steps_of_binder_work_in_a_clean_environment(tmp_path: Path):
     do("python", "-m", "pip", "check")
     overrides = environment / "share/jupyter/lab/settings/overrides.d/superlearner.json"
     assert json.loads(overrides.read_text())
-    # From another folder: what is used is what was installed, not what happens to lie beside it.
+    # Run from another folder, so that the installed package is imported and not the source tree.
     where = 'import os; os.chdir("/"); from superlearner.teaching.course import course_folder; print(course_folder())'
     installed = Path(do("python", "-c", where).strip())
     assert environment in installed.parents
@@ -161,7 +161,7 @@ def course(folder: Path) -> set[Path]:
 
 
 def home_copy(home: Path) -> Path:
-    """Copy what git knows of the tree, as Binder clones it."""
+    """Copy the files that git tracks, as Binder's clone would."""
     home.mkdir()
     listed = subprocess.run(
         ["git", "ls-files", "--cached", "--others", "--exclude-standard"],

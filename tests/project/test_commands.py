@@ -248,7 +248,7 @@ def test_stop_reports_checkpoint_ages_of_its_own_cluster(own_folders, tmp_path):
     assert "another" not in said
 
 
-def test_a_cluster_that_ends_with_its_command_keeps_its_sandboxes(own_folders, monkeypatch, capsys):
+def test_a_cluster_that_stops_with_its_command_keeps_its_sandboxes(own_folders, monkeypatch, capsys):
     directory = StateDirectory(state_path())
     directory.folder("shop").parent.mkdir(parents=True)
     directory.save_sandbox(SavedSandbox(SandboxSpec("shop", b""), epoch=3))
@@ -418,7 +418,7 @@ def test_doctor_passes_when_only_something_optional_is_missing(run, monkeypatch)
     assert run("doctor").exit_code == 0
 
 
-def test_doctor_refuses_a_runtime_directory_that_is_no_directory(monkeypatch, tmp_path):
+def test_doctor_refuses_a_runtime_directory_that_is_not_a_directory(monkeypatch, tmp_path):
     (tmp_path / "file").write_text("")
     monkeypatch.setenv("SUPERLEARNER_RUNTIME_DIR", str(tmp_path / "file"))
     check = findings()["runtime directory"]

@@ -28,7 +28,7 @@ pytestmark = pytest.mark.slow
 
 
 def lives(pid: int) -> bool:
-    """Tell whether a process runs: one that has ended, and whose adoptive parent has not looked yet, does not."""
+    """Return whether a process is running; a zombie that has not been reaped yet is not."""
     try:
         return psutil.Process(pid).status() != psutil.STATUS_ZOMBIE
     except psutil.NoSuchProcess:
@@ -50,7 +50,7 @@ def started(*words: str) -> Iterator[subprocess.Popen[str]]:
         try:
             yield process
         finally:
-            process.terminate()  # a failed assertion must not wait for it; one that has ended does not mind
+            process.terminate()  # a failed assertion must not wait for it; this is harmless if it has exited
 
 
 def line_with(process: subprocess.Popen[str], text: str) -> str:
@@ -71,7 +71,7 @@ def test_the_demo_verifies_every_step_and_leaves_nothing_behind():
     assert {"process_restart_seconds", "os_process_restart_seconds", "node_failover_seconds"} <= set(
         told["figures"]
     )
-    # The log tells the same story as the client saw.
+    # The log agrees with what the client saw.
     kinds = [event["kind"] for event in told["events"]]
     assert {"process_restarted", "sandbox_created"} <= set(kinds)
 
@@ -86,12 +86,12 @@ def test_chaos_demo_verifies_steps_and_client_history():
     assert {told["counts"][name] for name in ("lost", "doubled", "out_of_order", "two_owners")} == {0}
     assert told["counts"]["stored"] >= 200
     figures = told["figures"]
-    assert figures["frozen_replaced_seconds"] > 1.0, "not before the lease is over"
+    assert figures["frozen_replaced_seconds"] > 1.0, "not before the lease has expired"
     assert figures["total_seconds"] > sum(figures[f"{name}_seconds"] for name in ("start", "stop"))
-    # The log tells the same story as the client saw.
+    # The log agrees with what the client saw.
     kinds = {event["kind"] for event in told["events"]}
     assert kinds >= {"sandbox_moved", "node_suspected", "node_fenced", "healed", "sandbox_restarted"}
-    # It tells what it does while it does it.
+    # It reports its progress as it runs.
     assert "freezing" in done.stderr
 
 
@@ -112,7 +112,7 @@ def test_interrupted_demo_leaks_nothing(words: str, after: str, number: signal.S
         line_with(demo, after)
         family = psutil.Process(demo.pid).children(recursive=True)
         demo.send_signal(number)
-        demo.send_signal(number)  # an impatient second time does not break off the clean-up
+        demo.send_signal(number)  # a second interrupt does not abort the clean-up
         _, errors = demo.communicate(timeout=30)
     assert demo.returncode == 130
     assert "Traceback" not in errors
@@ -139,7 +139,7 @@ def test_cluster_start_status_and_stop():
         stopped = run("stop", "--json")
     assert json.loads(stopped.stdout)["stopped"]
     assert not lives(first["pid"])
-    # The history is there when the cluster has gone.
+    # The history is still readable after the cluster has stopped.
     kinds = [event["kind"] for event in json.loads(run("history", "--json").stdout)]
     assert kinds[-1] == "cluster_stopped"
     assert run("stop").returncode == 1

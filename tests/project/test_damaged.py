@@ -32,7 +32,7 @@ from superlearner.teaching.lesson import InvalidLesson, solved, starter
 
 LESSON = next((Path(__file__).parents[2] / "lessons").glob("01_*/lesson.md")).read_bytes()
 
-#: Places as shares of the whole, how much goes there, and what comes instead.
+#: Edits: a position as a fraction of the length, how many bytes to remove, and what to insert.
 edits = st.lists(
     st.tuples(
         st.floats(0, 1),

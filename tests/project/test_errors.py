@@ -524,7 +524,7 @@ def test_non_python_clients_get_advice_without_python():
     assert {error: step for error, step in of_all.items() if PYTHON.search(step)} == {}
 
 
-def test_advice_for_one_case_replaces_that_of_the_class_for_every_reader():
+def test_instance_advice_overrides_class_advice_everywhere():
     error = errors.NoConnection("shop")
     assert "request_id" in error.next_step()
     error.advice = "Nothing was sent."

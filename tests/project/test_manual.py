@@ -47,7 +47,7 @@ def test_examples_produce_documented_output(page: Path):
 
 
 def run_script(page: Path, folder: Path) -> str:
-    """Run the only Python script of a page as it stands there, and return what it has printed."""
+    """Run the only Python script of a page verbatim, and return its output."""
     (example,) = blocks(page, "python")
     script = folder / "example.py"
     script.write_text(example)
@@ -90,7 +90,7 @@ def test_the_first_two_commands_are_the_lab_and_the_tests():
 @pytest.mark.slow
 @pytest.mark.full
 def test_the_walk_through_with_curl_works():
-    """As it stands there, but for the port, which the system chooses."""
+    """Verbatim except for the port, which the system chooses."""
     env = os.environ | {"PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"}
     command = [sys.executable, "-m", "superlearner", "serve", "--json"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, env=env, text=True) as server:
@@ -145,7 +145,7 @@ def test_every_link_leads_to_a_file_and_a_heading(page: Path):
 
 
 def has(file: Path, name: str) -> bool:
-    """Tell whether a file is the module of that name or path, or defines what is called so."""
+    """Return whether a file is the module with that name or path, or defines that name."""
     module = str(file.relative_to(ROOT)).removesuffix(".py").removesuffix("/__init__")
     if name.endswith(".py"):
         return str(file).endswith(f"/{name}")
@@ -313,7 +313,7 @@ def test_the_readme_lists_every_page():
     assert [page.name for page in DOCS.glob("*.md") if f"(docs/{page.name})" not in text] == ["index.md"]
 
 
-def test_the_settings_are_those_of_the_schema():
+def test_the_settings_page_matches_the_schema():
     text = settings_page.PAGE.read_text(encoding="utf-8")
     assert settings_page.page(text) == text, "run `python tests/project/settings_page.py`"
 

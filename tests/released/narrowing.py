@@ -16,7 +16,7 @@ Surface = Mapping[str, Any]
 
 
 def lost(old: Surface, new: Surface) -> list[str]:
-    """Return one sentence for each thing that is gone from the `new` surface, or narrower there."""
+    """Return one sentence for each item that the `new` surface has removed or narrowed."""
     return [*lost_names(old, new), *lost_requests(old, new), *lost_words(old, new)]
 
 
@@ -36,7 +36,7 @@ def lost_names(old: Surface, new: Surface) -> Iterator[str]:
 
 
 def lost_requests(old: Surface, new: Surface) -> Iterator[str]:
-    """Compare the commands, the REST routes and what these answer."""
+    """Compare the commands, the REST routes and their responses."""
     for name, known in (old["commands"] | old["routes"]).items():
         now = (new["commands"] | new["routes"]).get(name)
         if now is None:
@@ -61,7 +61,7 @@ def lost_words(old: Surface, new: Surface) -> Iterator[str]:
 
 
 class Parameters(NamedTuple):
-    """What a function can be given."""
+    """The parameters that a function accepts."""
 
     #: Those that may be given by position, in order.
     ordered: list[str]
@@ -89,7 +89,7 @@ class Parameters(NamedTuple):
 
 
 def narrowed(old: str, new: str) -> Iterator[str]:
-    """Yield how the `new` signature takes less than the `old` one, or takes it for something else.
+    """Yield the ways in which the `new` signature accepts less than the `old` one, or changes a meaning.
 
     >>> list(narrowed("(target, timeout=5.0)", "(target, request, *, timeout=None)"))
     ['takes timeout= only by name', 'has another default for timeout=: None, not 5.0', 'now needs request=']

@@ -1,4 +1,4 @@
-"""Clusters on a state directory or a bucket that is already there, and the end that leaves one behind."""
+"""Starts clusters on an existing state directory or bucket, and kills them so that their state remains."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def running(state: Path) -> Iterator[sl.Cluster]:
 
 
 def kill_everything() -> None:
-    """End every process of the local cluster with SIGKILL, so that its sandboxes stay in the state directory."""
+    """Kill every process of the local cluster with SIGKILL, so that its sandboxes stay in the state directory."""
     connection = find_connection()
     assert connection is not None
     kill_tree(connection.pid)
@@ -65,14 +65,14 @@ def kill_tree(pid: int) -> None:
 
 @contextmanager
 def s3_bucket() -> Iterator[tuple[Bucket, dict[str, str]]]:
-    """Run an S3 server; give its empty bucket at `URL`, and the storage options."""
+    """Run an S3 server; yield its empty bucket at `URL`, and the storage options."""
     with tempfile.TemporaryDirectory() as folder, s3_server(find_weed(), Path(folder)) as endpoint:
         yield Bucket(URL, options(endpoint)), options(endpoint)
 
 
 @contextmanager
 def dask_cluster() -> Iterator[str]:
-    """Run a plain Dask cluster and give its address. It ends by SIGKILL."""
+    """Run a plain Dask cluster and yield its address. It is stopped with SIGKILL."""
     with (
         tempfile.TemporaryDirectory() as folder,
         subprocess.Popen(

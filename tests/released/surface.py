@@ -214,7 +214,7 @@ def accepted(entry: dict[str, Any], document: dict[str, Any]) -> list[str]:
 
 
 def answered(entry: dict[str, Any], document: dict[str, Any]) -> set[str]:
-    """Return the fields of a good answer."""
+    """Return the fields of a successful response."""
     return {
         field
         for status, answer in entry["responses"].items()
@@ -248,10 +248,10 @@ def resolved(schema: dict[str, Any], document: dict[str, Any]) -> dict[str, Any]
 
 
 def emitted() -> set[str]:
-    """Return the texts that can be the kind of an event which the package emits.
+    """Return the strings that may be kinds of events that the package emits.
 
-    Kinds are written out where events are made, so the source tells them without a cluster. Other texts are
-    among them; a recorded surface has only the kinds.
+    Kinds are literals where events are created, so they can be read from the source. The result includes other
+    strings too; a recorded surface has only the kinds.
     """
     package = Path(superlearner.__file__).parent
     sources = (path for name in EMITTERS for path in (package / name).rglob("*.py"))

@@ -1,4 +1,4 @@
-"""What a cluster of a release has stored opens whole, after every process of that cluster was killed.
+"""The state stored by a release is recovered completely, after every process of its cluster was killed.
 
 `write_state.py` is the program that stored it. What the present version stores has to pass, too.
 """
@@ -37,7 +37,7 @@ class Opened(NamedTuple):
     python: str
 
     def sandbox(self, id: str) -> sl.Sandbox:
-        """Return a sandbox that can be asked: code that was stored runs on the Python that stored it."""
+        """Return a sandbox that can be called: stored code runs only on the version of Python that stored it."""
         if id != IMPORTED and self.python != PYTHON:
             pytest.skip(f"the code of {id!r} was stored by Python {self.python}, and this is Python {PYTHON}")
         if not any(self.stored.glob(f"**/sandboxes/{id}")):
@@ -91,7 +91,7 @@ def test_sandbox_restores_its_newest_checkpoint(id: str, opened: Opened):
     assert opened.sandbox(id).tree().status == "running"
     (restarted,) = opened.cluster.events(sandbox=id, kind="sandbox_restarted")
     assert restarted.detail["restored"]
-    if opened.stored.name == "state":  # in a bucket, the names of objects do not tell
+    if opened.stored.name == "state":  # in a bucket, the names of objects do not show this
         assert tuple(restarted.detail["restored"]) == opened.checkpoints()[id]
 
 

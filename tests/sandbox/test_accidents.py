@@ -42,7 +42,7 @@ def folders(node):
 
 
 async def cause_of_death(node, box, function):
-    """Run what is to end the host; return the reason, which all who ask are told alike."""
+    """Run an action that makes the host exit; return the reason, which all callers must receive."""
     answer = await box.ask("call", "counter", ("do", function), timeout=60.0)
     assert answer[1] == 2, answer
     code, definite, reason, _ = answer[2]
@@ -53,7 +53,7 @@ async def cause_of_death(node, box, function):
     return reason
 
 
-# -- What ends its host ----------------------------------------------------------------------------------
+# -- Accidents that stop the host ------------------------------------------------------------------------
 
 
 def loop_for_ever():
@@ -96,14 +96,14 @@ def burn_in_children():
     children = [subprocess.Popen([sys.executable, "-c", burn], start_new_session=True) for _ in range(2)]
     for one in children:
         one.wait()
-    # Each had its own limit; together they are above it. Of a host that does nothing nobody measures the children.
+    # Each is within the limit, but their sum exceeds it. The children of an idle host are not measured.
     for _ in range(600):
         sum(range(100_000))
         time.sleep(0.1)
 
 
 def bomb_with_forks():
-    """Fork in every child, too; where that is refused the children hold on."""
+    """Fork in every child too; if a fork is refused, the children keep running."""
     host = os.getpid()
     try:
         while True:
@@ -115,7 +115,7 @@ def bomb_with_forks():
 
 
 def bomb_with_programs():
-    # Each starts two like itself in sessions of their own, and stays: bounded here lest a failure take the machine.
+    # Each starts two detached copies of itself and stays alive. Bounded, so that a failure cannot exhaust the machine.
     bomb = 'if [ "$1" -lt 9 ]; then setsid sh -c "$0" "$0" $(($1+1)) & setsid sh -c "$0" "$0" $(($1+1)) & fi; sleep 60'
     subprocess.run(["sh", "-c", bomb, bomb, "0"], check=False)
 
@@ -128,7 +128,7 @@ def fill_the_disk():
 
 
 def lock_twice():
-    """Wait for ever in C, whatever signals come."""
+    """Block forever in C, ignoring signals."""
     lock, library = ctypes.create_string_buffer(64), ctypes.PyDLL(None)
     for _ in range(2):
         library.pthread_mutex_lock(lock)
@@ -200,7 +200,7 @@ ENDS = {
 }
 
 
-#: The ways to end that every run of the tests tries; the others are marked slow.
+#: The accidents that the default test run covers; the others are marked slow.
 USUAL = {
     "a quiet exit",
     "SIGKILL",
@@ -226,7 +226,7 @@ def test_fatal_accident_is_named_and_affects_only_its_sandbox(abuse):
     check()
 
 
-# -- What does not ----------------------------------------------------------------------------------------
+# -- Accidents that the host survives ---------------------------------------------------------------------
 
 
 def start_threads_that_never_end():
@@ -444,7 +444,7 @@ async def test_damage_to_host_internals_is_reported(node):
 
 
 class Leaving:
-    """Leaves the interpreter while it is pickled."""
+    """Exits the interpreter while it is pickled."""
 
     def __reduce__(self):
         sys.exit(3)
@@ -487,7 +487,7 @@ async def test_a_fork_bomb_stops_at_the_limit(node):
     box = await node.start(resources=Resources(processes=8))
     host = psutil.Process((await box.instance.info())["pid"])
     answer = await beside_a_neighbour(node, box.ask("call", "counter", ("do", bomb_with_forks), timeout=30.0))
-    # Those that fork in the same instant may get past the refusal; then the next look ends the host.
+    # Simultaneous forks may get past the limit; the next check then kills the host.
     told = str(loads(answer[2]).reason) if answer[1] == 1 else answer[2][2]
     assert "child process limit 8" in told
     with contextlib.suppress(psutil.NoSuchProcess):
@@ -512,7 +512,7 @@ async def test_event_flood_is_truncated_and_counted(node):
     assert dropped["sandbox"] == "shop"
     started, ended = len(node.told("process_started")), len(node.told("process_exited"))
     assert started + ended < 15_000
-    # The pids of those that nobody has heard of are not given again.
+    # Pids are not reused, even those that were never reported.
     os.kill((await box.instance.info())["pid"], signal.SIGKILL)
     await node.heard("instance_restarted")
     highest = max(int(info.pid.rstrip(">").rpartition(".")[2]) for info in await box.command("processes"))

@@ -19,7 +19,7 @@ class Asked:
     """A batch of calls."""
 
     def __init__(self, box, requests, target="counter", timeout=5.0, epoch=None):
-        #: Everything that came back, in order.
+        #: All responses, in order.
         self.frames = []
         self._left = len(requests)
         self._done = asyncio.get_running_loop().create_future()
@@ -34,7 +34,7 @@ class Asked:
             self._done.set_result(None)
 
     async def answers(self):
-        """Return the answers, each as `(id, value)`, in the order in which they came."""
+        """Return the replies as `(id, value)`, in order of arrival."""
         async with asyncio.timeout(20):
             await self._done
         found = []

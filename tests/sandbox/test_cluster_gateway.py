@@ -165,7 +165,7 @@ async def test_unpicklable_message_raises_in_the_sender(node):
 
     assert await do(shop, refused) == ["the message", "the message", NotSerializable, NotSerializable]
     assert await bank.call("seen", "talker") == []
-    assert node.ways == [], "nothing has left"
+    assert node.ways == [], "nothing was sent"
 
 
 @on_a_node
@@ -255,7 +255,7 @@ async def test_monitors_do_not_block_migration(node):
     async with asyncio.timeout(2):
         await bank.instance.quiesce()
     await bank.instance.stop()
-    assert await end == "noconnection", "it goes on elsewhere, under another pid"
+    assert await end == "noconnection", "it fails over and gets another pid"
 
 
 @on_a_node

@@ -144,7 +144,7 @@ async def test_concurrent_replies_share_the_next_checkpoint(node):
     first = ask(box, "add")
     _, done = await disk.wait()
     others = [ask(box, "add") for _ in range(50)]
-    assert loads((await box.ask("command", "tree", ((), {})))[2]) is not None, "a look waits for nothing"
+    assert loads((await box.ask("command", "tree", ((), {})))[2]) is not None, "a read does not wait"
     done.set_result(BOTH)
     assert await value(first) == 1
     version, done = await disk.wait()
@@ -263,7 +263,7 @@ async def test_host_death_during_checkpoint_sends_no_reply(node):
         await value(answer)
     assert refused.value.why[0] == "process_died"
     done.set_result(BOTH)
-    # What was stored counts, though nobody was told; it goes on from there.
+    # The stored state counts although it was never acknowledged; the sandbox continues from it.
     count = ask(box, "count", timeout=10)
     _, done = await disk.wait()
     done.set_result(BOTH)
@@ -350,7 +350,7 @@ async def test_reply_cache_is_saved_with_the_state(node):
     await node.heard("instance_restarted")
     assert await value(once(box, "kept", "add")) == 1
     assert await value(ask(box, "count")) == 1
-    assert await value(once(box, "lost", "add")) == 2, "its effect was lost, and it with it"
+    assert await value(once(box, "lost", "add")) == 2, "its id was lost together with its effect"
 
 
 @on_a_node

@@ -23,7 +23,7 @@ def exists(folder: str) -> bool:
 
 
 def gone(*pids: int) -> bool:
-    """Wait for the end of processes that are not our children."""
+    """Wait for processes that are not our children to exit."""
     processes = []
     for pid in pids:
         with contextlib.suppress(psutil.NoSuchProcess):

@@ -31,7 +31,7 @@ def small_disk(tmp_path, monkeypatch):
 
 
 def fill():
-    """Take every byte and every name that the disk has."""
+    """Use up every byte and every inode of the disk."""
     folder = Path(tempfile.gettempdir())
     with (folder / "fat").open("wb", buffering=0) as file:
         try:
@@ -58,7 +58,7 @@ def test_full_disk_affects_only_the_writer(small_disk):
         assert await neighbour.call("increment") == 2
         late = await node.start(id="late")
         assert await late.call("increment") == 1
-        # What it wrote goes with it.
+        # Its files are deleted with it.
         await box.instance.stop()
         again = await node.start(id="again")
         assert await again.do(lambda: Path(tempfile.gettempdir(), "file").write_text("x")) == 1

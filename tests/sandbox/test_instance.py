@@ -93,7 +93,7 @@ async def test_stopping_application_is_not_checkpointed_without_states(node):
     box = await node.start(app, checkpoint=BY_HAND)
     await box.call("increment")
     await box.instance.checkpoint()
-    # The process ends, and its supervisor and the sandbox with it, as soon as the other one has taken its leave.
+    # The process exits, with its supervisor and the sandbox, as soon as the other process has exited.
     await box.command("kill", "counter")
     with pytest.raises(CheckpointFailed):
         await box.instance.checkpoint()
@@ -247,7 +247,7 @@ async def test_kill_during_start_does_not_poison_checkpoint(node):
         await box.instance.checkpoint()
     before = (await box.instance.info())["pid"]
     os.kill(before, signal.SIGKILL)
-    # Nobody tells when a host has been forked: only when it has started.
+    # There is no event when a host is forked, only when it has started.
     while (starting := (await box.instance.info())["pid"]) in (None, before):  # noqa: ASYNC110
         await asyncio.sleep(0.01)
     os.kill(starting, signal.SIGKILL)
@@ -264,7 +264,7 @@ async def test_when_every_checkpoint_is_poisoned_it_starts_fresh(node):
     assert (await box.instance.start())["restored"] is None
     assert await box.call("increment") == 1
     assert len(node.told("checkpoint_refused")) == 2
-    # It is kept at once, so that the next start does not meet the poison first.
+    # It is stored immediately, so that the next start does not load the bad checkpoint first.
     assert (await node.heard("checkpoint_stored"))["epoch"] == 2
 
 
@@ -452,7 +452,7 @@ def test_migration_target_gets_final_checkpoint_before_other_replicas(ends):
         await getattr(box.instance, ends)()
         if ends == "resume":
             assert (await node.heard("checkpoint_stored", 2))["nodes"] == ["alpha", "gamma", "beta"]
-        else:  # there is another owner, whose checkpoints alone are told
+        else:  # there is another owner, and only its checkpoints are reported
             assert len(node.told("checkpoint_stored")) == 1
         assert [(to, version.seq) for to, version in node.copies] == [("gamma", 1), ("beta", 1)]
 
@@ -583,7 +583,7 @@ async def test_checkpoints_are_numbered_in_order(node):
     link = box.instance._host
     asked = asyncio.ensure_future(box.instance.checkpoint())
     await asyncio.sleep(0)
-    # Both came in one piece: the one that was asked for, and one that was made after it.
+    # Both arrived in one read: the requested checkpoint, and a later one.
     link._on_frame(["saved", link._next_save, b"older", 1, 1, []])
     link._on_frame(["saved", 0, b"newer", 2, 1, []])
     assert (await asked)["seq"] == 1
@@ -596,7 +596,7 @@ async def test_interval_checkpoints_skip_idle_periods(node):
     box = await node.start(checkpoint=Checkpoint(every=0.05))
     await box.call("increment")
     assert (await node.heard("checkpoint_stored"))["seq"] == 1
-    await asyncio.sleep(0.3)  # what must not happen tells nobody that it has not
+    await asyncio.sleep(0.3)  # there is no event for something that does not happen
     assert len(node.told("checkpoint_stored")) == 1
 
 
@@ -732,7 +732,7 @@ def test_wait_for_unkillable_group_is_bounded(monkeypatch):
     @on_a_node
     async def check(node):
         box = await node.start()
-        # So short that nothing can be gone in time.
+        # So short that nothing can exit in time.
         with monkeypatch.context() as patched:
             patched.setattr(forkserver, "_KILL_TIMEOUT", 0.0)
             os.kill((await box.instance.info())["pid"], signal.SIGKILL)
@@ -769,7 +769,7 @@ async def test_host_killed_during_restart_starts_once(node):
     waiting = box.ask("call", "counter", "increment")
     go_on.set()
     await restarting
-    assert open_answer(await waiting) == 2, "it has waited, and was not answered by a host that was replaced"
+    assert open_answer(await waiting) == 2, "it waited, and got no reply from the replaced host"
     assert len(node.told("instance_restarted")) == 1
 
 
@@ -793,7 +793,7 @@ async def test_start_requires_the_last_stored_checkpoint(node):
     with pytest.raises(StartFailed, match="checkpoint 5 of epoch 1 is on nodes that cannot be reached"):
         await box.instance.start()
     assert box.instance.status == "stopped"
-    assert box.instance._host is None, "nothing was begun"
+    assert box.instance._host is None, "nothing was started"
 
 
 @on_a_node

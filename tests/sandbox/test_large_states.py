@@ -177,7 +177,7 @@ def test_corrupt_replica_is_deleted(tmp_path):
 
 
 class Large:
-    """A state that knows which process has pickled it. If it `hangs`, that never ends in a child of its process."""
+    """A state that records which process pickled it. With `hangs`, pickling never finishes in a forked child."""
 
     def __init__(self, hangs=False):
         self.hangs, self.pid = hangs, os.getpid()
@@ -206,7 +206,9 @@ def pickled_by(version):
 
 async def saved_after_a_call(node, box, seq):
     await box.call("value")
-    reports = itertools.count(1)  # fewer than versions: of several at once only the newest is copied
+    reports = itertools.count(
+        1
+    )  # fewer than versions: of several concurrent ones, only the newest is replicated
     while (await node.heard("checkpoint_stored", next(reports)))["seq"] < seq:
         pass
     return node.checkpoints.newest("shop")[0]
@@ -232,7 +234,7 @@ class Slow:
 
 
 def resting():
-    """Have this host wait without end after each checkpoint that the next one has to wait for."""
+    """Make this host wait forever wherever it would pause between checkpoints."""
     checkpoint_pace.DELAY_FACTOR = checkpoint_pace.MAX_DELAY = math.inf
 
 

@@ -201,7 +201,7 @@ async def test_memory_shared_with_children_counts_once(node):
 @on_a_node
 async def test_exited_programs_do_not_count(node):
     def detach():
-        # Their parent leaves them, so they come to the host, which does not wait for them.
+        # Their parent exits, so the host adopts them, and does not reap them.
         for _ in range(20):
             subprocess.run(["sh", "-c", "true & sleep 0.01"], check=True)
 
@@ -263,7 +263,7 @@ def test_a_signal_is_named(name):
 
 
 def test_proc_files_are_read_completely():
-    """The children of a process are given so: a fork bomb beyond the first page was not seen."""
+    """The kernel lists a process's children one page at a time; a fork bomb beyond the first page must be seen."""
     lines = usage._read("/proc/self/maps").splitlines()
     assert len(lines) > 100
     assert lines[-1].split()[-1] in {b"[stack]", b"[vsyscall]"}

@@ -86,7 +86,7 @@ async def test_final_output_survives_restart(node):
     exited = await node.heard("host_exited")
     assert (exited["reason"], exited["detail"]["os_pid"]) == ("killed (SIGSEGV)", pid)
     assert "I have seen things" in exited["detail"]["output"]
-    assert len(node.told("host_exited")) == 1  # a restart that was asked for is none
+    assert len(node.told("host_exited")) == 1  # a requested restart does not count
 
 
 @on_a_node

@@ -177,7 +177,7 @@ async def test_dead_spare_is_not_used(node):
     await node.fork_server.start()
     victim, other = await standing.by(2)
     os.kill(victim, signal.SIGKILL)
-    await node.fork_server.kill_group(victim)  # it has answered, and has told the end before
+    await node.fork_server.kill_group(victim)  # the server reports the exit before it replies
     assert node.fork_server.spares == {other}
     box = await node.start()
     assert (await box.instance.info())["pid"] == other

@@ -44,12 +44,12 @@ def test_template_forks_node_servers_until_killed(running, tmp_path, monkeypatch
         assert "JUPYTER_TOKEN" not in environment
         running.kill()
         running.wait()
-        assert await box.call("increment") == 1, "the servers go on"
+        assert await box.call("increment") == 1, "the servers keep running"
         server.send_signal(signal.SIGKILL)
         await node.heard("instance_restarted")
         assert await box.call("increment") == 1
         assert psutil.Process(node.fork_server.pid).ppid() == os.getpid(), (
-            "the node has started another by itself"
+            "the node has started another automatically"
         )
 
     check()

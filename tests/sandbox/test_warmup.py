@@ -10,7 +10,7 @@ from superlearner.sandbox.spawn.warmup import warm_up
 
 
 def test_warmup_leaks_nothing():
-    warm_up()  # what is made once stays: caches, and what asyncio makes at its first use
+    warm_up()  # one-time allocations remain: caches, and what asyncio creates on first use
     me = psutil.Process()
     before = (me.num_fds(), threading.active_count(), me.children())
     warm_up()

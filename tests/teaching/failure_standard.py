@@ -9,7 +9,7 @@ from superlearner.teaching.grading.failure_explanation import explained
 from superlearner.teaching.ui.feedback import show_verdict
 from superlearner.teaching.ui.replay import ChartReplay, Replay, replay_of
 
-#: What a learner has never heard of.
+#: Internal terms that a learner does not know.
 INTERNALS = re.compile(r"when the explored block|check0explored|\bprove-\w|\bRig\b|Invoke\(")
 
 

@@ -25,5 +25,5 @@ def verdicts(played: list[tuple[str, str]]) -> list[tuple[str, str]]:
 
 
 def to_try(lesson) -> list[str]:
-    """Return the questions that something has to be run for."""
+    """Return the questions that require running code."""
     return [id for id, question in lesson.questions().items() if isinstance(question, Exercise | Prediction)]

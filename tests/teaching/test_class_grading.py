@@ -369,7 +369,7 @@ def test_a_real_timeout_is_retried_alone():
 
 
 @pytest.mark.slow
-def test_a_real_interrupt_ends_the_children_and_the_next_run_continues():
+def test_a_real_interrupt_stops_the_children_and_the_next_run_continues():
     wait = f"while Path({str(Path('hold').absolute())!r}).exists(): time.sleep(0.1)"
     write({"all/ann.py": solution(), "all/bob.py": solution(wait), "hold": ""})
     words = ["01", "all", "--gradebook", "marks.csv", "--jobs", "1"]

@@ -41,7 +41,7 @@ def files(tmp_path, progress_file):
 
 def test_step_shows_completion_and_most_common_mistake(files):
     steps = {step.question: step for step in Classroom(files).steps()}
-    assert set(steps) == {"late", "hall"}, "what nobody has tried is left out"
+    assert set(steps) == {"late", "hall"}, "questions that nobody has tried are omitted"
     late, hall = steps["late"], steps["hall"]
     assert (late.done, late.tried, late.wrong, late.mistaken) == (3, 3, 2, 2)
     assert late.mistake == next(iter(LESSON.questions()["late"].choices.values()))
@@ -101,7 +101,7 @@ def test_notebook_progress_file_is_read_directly(tmp_path):
     progress.path.write_text('{"version": 99}')
     with pytest.raises(InvalidProgress):
         Classroom([progress.path])
-    assert progress.path.exists(), "what cannot be read stays where it is"
+    assert progress.path.exists(), "an unreadable file is left in place"
 
 
 def test_the_command_prints_a_table_or_writes_the_page(files, tmp_path):

@@ -152,12 +152,12 @@ def test_built_notebooks_are_not_taken_for_copies():
     assert not holds_copies(ROOT / "notebooks")
 
 
-# -- When it cannot be done -----------------------------------------------------------------------------------
+# -- Errors ---------------------------------------------------------------------------------------------------
 
 
 @pytest.fixture
 def locked(tmp_path):
-    """A folder in which this process may create nothing; root becomes somebody else for that."""
+    """A folder that this process cannot write to; root switches to another user for that."""
     folder = tmp_path / "locked"
     folder.mkdir(mode=0o500)
     user = os.geteuid()
@@ -211,7 +211,7 @@ def test_full_disk_keeps_existing_files(tmp_path):
     assert listing(tmp_path) == ["notes.txt"]
 
 
-# -- Where --------------------------------------------------------------------------------------------------
+# -- Location -----------------------------------------------------------------------------------------------
 
 
 def test_copies_go_to_home_folder_and_not_into_a_clone(tmp_path, monkeypatch):
@@ -238,7 +238,7 @@ def test_a_kernel_knows_the_folder_of_its_notebook(named: str, found: str, tmp_p
     assert notebook_folder() == Path(found.format(here=tmp_path))
 
 
-# -- Anew ---------------------------------------------------------------------------------------------------
+# -- Fresh copies -------------------------------------------------------------------------------------------
 
 
 def test_reset_creates_fresh_copy_beside_old_ones(tmp_path):

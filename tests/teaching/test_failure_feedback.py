@@ -67,7 +67,7 @@ def test_a_failure_states_the_requirement_and_both_values(notebook):
     assert "2 in reply to request 2, &#x27;increment&#x27;" in shown.html
 
 
-def test_a_rerun_uses_the_current_code_and_is_no_pass(notebook):
+def test_a_rerun_uses_the_current_code_and_is_not_a_pass(notebook):
     cell = notebook("01", "counter")
     assert "no failed case" in cell.q.rerun().text
     assert "q.rerun()" in cell.check({INCREMENT: "Reply(state + 1, state)"}).text

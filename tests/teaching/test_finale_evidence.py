@@ -96,7 +96,7 @@ def test_a_message_to_an_unknown_name_is_reported_with_the_nearest_name():
         (Frame("partition", 2, groups=(("alpha",), ("beta",))), Frame("heal", 8)),
     ],
 )
-def test_messages_that_a_fault_holds_up_are_no_backlog(begin, end):
+def test_messages_that_a_fault_holds_up_are_not_a_backlog(begin, end):
     frames = send(1, "1"), begin, send(3, "2", "3"), end, deliver(8, "2"), send(9, "4"), deliver(9.5, "4")
     assert findings(*frames)["Backlog"].startswith(
         "Up to 1 message waited for beta, and 0 at the end. The longest wait was 500 ms, for beta."
@@ -113,7 +113,7 @@ def test_a_task_that_blocks_its_member_is_named():
     assert "At 1.0 s beta was running a task, and had not finished 8.0 s later." in found["Handlers"]
 
 
-def test_only_the_finales_own_kill_is_no_crash():
+def test_only_the_finales_own_kill_is_not_a_crash():
     kill = Frame("kill", 2, "beta")
     assert findings(kill, killed=["beta"])["Crashes"].startswith("None")
     error = Frame("timer", 3, "alpha", effects=[Effect("alpha", "error", "  File ...\nKeyError: 7")])

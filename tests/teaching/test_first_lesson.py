@@ -22,7 +22,7 @@ TRUTH = {"process": "fresh", "program": "checkpoint", "node": "elsewhere"}
 
 
 class Notebook:
-    """A learner at work: each cell leaves the events and answers that a real cluster leaves."""
+    """A simulated learner: each cell produces the events and replies that it would on a real cluster."""
 
     def __init__(self):
         self.now, self.events, self.calls, self.nodes = 0.0, [], [], ["alpha", "beta"]
@@ -87,7 +87,7 @@ class Notebook:
         self.back()
 
     def kill_two_nodes(self):
-        """Kill a node while the one before is not back: without a quorum nobody may take over for a while."""
+        """Kill a node before the previous one has rejoined: without a quorum, the failover has to wait."""
         self.event("sandbox_lost", reason="no quorum", epoch=self.epoch)
         self.nodes.reverse()
         self.event("sandbox_restarting", reason="no quorum", epoch=self.epoch + 1)

@@ -26,7 +26,7 @@ EXERCISES = [
 
 
 def right_places(lesson) -> list[tuple[int, int]]:
-    """Return of each question how many choices it has, and the place of the right one."""
+    """Return each question's number of choices, and the index of the correct one."""
     found = []
     for question in lesson.questions().values():
         if not isinstance(question, Exercise | Puzzle):

@@ -58,7 +58,7 @@ def test_each_option_that_a_solution_adds_is_named_in_the_lesson_or_its_hints(le
             assert set(options) <= told, exercise.id
 
 
-#: Other wrong answers: what is replaced in the solution, and what is then told.
+#: Other wrong answers: the replacement in the solution, and the expected feedback.
 WRONG = [
     ("02", "hall", {'held | {seat: "sold"}': '{seat: "sold"}'}, "It was given away."),
     ("03", "jobs", {'Stop("normal"': "Stop(normal"}, "NameError: name 'normal' is not defined"),

@@ -21,7 +21,7 @@ from superlearner.teaching.lesson import find_lessons
 ROOT = Path(__file__).parents[2]
 LESSONS = find_lessons(ROOT / "lessons")
 CELL_TIMEOUT = 60
-#: Those that ask something. The other notebooks are the same for a learner and solved.
+#: The lessons that have questions. The other notebooks are the same whether solved or not.
 COURSE = [lesson for lesson in LESSONS if lesson.questions()]
 #: Those whose exercises need a cluster: `test_lesson_self_checks` has the others.
 ON_A_CLUSTER = [
@@ -74,7 +74,7 @@ def test_lesson_passes_self_check_on_cluster(lesson):
         cluster.close()
 
 
-# -- A learner with an order of their own ------------------------------------------------------------------------------
+# -- Cells that are run out of order -----------------------------------------------------------------------------------
 
 FIRST = next(lesson for lesson in LESSONS if lesson.name.startswith("01"))
 PREDICTED = re.compile(r'q\.predict\("(\w+)", "(\w+)"\)')

@@ -120,7 +120,7 @@ def test_the_worked_solution_costs_as_much_as_itself():
 
 @pytest.mark.slow
 @pytest.mark.full
-def test_costs_are_compared_with_those_of_the_worked_solution():
+def test_costs_are_compared_with_the_worked_solution():
     shown = check("15", "detector", {"INTERVAL = 0.2": "INTERVAL = 0.1", "TIMEOUT = 1.0": "TIMEOUT = 0.6"})
     (_, *messages), (_, *seconds) = shown.verdict.costs
     assert messages == pytest.approx([200, 100], rel=0.05)

@@ -178,7 +178,7 @@ def test_prediction_has_no_stored_solution(q):
 
 
 class FakeCluster:
-    """Records one event more each time it is asked, and tells its subscribers."""
+    """Records another event on each query, and notifies its subscribers."""
 
     def __init__(self, events):
         self.left = list(events)
@@ -309,7 +309,7 @@ def test_late_choice_is_not_prompted_to_run_experiment(q):
 
 
 class Array:
-    """As NumPy's: it is compared item by item."""
+    """Compared element by element, like a NumPy array."""
 
     def __eq__(self, other):
         return [False, True]
@@ -407,7 +407,7 @@ def test_a_progress_file_that_cannot_be_written_does_not_stop_the_check(q, tmp_p
 
 
 class Cell:
-    """What IPython says of a cell that has ended."""
+    """IPython's result for a finished cell."""
 
     def __init__(self, source, error=None, cell_id=None):
         self.info = SimpleNamespace(raw_cell=source, cell_id=cell_id)

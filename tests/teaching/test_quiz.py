@@ -55,7 +55,7 @@ def test_each_part_counts_its_own_answers_and_the_map_shows_all():
 def test_the_map_shows_the_gain_for_each_question_that_was_answered_again():
     Quiz().answer("killed", "kept", sure="certain")
     Quiz().answer("linked", "dies")
-    assert "wrong" not in repr(Quiz().result()), "the first time nothing is given away"
+    assert "wrong" not in repr(Quiz().result()), "the first attempt reveals no answers"
     assert "The quiz" not in repr(sl.progress())
     Quiz(after=True).answer("killed", "zero")
     for shown in (repr(Quiz(after=True).result()), repr(sl.progress()), sl.progress()._repr_html_()):

@@ -56,7 +56,7 @@ def test_an_experiment_that_recorded_nothing_is_not_judged(lesson, about):
     assert compare(prediction, lesson.usual_choice(about), seen).outcome == "not tried"
 
 
-#: Experiments that ask for the ends or the places of processes, and not for an answer.
+#: Experiments that ask about the exits or locations of processes, not about a reply.
 WITHOUT_ANSWERS = {"linked", "beside", "patience", "alarm", "empty", "copies", "rule"}
 
 
@@ -113,7 +113,7 @@ def at(seen, begin):
 
 
 class NoCluster:
-    """A cluster that is never asked."""
+    """A cluster that is never queried."""
 
 
 @pytest.mark.slow

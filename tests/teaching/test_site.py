@@ -215,7 +215,7 @@ for number, wait in enumerate((time.sleep, abs), 1):
 """
 #: Milliseconds for the browser to load Python and run a lesson. Lesson 22 takes four minutes on an idle machine.
 PATIENCE = 900_000
-#: The notebook has a text. JupyterLab draws cells while others run already, so the last one drawn may not be the last.
+#: The notebook's text matches. JupyterLab renders cells while others run, so the last one shown may not be the last.
 SAYS = "text => RegExp(text).test(document.querySelector('.jp-Notebook').textContent)"
 #: BokehJS has drawn the points of a sweep.
 HAS_POINTS = """[...document.querySelectorAll('.sl-plot')].some(

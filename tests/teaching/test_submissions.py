@@ -259,7 +259,7 @@ def test_a_submission_is_stopped_at_each_limit(code: str, said: str, seconds: in
     assert len(one["feedback"]) < 30_000
 
 
-def test_processes_that_a_submission_starts_are_ended(graded):
+def test_processes_that_a_submission_starts_are_killed(graded):
     [one] = graded("01", "import subprocess\nprint('pid', subprocess.Popen(['sleep', '600']).pid)")
     assert one["message"] == "work.py does not define Counter."
     pid = int(re.search(r"pid (\d+)", one["feedback"])[1])

@@ -1,6 +1,6 @@
 """A register by chain replication, with three mistakes that can be switched on. The search was not tuned on it.
 
-As in the original protocol, servers stop for good, and the master detects that without error: messages are never late
+As in the original protocol, servers are fail-stop, and the master detects that without error: messages are never late
 or lost, and timers are punctual.
 """
 

@@ -18,7 +18,7 @@ NO_VIEW = (0, None, None)
 
 
 class ViewService(GenServer):
-    """A view is (number, primary, backup). A server is (name, start), so one that has restarted is a stranger."""
+    """A view is (number, primary, backup). A server is (name, start), so one that has restarted is a new server."""
 
     BUG = None
 

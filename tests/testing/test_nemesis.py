@@ -332,7 +332,7 @@ def test_the_chaos_demo_fails_unless_every_check_of_the_nemesis_holds(holds: boo
     assert not log.ok
 
 
-# -- What is left
+# -- Clean-up
 
 
 @pytest.mark.slow
@@ -346,7 +346,7 @@ def test_machine_reports_leftovers_of_sandbox_and_cluster():
         told = leftovers.of_sandboxes(connection)
         assert any(line.startswith(f"process {sandbox.info().pid} under the fork server") for line in told)
         assert f"file {connection.directory}/state/sandboxes/shop" in told
-        sandbox.checkpoint()  # there are copies, and so hosts stand by
+        sandbox.checkpoint()  # there are replicas, and therefore spare hosts
         cluster.destroy_sandbox("shop")
         assert leftovers.of_sandboxes(connection) == []
         assert leftovers.opened(connection, before) == []

@@ -106,7 +106,7 @@ def test_random_schedules_detect_a_missing_restore_rule(undo, broken, monkeypatc
     assert next((report.broken for report in reports if not report.ok), None) in broken
 
 
-# -- What was found: the mistake, what it broke, and the schedule, as short as it could be made --
+# -- Past failures: the mistake, the invariant that it broke, and the shrunk schedule --
 
 #: Gamma is cut off until it kills its sandbox and rejoins; it dies before that message arrives.
 LATE_JOIN = (

@@ -70,7 +70,7 @@ def test_frozen_node_loses_sandbox_when_lease_expires(cluster):
     before = now(cluster)
     with cluster.chaos.pause_node("alpha"):
         assert shop.call("Counter", "another", timeout=30, request_id="one") == 2
-        assert now(cluster) - before > 2.0, "not before the lease is surely over"
+        assert now(cluster) - before > 2.0, "not before the lease has expired"
         assert (shop.info().node != "alpha", shop.info().epoch) == (True, 2)
     cluster.wait(threading.Event(), 10.0)
     assert cluster.status().healthy_nodes == 3
@@ -127,16 +127,16 @@ def test_first_call_after_node_death_reaches_new_node(seed):
         assert shop.call("Counter", "another", timeout=30) == 1
 
 
-def test_acknowledged_state_wins_over_older_control_plane_copy():
+def test_acknowledged_state_wins_over_older_control_plane_replica():
     with VirtualCluster() as cluster:
         stored = sl.Checkpoint(copies=1, durability="reply")
         shop = cluster.create_sandbox("shop", Counter, node="alpha", checkpoint=stored)
         shop.call("Counter", "a visitor")
         (copy,) = set(shop.checkpoints().found[0].nodes) - {"alpha"}
-        for other in ("till", "desk"):  # so that the shop starts where there is no copy
+        for other in ("till", "desk"):  # so that the shop starts on a node without a replica
             cluster.create_sandbox(other, Counter, node=copy)
         with cluster.chaos.drop("alpha", "beta", 1.0), cluster.chaos.drop("alpha", "gamma", 1.0):
-            shop.call("Counter", "a visitor", timeout=60)  # no node can take a copy
+            shop.call("Counter", "a visitor", timeout=60)  # no node can take a replica
         shop.call("Counter", "a visitor")
         cluster.chaos.pause_node("alpha")
         assert shop.call("Counter", "value", timeout=60, idempotent=True) == 3
@@ -172,7 +172,7 @@ class Pids(GenServer):
 
 
 def test_other_threads_keep_their_pid(cluster):
-    """That of ipykernel would drop what is printed."""
+    """With a simulated pid, ipykernel's thread would drop printed output."""
     own, beside = cluster.create_sandbox("pids", Pids).call("Pids", "all")
     assert own != beside == os.getpid()
 

@@ -106,7 +106,7 @@ def the_dead_are_believed(monkeypatch):
 
 
 class NobodyComesFirst(Holders):
-    """Never reports a missing copy to the registry first."""
+    """Never reports a missing replica to the registry first."""
 
     def must_report(self, seq, asked, confirmed):
         return False

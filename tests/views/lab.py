@@ -23,7 +23,7 @@ TOKEN = "for-the-tests-only"
 SETTINGS = ROOT / "superlearner/cli/settings"
 #: What an installed superlearner sets in JupyterLab.
 OVERRIDES = json.loads((SETTINGS / "overrides.json").read_text("utf-8"))
-#: Nothing leaves the machine, and nothing asks.
+#: Disable Chromium's background networking and prompts.
 FLAGS = (
     "--no-sandbox",
     "--disable-gpu",
@@ -99,16 +99,16 @@ def jupyterlab(folder: Path, module: str = "jupyterlab") -> Iterator[str]:
             try:
                 server.wait(timeout=20)
             except subprocess.TimeoutExpired:
-                server.send_signal(signal.SIGABRT)  # it then says where each thread is
+                server.send_signal(signal.SIGABRT)  # it then prints the stack of each thread
                 server.wait(timeout=20)
                 said = (settings / "log").read_text()
-                # A thread of AnyIO stays if the last request of a page came while the server was ending.
+                # An AnyIO thread remains if a page's last request arrived while the server was shutting down.
                 if "/anyio/_backends/" not in said.partition("Fatal Python error")[2]:
                     raise AssertionError(f"JupyterLab did not end:\n{said}") from None
 
 
 def _wait_for(server: subprocess.Popen[bytes], url: str, log: Path) -> None:
-    """Wait until the server answers; its port tells nobody when it opens, so this one must ask again."""
+    """Wait until the server responds. This polls, because opening a port sends no event."""
     import time
 
     deadline = time.monotonic() + 60
@@ -124,7 +124,7 @@ def _wait_for(server: subprocess.Popen[bytes], url: str, log: Path) -> None:
 
 @contextlib.contextmanager
 def browser_page(width: int = 1300, height: int = 1500, password: str | None = None) -> Iterator[Any]:
-    """Open an empty page in headless Chromium, which gives the password to whoever asks for one."""
+    """Open an empty page in headless Chromium, which supplies the password when a server asks for one."""
     from playwright.sync_api import sync_playwright
 
     with sync_playwright() as playwright:

@@ -16,15 +16,15 @@ class Quiet(http.server.SimpleHTTPRequestHandler):
     disable_nagle_algorithm = True
 
     def log_message(self, *args: Any) -> None:
-        """Say nothing."""
+        """Suppress logging."""
 
     def handle(self) -> None:
-        """Do not mind a page that is left before all is loaded."""
+        """Ignore pages that are closed before they have finished loading."""
         with contextlib.suppress(ConnectionError):
             super().handle()
 
     def send_head(self) -> Any:
-        """Note which file is loaded."""
+        """Record which file is loaded."""
         found = super().send_head()
         if found is not None:
             self.server.loaded.add(Path(found.name))

@@ -109,11 +109,11 @@ def test_a_process_that_does_not_run_cannot_be_killed():
     )
 
 
-def test_a_sandbox_needs_another_node_to_move_to():
+def test_a_sandbox_needs_another_node_to_migrate_to():
     assert reasons(Selection(sandbox=SHOP), ALPHA)["move"] == "No other node is up."
 
 
-def test_a_failed_sandbox_can_be_restarted_and_destroyed_but_not_killed_or_moved():
+def test_a_failed_sandbox_can_be_restarted_and_destroyed_but_not_killed_or_migrated():
     said = reasons(Selection(sandbox=replace(SHOP, status="failed")), ALPHA, BETA)
     assert (said["restart"], said["destroy"]) == ("", "")
     assert said["kill_sandbox"] == said["move"] == "shop is failed."
@@ -157,7 +157,7 @@ def test_a_node_that_is_down_cannot_be_killed_again():
 
 def test_only_heal_buttons_work_while_cluster_is_unreachable():
     said = reasons(Selection(COUNTER, SHOP, BETA), ALPHA, BETA, faults=[PAUSE], unreachable="gone")
-    assert said.pop("heal") == said.pop("revert") == "", "what is broken can be healed all the same"
+    assert said.pop("heal") == said.pop("revert") == "", "faults can still be healed"
     assert set(said.values()) == {"gone"}
 
 

@@ -42,7 +42,7 @@ def nothing_of_a_board_is_left():
 
 
 def wait_for(widget, condition, timeout=10.0):
-    """Wait until `condition(widget.view)` holds, told by the widget's own changes."""
+    """Wait until `condition(widget.view)` holds, checking it whenever the widget changes."""
     reached = threading.Event()
 
     def look(_change=None):
@@ -198,7 +198,7 @@ def test_create_migrate_and_destroy_buttons_work(cluster):
         assert cluster.sandbox("shop-2").info().node != home
         press(dashboard, "destroy")
         toolbar(dashboard, lambda toolbar: toolbar["armed"] is not None)
-        assert len(cluster.sandboxes()) == 2  # the first click only asks
+        assert len(cluster.sandboxes()) == 2  # the first click only asks for confirmation
         press(dashboard, "destroy", answer="yes")
         wait_for(dashboard.stage, lambda view: list(view["state"]["sandboxes"]) == ["shop"])
         assert [info.id for info in cluster.sandboxes()] == ["shop"]
@@ -245,7 +245,7 @@ def test_paused_node_is_shown_and_resumed_by_button(cluster):
 @pytest.mark.full
 def test_alert_is_shown_until_resolved_and_acknowledged_by_button(cluster):
     with Dashboard(cluster) as dashboard:
-        wait_for(dashboard.stage, lambda view: not view["state"]["alerts"])  # of what was broken before
+        wait_for(dashboard.stage, lambda view: not view["state"]["alerts"])  # left by earlier faults
         fault = cluster.chaos.pause_node("beta")
 
         def of_beta(view):  # the sandbox has an alert of its own, where it runs there

@@ -52,7 +52,7 @@ def page(cluster, tmp_path):
 
 
 def picture(page, name: str) -> None:
-    """Keep a picture for whoever looks, where SUPERLEARNER_SCREENSHOTS says."""
+    """Save a screenshot for inspection in the folder named by SUPERLEARNER_SCREENSHOTS."""
     folder = os.environ.get("SUPERLEARNER_SCREENSHOTS")
     if folder:
         page.screenshot(path=str(Path(folder) / f"{name}.png"))
@@ -138,7 +138,7 @@ def killing_a_node_asks_first_and_the_sandbox_lives_on_elsewhere(page, cluster):
     home = cluster.sandbox("shop").info().node
     act(page, f"@{home}", "kill_node")
     page.locator(".sl-stage .sure", has_text=f"Yes, kill {home}").wait_for()
-    assert cluster.sandbox("shop").info().node == home  # the first click only asks
+    assert cluster.sandbox("shop").info().node == home  # the first click only asks for confirmation
     page.click(".sl-stage .sure")
     headline(page, f"{home} is lost")
     picture(page, "3-node-lost")
@@ -194,8 +194,8 @@ def after_a_restart_of_the_kernel_the_picture_says_that_it_is_old(page):
     picture(page, "7-restarted")
 
 
-def test_a_learner_can_see_a_cluster_break_it_and_watch_it_come_back(page, cluster):
-    """One journey: each step stands on the one before it."""
+def test_a_learner_can_see_a_cluster_break_it_and_watch_it_recover(page, cluster):
+    """One scenario: each step depends on the previous one."""
     errors = []
     page.on("pageerror", errors.append)
     create_starts_a_sandbox_whose_tree_appears(page, cluster)

@@ -172,7 +172,7 @@ def test_a_panel_shows_what_happened_on_the_cluster():
         for seconds in [0.01, 0.01, 0.01, 0.2] * 20:
             shop.call("sleeper", seconds)
         rate = 80 / (cluster.time() - began)
-        for _ in range(250):  # more events than a live picture keeps
+        for _ in range(250):  # more events than a live snapshot keeps
             shop.kill("sleeper")
             cluster.sleep(0.001)
         shop.migrate("gamma")

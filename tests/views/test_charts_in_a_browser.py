@@ -57,7 +57,7 @@ def test_charts_stream_while_a_cell_runs_and_respond_to_the_reader(tmp_path):
         assert page.evaluate(f"{model('Latency', 'lines')}.data.label") == ["shop p50", "shop p99"]
         assert "migration" in page.evaluate(f"{model('Latency', 'bands')}.data.label")
 
-        # A click on one chart moves the stage's cursor, and so that of the others.
+        # A click on one chart moves the stage's cursor, and with it the cursors of the other charts.
         calls = page.locator(".sl-stage .sl-plot").first
         at = page.evaluate(f"{model('Call rate', 'lines')}.data.x[0].at(-2)")
         page.get_by_role("button", name="Pause", exact=True).click()

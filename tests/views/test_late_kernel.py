@@ -24,7 +24,7 @@ pytestmark = [
 if not os.environ.get("CI"):
     pytest.importorskip("playwright")
 
-#: Shows a live stage; `told(toolbar)` is what the kernel tells of the buttons, `kernelIs(null, status)` its status.
+#: Shows a live stage; `told(toolbar)` sends the buttons' state from the kernel, `kernelIs(null, status)` its status.
 START = """
 const nothing = () => {}, heard = window.heard = {};
 const model = window.model = { get: name => traits[name], set: (name, value) => { traits[name] = value; },
@@ -89,7 +89,9 @@ def test_escape_closes_actions_while_buttons_load(page):
     page.locator("[data-thing=hall]").focus()
     page.keyboard.press("Enter")
     page.wait_for_function("document.activeElement.dataset.action === 'move'")
-    page.evaluate("toolbar => told(toolbar)", toolbar(2, "shop", "move"))  # an answer to an older choice
+    page.evaluate(
+        "toolbar => told(toolbar)", toolbar(2, "shop", "move")
+    )  # a response to an earlier selection
     assert actions.locator("button").count() == 0
     page.keyboard.press("Escape")
     assert actions.is_hidden()
@@ -169,7 +171,7 @@ def test_view_without_kernel_is_not_live_and_has_no_actions(page):
     assert page.locator(".actions button").count() == 0
 
 
-#: Tells of events with these numbers.
+#: Sends events with these sequence numbers.
 TELL_EVENTS = """([first, last]) => {
     const { view } = traits, numbers = Array.from({ length: last - first + 1 }, (_, i) => first + i);
     const changes = numbers.map(n => ({ n, at: view.state.at, kind: "x", say: `event ${n}` }));
@@ -203,7 +205,7 @@ def test_removed_lines_are_freed(page):
     assert last < 2 * first
 
 
-#: Tells of new rows of sandboxes.
+#: Sends new rows of sandboxes.
 TELL_SANDBOXES = """sandboxes => {
     const { view } = traits, { state } = view, n = view.n + 1;
     const changes = [{ n, at: state.at, rows: { sandboxes } }], all = { ...state.sandboxes, ...sandboxes };

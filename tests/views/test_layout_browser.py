@@ -53,7 +53,7 @@ def test_failed_sandbox_shows_reason_outside_node_columns(page, tmp_path):
     assert WHY in kiosk.get_attribute("aria-label")
     width = page.locator("svg.stage").bounding_box()["width"]
     line = page.locator("svg.stage > path.rule").bounding_box()
-    assert line["width"] > width * 0.9, "it parts them from the nodes, over all columns"
+    assert line["width"] > width * 0.9, "it separates them from the nodes, across all columns"
     assert line["y"] < kiosk.bounding_box()["y"]
 
 
@@ -69,7 +69,7 @@ def test_stage_reclaims_space_of_destroyed_sandboxes(page, tmp_path):
     slider.press("Home")
     high = stage.bounding_box()["height"]
     slider.press("End")
-    assert stage.bounding_box()["height"] == high > low, "nothing jumps at once"
+    assert stage.bounding_box()["height"] == high > low, "the layout does not jump immediately"
     page.clock.fast_forward(11_000)
     assert stage.bounding_box()["height"] == low
 

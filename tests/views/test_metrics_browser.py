@@ -112,7 +112,7 @@ def page(shared_page):
 
 
 def go_to(page, share: float) -> None:
-    """Click on the figures, at this share of the whole run."""
+    """Click on the metrics, at this fraction of the whole run."""
     box = page.locator(".figures > svg").bounding_box()
     gutter = 90
     page.mouse.click(box["x"] + gutter + (box["width"] - gutter) * share, box["y"] + 10)
@@ -123,7 +123,7 @@ def test_metrics_follow_cursor_and_missing_ones_are_dashes(page):
     go_to(page, 0.2)
     assert figure(page, "CPU").locator("b").inner_text() == "80 %"
     assert figure(page, "network").locator("b").inner_text() == "–"
-    go_to(page, 0.7)  # beta is silent: the most is that of alpha
+    go_to(page, 0.7)  # beta is silent, so the maximum is alpha's
     assert figure(page, "CPU").locator("b").inner_text() == "5.0 %"
     assert figure(page, "calls").locator("b").inner_text() == "50/s"
     page.get_by_role("slider").press("End")  # beta is lost
@@ -243,7 +243,7 @@ def times(page) -> list[str]:
 
 
 def drag(page, start: float, end: float, y: int = 6) -> None:
-    """Drag over the time axis, between these shares of what it shows."""
+    """Drag over the time axis, between these fractions of its range."""
     box, gutter = page.locator(".time > svg").bounding_box(), 90
     first, last = (box["x"] + gutter + (box["width"] - gutter) * share for share in (start, end))
     page.mouse.move(first, box["y"] + y)

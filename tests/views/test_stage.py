@@ -50,7 +50,7 @@ def told(kind: str, seq: int, at: float, rows: Rows | None = None, **more) -> Ev
 
 
 def after(*events: Event) -> tuple[ClusterSnapshot, RecentEvents]:
-    """Return the cluster after some events, with what has just ended."""
+    """Return the cluster after some events, including the processes that have just exited."""
     snapshot, recent = WELL, RecentEvents()
     for event in events:
         recent = recent.after(event, snapshot)
@@ -471,7 +471,7 @@ def test_alerts_with_one_cause_are_one_row_and_acknowledged_together():
         )
     )
     assert [(row["key"], row["known"]) for row in rows["alerts"]] == [
-        ("node_failure-1", "ann"),  # what fails with the node is known with it
+        ("node_failure-1", "ann"),  # failures caused by the node's loss are reported with it
         ("sandbox_failure-3", "ann"),
         ("sandbox_failure-4", None),
     ]

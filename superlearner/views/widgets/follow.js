@@ -1,4 +1,4 @@
-// The page of a server: the traits are the server's, over a WebSocket, which is opened anew for as long as the page is.
+// The page of a server: the traits are the server's, over a WebSocket, which reconnects while the page is open.
 const traits = { marks: {}, saves: true }, listeners = {}, main = document.querySelector("main");
 const LOST = "The server is not responding. If this persists, restart it with superlearner lab or superlearner serve.";
 let socket, shown = false;

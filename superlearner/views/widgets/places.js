@@ -14,7 +14,7 @@ const whyOf = ({ status, why = "" }) => ["failed", "stopped", "lost"].includes(s
 const nodeOf = one => one.phase === "start" ? one.target : one.node;
 const calm = process => process.status === "up", NONE = [];
 
-// Rows are replaced, never changed. So what is made of them is remembered with them, and made anew only of new ones.
+// Rows are replaced, never changed. So derived values are cached per row, and computed only for new rows.
 const remembered = make => {
   const known = new WeakMap();
   return (thing, ...more) => {

@@ -80,7 +80,7 @@ function render({ model, el }) {
     kernelEnded: 0, range: null, wide: null }; // what is being chosen of the time axis, and what it showed before it was zoomed
   if (ended()) view.span = Math.max(1, run.last.at - run.begin);
   const clusterNow = () => (view.kernelEnded || Date.now() / 1000) - view.skew;
-  //: How wide these are: to ask the page for it would lay it out anew.
+  //: Their cached width: reading it from the page would force a layout.
   const widths = new Map();
   const ready = subshell(model).catch(console.warn), send = message => ready.then(() => model.send(message));
 
@@ -225,7 +225,7 @@ function render({ model, el }) {
     if ($.log.dataset.key === key) return;
     $.log.dataset.key = key;
     const old = new Map([...$.log.children].map(line => [line.dataset.n, line]));
-    // One that grows is made anew, unless somebody reads what is folded in it.
+    // One that grows is rebuilt, unless the user has expanded it.
     const lineFor = lines => {
       const known = old.get(String(lines[0].n));
       return known && (Number(known.dataset.of) === lines.length - 1 || known.querySelector("[open]")) ? known : lineOf(lines);
