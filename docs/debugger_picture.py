@@ -16,7 +16,8 @@ from superlearner.teaching.lesson import find_lesson
 
 PICTURE = Path(__file__).with_name("debugger.png")
 MAX_BYTES = 400_000
-FRAME_SECONDS, LAST_FRAME_SECONDS = 1.3, 4.0
+FRAME_SECONDS = 1.3
+LAST_FRAME_SECONDS = 4.0
 PUZZLE = "forgotten_vote"
 CELL = f'import superlearner as sl\n\nsl.lesson("break_it").puzzle("{PUZZLE}")'
 #: All frames must have one size. A screenshot has no pointer, so the button under it is outlined.

@@ -30,7 +30,8 @@ from superlearner.teaching.progress import PROGRESS_VARIABLE
 
 PICTURE = Path(__file__).with_name("dashboard.png")
 MAX_BYTES = 1_000_000
-FRAME_SECONDS, LAST_FRAME_SECONDS = 0.2, 2.5
+FRAME_SECONDS = 0.2
+LAST_FRAME_SECONDS = 2.5
 SLOW_MOTION = 3
 
 SET_UP = """\
