@@ -68,7 +68,8 @@ def seconds_in(run, status):
     run.sleep(0.005)
     for _ in range(150):
         run.sleep(0.01)
-        ticks += run.ask(HALL).get(FIRST) == status
+        if run.ask(HALL).get(FIRST) == status:
+            ticks += 1
     return ticks / 100
 
 

@@ -127,7 +127,8 @@ class Progress:
         def change(entry: Entry) -> Entry:
             if tried and entry.first is None:
                 entry = replace(entry, first=outcome, sure=sure)
-            entry = replace(entry, tries=entry.tries + tried, mistake=entry.mistake or mistake)
+            tries = entry.tries + 1 if tried else entry.tries
+            entry = replace(entry, tries=tries, mistake=entry.mistake or mistake)
             if entry.outcome == "passed" or not tried:
                 return entry
             return replace(entry, outcome=outcome, passed_at=time.time() if outcome == "passed" else None)

@@ -179,7 +179,8 @@ class Scene:
         word = self.read(id)
         with suppress(AssertionError):  # alerts follow their events asynchronously
             wait_until(lambda: self.alerts(id), timeout=20 if "alert" in expected else 0.05)
-        return ", ".join([*self.errors[id], word, *["alert"] * bool(self.alerts(id))])
+        alert = ["alert"] if self.alerts(id) else []
+        return ", ".join([*self.errors[id], word, *alert])
 
 
 def is_about_state(alert):

@@ -175,11 +175,12 @@ def leased_step(sim: Leased, rng: random.Random):
         moves += [
             lambda: sim.silent.pop(name, None) if name in sim.silent else sim.silent.update({name: None})
         ]
-    if sim.said:
-        moves += [lambda: sim.say_again(rng.randrange(len(sim.said)))] * (rng.random() < 0.2)
-    if sim.instances:
-        moves += [lambda: sim.reload(rng.choice(list(sim.instances)))] * (rng.random() < 0.2)
-    moves += [lambda: sim.forget(rng.choice(NODES))] * (rng.random() < 0.1)
+    if sim.said and rng.random() < 0.2:
+        moves.append(lambda: sim.say_again(rng.randrange(len(sim.said))))
+    if sim.instances and rng.random() < 0.2:
+        moves.append(lambda: sim.reload(rng.choice(list(sim.instances))))
+    if rng.random() < 0.1:
+        moves.append(lambda: sim.forget(rng.choice(NODES)))
     rng.choice(moves)()
 
 

@@ -400,7 +400,7 @@ def test_policy_decides_whether_minority_continues(partition):
     cluster = Cluster("alpha", "beta", "gamma", partition=partition)
     cluster.run("shop", "alpha")
     out = cluster.wait(LEASE + 0.5, "gamma")
-    assert [i.node for i in of(StartInstance, out)] == ["gamma"] * (partition == "availability")
+    assert [i.node for i in of(StartInstance, out)] == (["gamma"] if partition == "availability" else [])
 
 
 def test_the_recovery_of_a_suspected_node_can_bring_the_quorum_back():

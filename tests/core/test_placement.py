@@ -121,7 +121,7 @@ def test_top_candidates_match_full_ranking(cluster, placement, memory, selector,
     assert quick.rows[: min(among, len(fit))] == table.rows[: min(among, len(fit))]
     assert sorted(row.node for row in table.rows) == sorted(load.node for load in loads)
     assert len(rows) == len(fit)
-    keys = [(round(row.total, 1), -fit[row.node].sandboxes * (placement != "uniform")) for row in rows]
+    keys = [(round(row.total, 1), 0 if placement == "uniform" else -fit[row.node].sandboxes) for row in rows]
     assert keys == sorted(keys, reverse=True)
     if not fit and node is None:
         assert quick.refusals == table.refusals, "each node's reason is reported"

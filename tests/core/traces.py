@@ -227,7 +227,8 @@ def first_difference(before: Iterable[str], now: Iterable[str]) -> str | None:
             same = sum(1 for _ in takewhile(lambda pair: pair[0] == pair[1], zip(was, is_now, strict=False)))
             start = max(0, same - SHOWN // 4)
             event = one.partition("\n")[0][:SHOWN]
-            shown = [f"{'...' * (start > 0)}{line[start : start + SHOWN]}" for line in (was, is_now)]
+            prefix = "..." if start else ""
+            shown = [prefix + line[start : start + SHOWN] for line in (was, is_now)]
             return f"step {number}: {event}\n  before: {shown[0].strip()}\n  now:    {shown[1].strip()}"
     return None
 

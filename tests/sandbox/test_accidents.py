@@ -213,7 +213,7 @@ assert ENDS.keys() > USUAL
 
 
 @pytest.mark.parametrize(
-    "abuse", [pytest.param(one, marks=[pytest.mark.slow] * (one not in USUAL)) for one in ENDS]
+    "abuse", [pytest.param(one, marks=() if one in USUAL else pytest.mark.slow) for one in ENDS]
 )
 def test_fatal_accident_is_named_and_affects_only_its_sandbox(abuse):
     function, options, reason = ENDS[abuse]

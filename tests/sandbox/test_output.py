@@ -39,7 +39,7 @@ FLOODS = {
 
 @pytest.mark.full_after(1)
 @pytest.mark.parametrize(
-    "kind", [pytest.param(one, marks=[pytest.mark.slow] * (one != "lines")) for one in FLOODS]
+    "kind", [pytest.param(one, marks=() if one == "lines" else pytest.mark.slow) for one in FLOODS]
 )
 def test_a_flood_of_output_is_slowed_down_and_bounded(kind):
     @on_a_node

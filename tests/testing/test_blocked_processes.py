@@ -41,7 +41,8 @@ def kinds(cluster):
 @pytest.mark.parametrize(("fault", "events"), [("block_node", []), ("block_scheduler", ["node_resumed"])])
 def test_nothing_is_restarted_or_lost_during_thirty_blocked_seconds(cluster, box, fault, events):
     began = cluster.time()
-    getattr(cluster.chaos, fault)(*["alpha"] * (fault == "block_node"), seconds=30)
+    targets = ["alpha"] if fault == "block_node" else []
+    getattr(cluster.chaos, fault)(*targets, seconds=30)
     cluster.sleep(10)
     box.cast("Counter", None)
     assert box.call("Counter", None, timeout=60) == 3

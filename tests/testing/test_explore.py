@@ -270,8 +270,8 @@ def test_a_scenario_that_is_not_deterministic_is_reported_as_such(varies):
     def scenario(cluster):
         run, hall = next(numbers), cluster.create_sandbox("hall", Hall)
         with cluster.chaos.explored():
-            for _ in range(1 + run * (varies == "messages")):
-                hall.call("Hall", run * (varies == "content"), idempotent=True)
+            for _ in range(1 + run if varies == "messages" else 1):
+                hall.call("Hall", run if varies == "content" else 0, idempotent=True)
         assert run != {"verdict": 1, "failure": 2}.get(varies)
 
     report = explore(scenario, runs=5, faults=["lose_reply"])

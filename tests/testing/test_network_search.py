@@ -29,7 +29,7 @@ class Sender(GenServer):
     """Alpha sends three numbers once; the others keep what arrives, and when."""
 
     def init(self, me, peers):
-        for number in range(3 * (me == "alpha")):
+        for number in range(3 if me == "alpha" else 0):
             send_after(self_(), number, 0.1 + number / 1000)
         return []
 
@@ -149,7 +149,8 @@ class Copy(GenServer):
 
 class ReadsAny:
     def __init__(self, name, members):
-        self.members, self.own = members, members[name == "bob"]
+        self.members = members
+        self.own = members[1 if name == "bob" else 0]
 
     async def write(self, value):
         await call(self.own, value)

@@ -88,6 +88,8 @@ class NodeLoad:
     def _add(self, spec: SandboxSpec, sign: int, *, fresh: bool) -> NodeLoad:
         memory = sign * (spec.resources.memory_bytes or 0)
         cpu = sign * spec.resources.cpu
+        fresh_memory = memory if fresh else 0
+        fresh_cpu = sign * max(spec.resources.cpu, STARTING) if fresh else 0.0
         reservations = self.reservations
         if spec.worker_resources:
             changed = Counter(reservations)
@@ -98,8 +100,8 @@ class NodeLoad:
             reservations=reservations,
             reserved_memory=self.reserved_memory + memory,
             reserved_cpu=self.reserved_cpu + cpu,
-            fresh_memory=self.fresh_memory + memory * fresh,
-            fresh_cpu=self.fresh_cpu + sign * max(spec.resources.cpu, STARTING) * fresh,
+            fresh_memory=self.fresh_memory + fresh_memory,
+            fresh_cpu=self.fresh_cpu + fresh_cpu,
             sandboxes=self.sandboxes + sign,
         )
 

@@ -60,7 +60,7 @@ def shape_of(value: Any) -> Hashable | None:
 
 def parameters_of(code: CodeType) -> tuple[str, ...]:
     """Return the names of all parameters of a function."""
-    variadic = bool(code.co_flags & inspect.CO_VARARGS) + bool(code.co_flags & inspect.CO_VARKEYWORDS)
+    variadic = sum(1 for flag in (inspect.CO_VARARGS, inspect.CO_VARKEYWORDS) if code.co_flags & flag)
     return code.co_varnames[: code.co_argcount + code.co_kwonlyargcount + variadic]
 
 

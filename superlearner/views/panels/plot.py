@@ -208,7 +208,8 @@ class Plot:
         covers = _same_total if timed else _covers
         thickness = 2 + _extra(_WIDER, sum(covers(other, series) for other in above))
         if label:
-            yield "entries", (label, color, dash, int(style in _LINES), marker, int(marked), fill * marked)
+            legend_fill = fill if marked else 0.0
+            yield "entries", (label, color, dash, int(style in _LINES), marker, int(marked), legend_fill)
         if style == "step":
             yield "lines", (_twice(xs)[1:], _twice(ys)[:-1], label, color, dash, thickness)
         elif style in _LINES:
