@@ -1,4 +1,6 @@
-"""The pictures of lesson 20. They draw what the properties have recorded, and never the learner's variables."""
+"""The pictures of lesson 20. They draw what the learner's code returns, and never read its variables."""
+
+from collections.abc import Set
 
 from superlearner.teaching.protocols.runner import NODES
 from superlearner.testing import Cell, Row
@@ -8,6 +10,8 @@ GATES = NODES[:3]
 TONES = {name: tone for tone, name in enumerate(GATES, start=1)}
 #: The column with what the learner's object returns. The others show the updates that have reached it.
 VALUE = "value()"
+#: The contract says nothing about the object's attributes, so the picture must not seem to show them.
+LEGEND = {"": f"Only {VALUE} is read from the object; the rest are the updates that reached it."}
 
 
 def refunds(run):
@@ -19,10 +23,13 @@ def refunds(run):
         if name not in run.states:
             yield Row(name, {}, "down", heading="ticket")
             continue
+        if name not in record.reports:
+            yield Row(name, {}, "no valid reply", heading="ticket")
+            continue
         own = record.acknowledged.get(name, {})
         cells = {
             ticket: Cell(str(ticket), "own", 1) if ticket in own else Cell(str(ticket), "heard", 2)
-            for ticket in sorted(record.reports.get(name, ()))
+            for ticket in sorted(record.reports[name])
         }
         yield Row(name, cells, f"knows {len(cells)}", heading="ticket")
 
@@ -40,22 +47,27 @@ def reached(record, seen):
     return [update for update in record.updates if update.is_in(seen)]
 
 
-def _replicas(run, cells_of, heading, legend):
+def _value_text(value):
+    if isinstance(value, Set):
+        return ", ".join(sorted(map(str, value))) or "nobody"
+    return text_of(value)
+
+
+def _replicas(run, cells_of):
     """Yield a row for each gate, and one for the copy that this step has received or sent."""
     record = run.memo["record"]
     for name in GATES:
         if name not in run.states:
-            yield Row(name, {}, "down", heading=heading)
+            yield Row(name, {}, "down")
             continue
-        value = run.ask(name, "value")
-        text = (", ".join(sorted(map(str, value))) or "nobody") if isinstance(value, set) else text_of(value)
-        cells = {VALUE: Cell(text), **cells_of(reached(record, record.seen[name]))}
-        yield Row(name, cells, text, heading=heading, legend=legend)
+        text = _value_text(run.ask(name, "value"))
+        cells = {VALUE: Cell(text, "returned"), **cells_of(reached(record, record.seen[name]))}
+        yield Row(name, cells, text, legend=LEGEND)
 
     message = run.received or next(iter(run.sent), None)
     if message and message.payload in record.carried:
         cells = cells_of(reached(record, record.carried[message.payload]))
-        yield Row("copy", cells, f"from {message.source}", heading=heading)
+        yield Row("copy", cells, f"from {message.source}")
 
 
 def passages(updates, gate):
@@ -75,7 +87,7 @@ def _visitor_cells(updates):
 
 def visitor_counts(run):
     """Draw each gate's value, beside the visitors at each gate of whom it has heard."""
-    return _replicas(run, _visitor_cells, "", {})
+    return _replicas(run, _visitor_cells)
 
 
 def add_cells(updates):
@@ -95,4 +107,4 @@ def add_cells(updates):
 
 def guest_lists(run):
     """Draw each gate's value, beside the adds that have reached it."""
-    return _replicas(run, add_cells, "", {"dashed": "cancelled by a remove that had seen it"})
+    return _replicas(run, add_cells)

@@ -4,6 +4,7 @@ import pytest
 from judge_solution import LESSONS, SOLUTIONS, cell_in, observed
 
 from superlearner.teaching.lesson import find_lesson
+from superlearner.views.protocol.text import transcript
 
 CLOCKS = "19_what_happened_first"
 REPLICAS = "20_spread_the_word"
@@ -28,3 +29,5 @@ def test_a_failure_of_another_design_is_drawn_and_marked(lesson, exercise, solut
     assert [frame.picture_error for frame in run.trace.frames if frame.picture_error] == []
     drawn = {(row.label, column) for row in run.trace.frames[-1].picture for column in row.cells}
     assert drawn & set(run.violation.look)
+    if exercise in ("counter", "set"):
+        assert "Only value() is read from the object" in transcript(run.trace)

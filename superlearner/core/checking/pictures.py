@@ -63,7 +63,8 @@ class Row:
     heading
         What the columns are, such as ``index``.
     legend
-        What each pin means, and under the key ``"dashed"`` what a dashed cell means.
+        What each pin means, and under the key ``"dashed"`` what a dashed cell means. A text under the empty key
+        is a remark about the whole picture.
 
     Examples
     --------

@@ -58,7 +58,7 @@ def _draw_grid(canvas: Canvas, grid: Grid) -> None:
     canvas.reach(x - _GAP, y - _GAP)
 
     for symbol, meaning in grid.legend:
-        line = f"Dashed: {meaning}" if symbol == "dashed" else f"{symbol} {meaning}"
+        line = f"Dashed: {meaning}" if symbol == "dashed" else f"{symbol} {meaning}".lstrip()
         y += _LINE_HEIGHT
         canvas.text(0, y - 6, line, SOFT, anchor="start")
         canvas.reach(text_width(line), y)

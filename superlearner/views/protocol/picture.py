@@ -74,7 +74,7 @@ class Grid:
     heading: str
     columns: tuple[GridColumn, ...]
     rows: tuple[GridRow, ...]
-    #: The symbol and meaning of each pin, and of ``"dashed"``, that occurs.
+    #: The symbol and meaning of each pin, and of ``"dashed"``, that occurs. A remark has no symbol.
     legend: tuple[tuple[str, str], ...]
     #: Whether a violation has marked the boxes, and not a caption.
     alarm: bool = False
@@ -148,7 +148,7 @@ def lay_out(
         columns = _columns([*rows, *earlier.values()], looked_at)
 
     meanings = {key: text for row in (*shared, *rows) for key, text in row.legend.items()}
-    explained = [key for key in meanings if key != "dashed"]
+    explained = [key for key in meanings if key not in ("", "dashed")]
     glyphs = {name: GLYPHS[number % len(GLYPHS)] for number, name in enumerate(explained)}
 
     keyed = _by_occurrence(rows)
@@ -267,7 +267,8 @@ def _legend(
     rows: Sequence[Row], meanings: dict[str, str], glyphs: dict[str, str]
 ) -> tuple[tuple[str, str], ...]:
     used = {name for row in rows for name in row.pins}
-    entries = [(glyph, meanings[name]) for name, glyph in glyphs.items() if name in used]
+    entries = [("", meanings[""])] if "" in meanings else []
+    entries += [(glyph, meanings[name]) for name, glyph in glyphs.items() if name in used]
     if "dashed" in meanings and any(cell.dashed for row in rows for cell in row.cells.values()):
         entries.append(("dashed", meanings["dashed"]))
     return tuple(entries)

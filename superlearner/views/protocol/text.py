@@ -47,6 +47,7 @@ def _picture(run: Steps) -> Iterator[str]:
     if grid := grid_at(run.trace, len(run.steps) - 1):
         yield "Picture at the end:"
         yield from (f"  {line}" for line in grid_lines(grid))
+        yield from (f"  {remark}" for symbol, remark in grid.legend if not symbol)
     elif error := run.steps[-1].frame.picture_error:
         yield f"The picture could not be drawn: {error}"
 

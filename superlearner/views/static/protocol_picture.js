@@ -174,7 +174,7 @@ export function pictureLegend(grid) {
   const entries = (grid?.legend ?? []).map(([symbol, meaning]) =>
     symbol === "dashed"
       ? html("span", {}, html("i", { class: "key-dashed" }), meaning)
-      : html("span", {}, html("i", {}, symbol), meaning),
+      : html("span", {}, ...(symbol ? [html("i", {}, symbol)] : []), meaning),
   );
   const hasChanged = grid?.rows.some((row) => row.boxes.some((box) => box.changed && box.cell));
   return hasChanged
