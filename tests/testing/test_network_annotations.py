@@ -349,6 +349,30 @@ def test_a_worked_solution_names_fields_but_is_never_shown():
     assert run.trace.frames[1].sent[0].fields == (("term", "4"),)
 
 
+def test_a_class_can_keep_its_own_methods_out_of_the_code_view():
+    class Given(GenServer):
+        __codeviewhide__ = True
+
+        def init(self, me, peers):
+            return []
+
+        def handle_cast(self, message, secret):
+            self.store(message)
+            return secret
+
+    class Learner(Given):
+        def store(self, message):
+            self.last = message
+
+        def unused(self):
+            pass
+
+    run = Network(Learner, always=[lambda run: not run.steps]).run()
+    run.request("alpha", "order")
+    assert [one.name for one in run.trace.frames[1].calls] == ["store"]
+    assert set(run.trace.sources) == {"Learner.store", "Learner.unused"}
+
+
 # -- Dead ends
 
 

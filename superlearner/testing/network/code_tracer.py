@@ -29,6 +29,8 @@ _MAX_LINES_WITH_VALUES = 400
 _MAX_LINES = 20_000
 #: The most characters of a value.
 _MAX_TEXT = 160
+#: A module or a class sets this to stay out of the code view.
+_HIDE = "__codeviewhide__"
 _RESUMABLE = inspect.CO_COROUTINE | inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
 _YIELD = opmap["YIELD_VALUE"]
 _RESUME = opmap["RESUME"]
@@ -51,7 +53,7 @@ class StepTracer:
         self.calls: list[TracedCall] = []
         #: How many further calls were not recorded.
         self.omitted = 0
-        #: The classes of the objects whose methods were recorded.
+        #: The classes of the objects whose methods have run.
         self.classes: set[type] = set()
         #: How many more lines may be traced.
         self._budget = _MAX_LINES
@@ -92,7 +94,9 @@ class StepTracer:
         resumed = _is_resumed(frame)
         if self.names is not None and not resumed:
             self.names.called(frame)
-        activation = _Activation(frame, is_shown=_is_shown(code, frame.f_globals))
+        cls = type(frame.f_locals.get("self"))
+        self.classes.add(cls)
+        activation = _Activation(frame, is_shown=_is_shown(code, frame.f_globals, cls))
         if activation.is_shown:
             self._record(activation, member, resumed=resumed)
         self._stack.append(activation)
@@ -106,8 +110,6 @@ class StepTracer:
             self.omitted += 1
             return
 
-        if "self" in activation.frame.f_locals:
-            self.classes.add(type(activation.frame.f_locals["self"]))
         activation.values = self._values(activation.frame)
         names = activation.values if resumed else parameters_of(code)
         arguments = {name: activation.values[name] for name in names if name in activation.values}
@@ -222,7 +224,7 @@ def add_methods(sources: dict[str, TracedSource], classes: Iterable[type]) -> No
     bases = {base for cls in classes for base in cls.__mro__}
     for base in sorted(bases, key=lambda base: base.__qualname__):
         for method in filter(inspect.isfunction, vars(base).values()):
-            if _is_traced(method.__code__) and _is_shown(method.__code__, method.__globals__):
+            if _is_traced(method.__code__) and _is_shown(method.__code__, method.__globals__, base):
                 _add_source(sources, method.__code__)
 
 
@@ -245,10 +247,15 @@ def _is_traced(code: CodeType) -> bool:
     return is_user_code(code) and not code.co_name.startswith("<")
 
 
-def _is_shown(code: CodeType, namespace: dict[str, Any]) -> bool:
-    """Return whether the user may see a function: it is no worked solution, and its module has not opted out."""
-    is_hidden = namespace.get("__tracebackhide__") or namespace.get("__codeviewhide__")
-    return not is_hidden and not is_solution_file(code.co_filename)
+def _is_shown(code: CodeType, namespace: dict[str, Any], cls: type) -> bool:
+    """Return whether the user may see a function, which may be a method that `cls` has or inherits.
+
+    It must be no worked solution, and neither its module nor the class that defines it may have opted out.
+    """
+    if namespace.get("__tracebackhide__") or namespace.get(_HIDE) or is_solution_file(code.co_filename):
+        return False
+    hidden = (vars(base).get(code.co_name) for base in cls.__mro__ if vars(base).get(_HIDE))
+    return not any(getattr(method, "__code__", None) is code for method in hidden)
 
 
 def _is_resumed(frame: FrameType) -> bool:
