@@ -1,7 +1,5 @@
 """The pictures of lesson 20. They draw what the learner's code returns, and never read its variables."""
 
-from collections.abc import Set
-
 from superlearner.teaching.protocols.runner import NODES
 from superlearner.testing import Cell, Row
 from superlearner.testing.network.variables import text_of
@@ -48,7 +46,7 @@ def reached(record, seen):
 
 
 def _value_text(value):
-    if isinstance(value, Set):
+    if isinstance(value, set | frozenset):
         return ", ".join(sorted(map(str, value))) or "nobody"
     return text_of(value)
 
