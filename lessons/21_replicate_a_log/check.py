@@ -6,7 +6,7 @@ from functools import partial
 import log_rules as rules
 import log_walkthroughs as scripts
 from log_finale import FINALE
-from log_suites import suite
+from log_suites import RESTARTED_LEADER, suite
 
 from superlearner.teaching import ChartQuestion, Mistake, Prediction, Recall, Walkthrough, broke, exercise
 
@@ -21,6 +21,11 @@ def no_steady_leader(seen):
     if broke("logs_converge", during="leaders keep changing")(seen) is not None:
         return ()
     return broke("leader_stays", "leader_is_elected")(seen)
+
+
+def crashed_after_its_restart(seen):
+    """Find an exception in the run in which a leader restarts."""
+    return () if seen.answers["title"] == RESTARTED_LEADER and "Your code raised" in seen.answers else None
 
 
 def reused(exercise, *, without=(), examples=None):
@@ -158,6 +163,16 @@ APPEND = exercise(
             "there are no new entries, and replace each entry whose term differs? Does the leader step back after a "
             "refusal, and take the match index from the reply, not from its own log, which may have grown?",
             {"self.refuse(node, leader, previous)": "pass"},
+        ),
+        Mistake(
+            "reply-after-restart",
+            crashed_after_its_restart,
+            "A leader restarted as a follower, and a reply to one of its earlier messages crashed it.",
+            "Stage three builds on this: the node is still in the same term, but has no next or match indexes. Do "
+            "`on_accepted` and `on_refused` do nothing unless `node.leader == node.me`?",
+            {
+                "if node.leader == node.me and index > node.match_index[peer]:": "if index > node.match_index[peer]:"
+            },
         ),
         Mistake(
             "two-leaders",
@@ -385,6 +400,7 @@ RESTART = exercise(
         ),
         *reused(
             COMMIT,
+            without=("reply-after-restart",),
             examples={
                 "misplaced": {
                     "self.put(node, index, entry)": "self.put(node, index, (entry[0] + bool(entry[1]), entry[1]))"

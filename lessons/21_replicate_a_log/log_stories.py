@@ -433,6 +433,23 @@ def forgetful_voter(play: Director, *, voter: str) -> None:
     play.campaign(C, voter)
 
 
+def restarted_leader(play: Director) -> None:
+    """A leader restarts while one follower's acceptance and the other's refusal are on their way."""
+    run = play.run
+    play.lead(A, B, C)
+    play.submit(A, 2)
+    play.replicate(A, B)
+    play.elect(B, C)
+    play.connect(A, B, C)
+    play.wake(B, A, C)
+    for message in run.in_flight:
+        run.deliver(message)
+    replies = run.in_flight
+    run.restart(B)
+    for message in replies:
+        run.deliver(message)
+
+
 def far_behind(play: Director, *, stale: int) -> dict[str, float]:
     """A node shares 40 entries with a new leader, lacks the next 50, and has `stale` others in their place."""
     play.lead(A, B, C, commands=40)

@@ -33,6 +33,9 @@ FIVE = {"nodes": NODES}
 UNHURRIED = {"eventually": []}
 #: For the search until stage four. Its bursts leave up to 160 entries, which a slow repair takes one per heartbeat.
 PATIENT = {"deadline": 45.0}
+#: The one restart before stage three. The log is not saved yet, so its run only requires that no handler raises.
+RESTARTED_LEADER = "a leader restarts, and gets the replies to its last messages"
+ONLY_CRASHES = {"always": [rules.valid_reply], "eventually": []}
 #: More elections than this after the faults have ended mean that no leader lasts.
 SETTLING_ELECTIONS = 3
 #: The ways in which two logs diverge: how many entries an old leader has alone, and how many its successor adds.
@@ -140,5 +143,7 @@ def suite(stage, runs):
         ),
     )
     played = tuple(scenario for since, scenario in scenarios if since <= stage)
+    if stage < 3:
+        played += (story(RESTARTED_LEADER, stories.restarted_leader, ONLY_CRASHES),)
     options = PATIENT if stage < 4 else {}
     return Suite(partial(rules.network, stage=stage), played, runs, features, (options, options | FIVE))
