@@ -83,6 +83,10 @@ DETECTOR = Suite(
 )
 
 
+#: The most timers that a node may need until it campaigns, if it counts ticks.
+MOST_TICKS = 100
+
+
 def steady_state(run):
     run.stabilize()
     sent = run.messages_sent
@@ -148,6 +152,22 @@ def late_vote(run):
         request_votes("gamma", "alpha", "epsilon")
 
 
+def repeated_votes(run):
+    """Let alpha campaign while it reaches only beta, each of whose messages arrives twice."""
+    with suppress(InvalidSpec):  # a node has no timer, or the run has failed
+        run.partition([["alpha", "beta"]])
+        for _ in range(MOST_TICKS):
+            if not run.in_flight:
+                run.timeout("alpha")
+        for _ in range(2):  # a design may poll before it asks for votes
+            for request in run.in_flight:
+                run.deliver(request)
+            for reply in run.in_flight:
+                run.duplicate(reply)
+            for reply in run.in_flight:
+                run.deliver(reply)
+
+
 def election_features(run):
     """Return the features that distinguish the causes of a violation."""
     record = run.memo["record"]
@@ -183,14 +203,15 @@ SCENARIOS = (
     *(DirectedRun("two nodes are down", partial(two_are_down, dead=dead)) for dead in combinations(NODES, 2)),
     DirectedRun("all nodes are cut off for a minute", long_isolation),
 )
+REPEATED_VOTES = DirectedRun("a vote arrives twice", repeated_votes)
 
 
-VOTER = Suite(election.network, SCENARIOS, runs=200, features=election_features)
+VOTER = Suite(election.network, (*SCENARIOS, REPEATED_VOTES), runs=200, features=election_features)
 
 
 DURABLE_VOTER = Suite(
     lambda voter: election.network(voter, disk=True),
-    (*SCENARIOS, DirectedRun("a voter restarts between two candidates", late_vote)),
+    (*SCENARIOS, DirectedRun("a voter restarts between two candidates", late_vote), REPEATED_VOTES),
     runs=250,
     features=election_features,
 )
