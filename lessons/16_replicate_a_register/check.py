@@ -211,8 +211,9 @@ def suite(*, atomic):
         DirectedRun("one client writes many times", partial(write_and_read, writes=countdown)),
         DirectedRun("old requests arrive again a minute later", partial(old_requests, quiet=65)),
         DirectedRun("a writer can reach only two replicas", cut_off),
-        *(DirectedRun("two clients write at once", partial(writes_at_once, split=n)) for n in range(1, 5)),
         *(DirectedRun("two replicas fail", partial(two_fail, dead=dead)) for dead in combinations(NODES, 2)),
+        # Last, since a read that misses a finished write may show here as a tie, which has another hint.
+        *(DirectedRun("two clients write at once", partial(writes_at_once, split=n)) for n in range(1, 5)),
     )
     return Suite(partial(register_network, atomic=atomic), scenarios, runs=100, features=features)
 
