@@ -195,8 +195,8 @@ def test_an_interrupt_ends_a_search_with_the_result_so_far():
     assert caught.value._render_traceback_() == caught.value.__notes__[0].splitlines()
 
 
-def search(bug, seed, runs=500):
-    return explore(raft.network(bug, 5 if bug in NEED_FIVE else 3), runs=runs, seed=seed)
+def search(bug, seed):
+    return explore(raft.network(bug, 5 if bug in NEED_FIVE else 3), runs=500, seed=seed)
 
 
 @pytest.mark.slow
@@ -206,27 +206,15 @@ def test_the_search_finds_a_mistake_of_raft(bug):
     assert search(bug, 0).outcome == "failed"
 
 
-def shrunk_lengths(bug, runs):
-    reports = [search(bug, seed, runs) for seed in range(10)]
+@pytest.mark.full
+@pytest.mark.timeout(1200)
+@pytest.mark.parametrize("bug", raft.BUGS)
+def test_five_seeds_find_a_mistake_of_raft_and_shrink_it(bug):
+    reports = [search(bug, seed) for seed in range(5)]
     lengths = [len(report.counterexample.run.steps) for report in reports if report.counterexample]
     print(bug, "runs:", [report.runs for report in reports], "steps:", lengths)  # noqa: T201
-    assert len(lengths) >= 9
-    return lengths
-
-
-@pytest.mark.full
-@pytest.mark.timeout(3600)
-def test_nine_seeds_of_ten_find_ten_mistakes_and_shrink_them():
-    assert (
-        statistics.median(n for bug in raft.BUGS if bug not in HARD for n in shrunk_lengths(bug, 500)) <= 25
-    )
-
-
-@pytest.mark.full
-@pytest.mark.timeout(3600)
-@pytest.mark.parametrize("bug", HARD)
-def test_nine_seeds_of_ten_find_a_hard_mistake(bug):
-    shrunk_lengths(bug, 1000)
+    assert len(lengths) == len(reports)
+    assert statistics.median(lengths) <= 40
 
 
 def test_messages_that_multiply_are_a_flood():

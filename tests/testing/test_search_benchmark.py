@@ -21,6 +21,32 @@ def test_a_deposed_primarys_stale_read_is_found():
     assert report.counterexample.run.violation.property == "linearizable"
 
 
+@pytest.mark.parametrize(("bug", "violated"), [("head_reads", "linearizable"), (None, None)])
+def test_a_read_at_the_head_of_a_chain_is_wrong_after_two_crashes(bug, violated):
+    """The search misses this run: the head must die before the master has noticed that its successor is dead."""
+    run = chain.network(bug).run()
+    run.kill("beta")
+    run.request("ann", "write", 1)
+    run.request("bob", "read")
+    run.sleep(0.05)
+    run.kill("alpha")
+    for _ in range(3):  # the first two reads time out at the dead servers
+        run.sleep(0.5)
+        run.request("bob", "read")
+    run.sleep(0.5)
+    assert (run.violation and run.violation.property) == violated
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("seed", SEEDS)
+def test_a_message_from_long_ago_does_not_keep_a_run_long(seed):
+    network = lease.network("old_release")
+    found = explore(network, runs=RUNS, seed=seed).counterexample
+    assert len(found.run.steps) <= 40
+    again = explore(network, replay=found.token)
+    assert (again.outcome, again.skipped) == ("failed", 0)
+
+
 @pytest.mark.full
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("protocol", PROTOCOLS, ids=lambda protocol: protocol.__name__)

@@ -92,9 +92,8 @@ class Shrinker:
         return True
 
     @contextmanager
-    def _attempt(self) -> Iterator[World]:
-        """Play a variant of the run, but give up if it grows long: a quiet period may have become busy."""
-        most_steps = 2 * len(self.failed.steps) + _LONGEST_CHOSEN
+    def _attempt(self, most_steps: int) -> Iterator[World]:
+        """Play a variant of the run, but give up after `most_steps`."""
 
         def check_length() -> None:
             if len(world.steps) > most_steps and world.violation is None:
@@ -119,7 +118,7 @@ class Shrinker:
         """Keep a run if it fails in the same way after fewer steps, also when its script is replayed."""
         if self._spent > _SHRINK_STEPS:
             return False
-        with self._attempt() as world:
+        with self._attempt(len(self.failed.steps)) as world:
             play_moves(world, moves)
         self._notify()
         if _signature(world) != _signature(self.failed) or _size(world) >= _size(self.failed):
@@ -134,7 +133,8 @@ class Shrinker:
         """Keep a run if it fails in the same way."""
         if self._spent > _SHRINK_STEPS:
             return False
-        with self._attempt() as world:
+        # The run may grow, since a quiet period may have become busy.
+        with self._attempt(2 * len(self.failed.steps) + _LONGEST_CHOSEN) as world:
             world.begin()
             world.replay(script)
         same = _signature(world) == _signature(self.failed)

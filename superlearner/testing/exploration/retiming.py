@@ -2,16 +2,18 @@
 
 Where timers or messages cannot be late, most steps are automatic, and removing chosen steps leaves them all. A cut also
 moves the later steps to an earlier time. That changes the ids of all messages after it, so here a step names its
-message by the sender, the receiver and the age.
+message by the sender, the receiver, the tag and the time at which it is due.
 """
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Callable, Iterator, Sequence
 from itertools import chain
 from typing import NamedTuple
 
 from superlearner.core.checking.network_steps import NetworkStep
+from superlearner.testing.network.field_names import shape_of
 from superlearner.testing.network.message import Message
 from superlearner.testing.network.steps import applies
 from superlearner.testing.network.world import World
@@ -28,29 +30,40 @@ class Move(NamedTuple):
     """A chosen step that can be taken at another time."""
 
     step: NetworkStep
-    #: The message that it delivers, drops or duplicates, and by how many seconds that was overdue.
-    message: Message | None
-    overdue: float
+    #: The message that it delivers, drops or duplicates, and when that is due.
+    message: Message | None = None
+    due: float = 0.0
+    #: Whether the message has arrived before.
+    is_repeat: bool = False
+
+
+#: Plays moves, and returns whether they fail sooner than the best run so far, and so have replaced it.
+Attempt = Callable[[list[Move]], bool]
 
 
 def moves_of(world: World) -> list[Move]:
     """Return the script of a run as moves."""
+    first_arrivals = {step.detail: step.id for step in reversed(world.steps) if step.kind == "deliver"}
     moves = []
     for step in world.script:
-        message = world.messages[step.detail] if step.kind in ("deliver", "drop", "duplicate") else None
-        moves.append(Move(step, message, 0.0 if message is None else step.at - message.due))
+        if step.kind in ("deliver", "drop", "duplicate"):
+            message = world.messages[step.detail]
+            moves.append(Move(step, message, message.due, first_arrivals.get(message.id, step.id) < step.id))
+        else:
+            moves.append(Move(step))
     return moves
 
 
 def play_moves(world: World, moves: Sequence[Move]) -> None:
     """Take the moves that apply. The failure may come later than it did, so the run continues for as long again."""
     end = 2 * moves[-1].step.at
+    next_times = [*(move.step.at for move in moves[1:]), end]
     world.begin()
-    for move in moves:
+    for move, next_time in zip(moves, next_times, strict=True):
         step = move.step._replace(id=world.next_chosen_id())
         if move.message is not None:
             world.catch_up(step.at)
-            message = _counterpart(world, move, end)
+            message = _counterpart(world, move, next_time if step.kind == "deliver" else end)
             if message is None:
                 continue
             step = step._replace(detail=message.id)
@@ -59,42 +72,81 @@ def play_moves(world: World, moves: Sequence[Move]) -> None:
         world.choose("wait", detail="due", at=end)
 
 
-def _counterpart(world: World, move: Move, end: float) -> Message | None:
-    """Return the message in flight that is most like the move's own; wait for one if there is none."""
+def _counterpart(world: World, move: Move, until: float) -> Message | None:
+    """Return the message that is most like the move's own; if there is none, wait for one, but not past `until`."""
     original = move.message
     assert original is not None
-    due = move.step.at - move.overdue
+    shape = shape_of(original.value)
+    messages = world.messages if move.is_repeat else world.flying
     while world.violation is None:
         candidates = [
             one
-            for one in world.flying.values()
-            if (one.source, one.target) == (original.source, original.target)
+            for one in messages.values()
+            if one.source == original.source
+            and one.target == original.target
             and applies(world, move.step._replace(detail=one.id))
         ]
         if candidates:
-            return min(candidates, key=lambda one: (abs(one.due - due), one.id[-1] != original.id[-1]))
-        if not world.advance_inevitably(end):
+            candidates.sort(key=lambda one: (abs(one.due - move.due), one.id[-1] != original.id[-1]))
+            return next((one for one in candidates if shape_of(one.value) == shape), candidates[0])
+        if not world.advance_inevitably(until):
             break
     return None
 
 
-def cut_time(best: Callable[[], World], attempt: Callable[[list[Move]], bool]) -> None:
-    """Try cuts until none succeeds. `attempt` returns whether its moves fail sooner, and so are now the `best` run."""
-    while any(map(attempt, chain(_cuts_with_loss(best()), _cuts(best())))):
-        pass
+def cut_time(best: Callable[[], World], attempt: Attempt) -> None:
+    """Try cuts of the `best` run so far, the boldest first, until none succeeds."""
+    before = None
+    while best() is not before:
+        before = best()
+        while any(map(attempt, chain(_cuts_with_loss(best()), _tails(best())))):
+            pass
+        _cut_windows(best, attempt)
+        _cut_single_moves(best, attempt)
 
 
-def _cuts(world: World) -> Iterator[list[Move]]:
-    """Yield the run without each range of moves, the boldest first. The last move stays."""
+def _tails(world: World) -> Iterator[list[Move]]:
+    """Yield ever more of the last moves, at the start of the run."""
+    last = len(world.script) - 1
+    kept = 0
+    while kept < last:
+        yield from _cuts(world, 0, last - kept)
+        kept += 1 + kept // 4
+
+
+def _cut_windows(best: Callable[[], World], attempt: Attempt) -> None:
+    """Cut out each half of the run's time, then each quarter, and so on. The last comes first, since it moves less."""
+    tried = set()
+    windows = 2
+    while windows <= len(best().script):
+        width = best().script[-1].at / windows
+        for window in reversed(range(windows)):
+            world = best()
+            times = [step.at for step in world.script[:-1]]
+            start = bisect_left(times, window * width)
+            end = bisect_left(times, (window + 1) * width)
+            if (len(world.steps), start, end) not in tried:
+                tried.add((len(world.steps), start, end))
+                any(map(attempt, _cuts(world, start, end)))
+        windows *= 2
+
+
+def _cut_single_moves(best: Callable[[], World], attempt: Attempt) -> None:
+    """Cut out each move, and the time before it."""
+    for index in reversed(range(len(best().script))):
+        for end in (index + 1, index):
+            if end < len(best().script):
+                any(map(attempt, _cuts(best(), index, end)))
+
+
+def _cuts(world: World, start: int, end: int) -> Iterator[list[Move]]:
+    """Yield the run without a range of its moves, and with the later ones at various times, the earliest first."""
     moves = moves_of(world)
-    last = len(moves) - 1
-    for start, end in _ranges(last):
-        earliest = moves[start - 1].step.at if start else 0.0
-        shifts = _shifts(world, earliest, moves[end].step)
-        for shift in shifts:
-            yield [*moves[:start], *(_earlier(move, shift - _MARGIN) for move in moves[end:])]
-        if start < end:
-            yield [*moves[:start], *moves[end:]]
+    since = moves[start - 1].step.at if start else 0.0
+    for shift in _shifts(world, since, moves[end].step):
+        yield [*moves[:start], *(_earlier(move, shift, since) for move in moves[end:])]
+    if start < end:
+        yield [*moves[:start], *moves[end:]]
 
 
 def _cuts_with_loss(world: World) -> Iterator[list[Move]]:
@@ -112,27 +164,8 @@ def _cuts_with_loss(world: World) -> Iterator[list[Move]]:
     for kept in range(1, min(len(moves), _MAX_KEPT) + 1):
         for shift in _shifts(world, 0.0, moves[-kept].step)[: _EARLIEST + 1]:
             for message in by_link.values():
-                tail = [*moves[-kept:], Move(drop, message, 0.0), last]
-                yield [_earlier(move, shift - _MARGIN) for move in tail]
-
-
-def _ranges(count: int) -> Iterator[tuple[int, int]]:
-    """Yield ranges of `count` moves: all but the last few, then ever smaller parts, then the gaps between moves.
-
-    >>> list(_ranges(2))
-    [(0, 2), (0, 1), (1, 2), (0, 0), (1, 1), (2, 2)]
-    """
-    ranges = []
-    kept = 0
-    while kept < count:
-        ranges.append((0, count - kept))
-        kept += 1 + kept // 4
-    size = count // 2
-    while size:
-        ranges += [(start, min(start + size, count)) for start in range(0, count, size)]
-        size //= 2
-    ranges += [(index, index) for index in range(count + 1)]
-    yield from dict.fromkeys(ranges)
+                tail = [*moves[-kept:], Move(drop, message, since.at), last]
+                yield [_earlier(move, shift, 0.0) for move in tail]
 
 
 def _shifts(world: World, earliest: float, step: NetworkStep) -> list[float]:
@@ -151,5 +184,8 @@ def _shifts(world: World, earliest: float, step: NetworkStep) -> list[float]:
     return sorted({shift for shift in shifts if shift > 2 * _MARGIN}, reverse=True)
 
 
-def _earlier(move: Move, seconds: float) -> Move:
-    return move._replace(step=move.step._replace(at=move.step.at - seconds))
+def _earlier(move: Move, shift: float, since: float) -> Move:
+    """Return a move after a cut of `shift` seconds at the time `since`. An older message keeps its due time."""
+    seconds = shift - _MARGIN
+    due = min(move.due, max(since, move.due - seconds))
+    return move._replace(step=move.step._replace(at=move.step.at - seconds), due=due)
