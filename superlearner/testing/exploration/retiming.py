@@ -106,12 +106,13 @@ def cut_time(best: Callable[[], World], attempt: Attempt) -> None:
 
 
 def _tails(world: World) -> Iterator[list[Move]]:
-    """Yield ever more of the last moves, at the start of the run."""
+    """Yield ever more of the last moves, and finally all, at the start of the run."""
     last = len(world.script) - 1
     kept = 0
     while kept < last:
         yield from _cuts(world, 0, last - kept)
         kept += 1 + kept // 4
+    yield from _cuts(world, 0, 0)
 
 
 def _cut_windows(best: Callable[[], World], attempt: Attempt) -> None:
