@@ -101,18 +101,18 @@ def cut_time(best: Callable[[], World], attempt: Attempt) -> None:
         before = best()
         while any(map(attempt, chain(_cuts_with_loss(best()), _tails(best())))):
             pass
+        any(map(attempt, _cuts(best(), 0, 0)))  # the time before the first move
         _cut_windows(best, attempt)
         _cut_single_moves(best, attempt)
 
 
 def _tails(world: World) -> Iterator[list[Move]]:
-    """Yield ever more of the last moves, and finally all, at the start of the run."""
+    """Yield ever more of the last moves, at the start of the run."""
     last = len(world.script) - 1
     kept = 0
     while kept < last:
         yield from _cuts(world, 0, last - kept)
         kept += 1 + kept // 4
-    yield from _cuts(world, 0, 0)
 
 
 def _cut_windows(best: Callable[[], World], attempt: Attempt) -> None:
