@@ -168,8 +168,11 @@ def deposed(run):
     lose(run)
     elect(run, B, C)
     perform(run, "bob", ADD, [B, C])
-    heartbeat(run, B, [B, C])
     lose(run)
+    run.timeout(B)
+    run.drop(oldest(run, B, A))
+    flow(run, [B, C])
+    assert not run.in_flight
     assert sold(run) == [1, 2, 2]
     assert status_of(run, A).leader == A
     run.say(

@@ -117,6 +117,20 @@ def test_an_arrow_is_labelled_with_the_users_own_word(text, short):
     assert label(text, ["alpha"]) == short
 
 
+@pytest.mark.parametrize(
+    ("second", "expected"),
+    [
+        ("1", "saves 1; sends 'ping' → beta, alpha"),
+        ("2", "saves 1; sends 'ping' → beta; saves 2; sends 'ping' → alpha"),
+    ],
+)
+def test_writes_and_messages_are_listed_in_their_order(second, expected):
+    sent = [TracedMessage(target, "alpha", target, "cast", "'ping'") for target in ("beta", "alpha")]
+    done = [("write", "1"), ("send", "beta"), ("write", second), ("send", "alpha")]
+    frame = Frame("timer", 1, "alpha", sent=sent, effects=[Effect("alpha", *effect) for effect in done])
+    assert expected in map(str.strip, transcript(trace_of(frame)).splitlines())
+
+
 def test_a_restart_shows_what_was_forgotten():
     restart = Frame("restart", 2, "beta", variables={"beta": {"me": "'beta'", "n": "0"}})
     kill = Frame("kill", 2, "beta", variables={"beta": None})

@@ -59,6 +59,22 @@ def test_each_step_has_a_figure_also_before_the_first_caption(run, tmp_path):
     assert titles[2] == "Beta has heard it."
 
 
+def test_the_first_captioned_step_has_its_diagram(run, tmp_path):
+    run.say("Beta has heard it.")
+    assert f"{MARKUP} from alpha" in texts_in_figure(run, tmp_path)
+
+
+def test_a_figure_states_a_violation_in_its_step_only(tmp_path):
+    def beta_hears_nothing(run):
+        assert not run.states["beta"]["heard"], f"Beta has heard {MARKUP}."
+
+    run = Network(Relay, always=[beta_hears_nothing]).run()
+    run.request("alpha", "news")
+    run.deliver(run.in_flight[0])
+    assert f"Violation: Beta has heard {MARKUP}." in texts_in_figure(run, tmp_path)
+    assert "Violation" not in "".join(texts_in_figure(run, tmp_path, step=1))
+
+
 def test_a_figure_shows_a_partition_and_a_member_that_is_down(run, tmp_path):
     keys = {"Shaded: cut off by a partition", "Dotted lane: down"}
     run.partition([["gamma"]])

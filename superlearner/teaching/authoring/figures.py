@@ -37,7 +37,7 @@ def outdated_figures(lesson: Lesson) -> dict[Path, str]:
             if number not in range(1, len(steps) + 1):
                 problem = f"has captions 1 to {len(steps)}, so {name} cannot show caption {number!r}"
                 raise walkthrough.invalid(lesson, problem)
-            drawn[lesson.folder / name] = figure(trace, steps[number - 1])
+            drawn[lesson.folder / name] = figure(trace, steps[number - 1], since=steps[0])
     for own in figures_of(lesson):
         if not _is_own_svg(own.path):
             raise own.invalid(lesson, "is not an .svg file in its folder")

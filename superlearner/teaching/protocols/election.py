@@ -135,7 +135,7 @@ def follows_the_winner(run: World) -> None:
 
 
 def term_never_decreases(run: World) -> None:
-    """Require that terms never decrease, and that a restart keeps the highest one in which a message was sent."""
+    """Require that terms never decrease, and a restart keeps the highest one in which a message was sent."""
     record: _Observed = run.memo["record"]
     for name, before in record.changed.items():
         term = record.status[name].term

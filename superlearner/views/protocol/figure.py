@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import textwrap
+
 from superlearner.core.checking.protocol_trace import ProtocolTrace
 from superlearner.views.protocol.figure_canvas import (
     BLUE,
@@ -21,17 +23,35 @@ _GAP = 10
 _LINE_HEIGHT = 17
 _CELL_HEIGHT = 42
 _MIN_CELL_WIDTH = 56
+#: A violation's message is wrapped at no fewer characters, and cut after so many lines.
+_MIN_LINE = 50
+_MAX_LINES = 6
 
 
-def figure(trace: ProtocolTrace, step: int) -> str:
-    """Return the image of a step."""
+def figure(trace: ProtocolTrace, step: int, since: int | None = None) -> str:
+    """Return the image of a step. If the steps before `since` are set-up, that step's image is only its picture."""
     canvas = Canvas()
-    grid = grid_at(trace, step, walkthrough=True)
+    grid = grid_at(trace, step)
+    description = grid_lines(grid) if grid else []
+    violation = trace.violation if step == len(trace.frames) - 1 else None
     if grid is not None:
         _draw_grid(canvas, grid)
-    draw_diagram(canvas, trace, step)
+    if grid is None or step != since:
+        draw_diagram(canvas, trace, step, since or 0, fails=violation is not None)
+    if violation is not None:
+        description.append(f"Violation: {violation.message}")
+        _draw_violation(canvas, description[-1])
     caption = trace.frames[step].caption.replace("**", "") or Steps(trace).steps[step].sentence
-    return canvas.svg(caption, "\n".join(grid_lines(grid)) if grid else "")
+    return canvas.svg(caption, "\n".join(description))
+
+
+def _draw_violation(canvas: Canvas, text: str) -> None:
+    characters = max(_MIN_LINE, int(canvas.width) // text_width("x"))
+    y = canvas.height + _GAP
+    for line in textwrap.wrap(text, characters, max_lines=_MAX_LINES, placeholder=" …"):
+        y += _LINE_HEIGHT
+        canvas.text(0, y - 4, line, RED, anchor="start", bold=True)
+        canvas.reach(text_width(line), y)
 
 
 def _draw_grid(canvas: Canvas, grid: Grid) -> None:

@@ -9,32 +9,32 @@ from itertools import groupby
 from superlearner.core.checking.protocol_trace import Frame, ProtocolTrace, TracedMessage
 from superlearner.views.protocol.figure_canvas import BLUE, DASHES, INK, LINE, RED, SOFT, Canvas, text_width
 from superlearner.views.protocol.model import label
-from superlearner.views.protocol.picture import captioned
 from superlearner.views.protocol.steps import Steps, lost_in
 
 #: The diagram shows at most this many steps, the latest ones.
 _MAX_STEPS = 7
 _STEP_WIDTH = 86
 _LANE_HEIGHT = 44
-_LABEL = 11
+_LABEL = 12
 _LINE_HEIGHT = 15
 #: The most lines of messages in flight at the end of a lane.
 _MAX_INBOX = 2
 _SHADE = "#e6eaee"
 _DOT = 3.5
 _ARROWHEAD = 8
-_WORDS = {"timer": "timer", "request": "request", "kill": "killed", "restart": "restarts"}
+#: How far from its receiver's lane a lost message ends.
+_SHORTFALL = 13
+_FRAME_WIDTH = 26
+_WORDS = {"timer": "timer", "kill": "killed", "restart": "restarts"}
 
 _Point = tuple[float, float]
 
 
-def draw_diagram(canvas: Canvas, trace: ProtocolTrace, step: int) -> None:
-    """Draw the steps that led to `step`, below what the canvas has. The first caption has only set-up before it."""
-    start = min((index for index in captioned(trace) if index <= step), default=0)
-    first = max(start, step - _MAX_STEPS + 1)
-    if first == step and canvas.height:
-        return
-    run = Steps(replace(trace, frames=trace.frames[: step + 1]))
+def draw_diagram(canvas: Canvas, trace: ProtocolTrace, step: int, since: int, *, fails: bool) -> None:
+    """Draw the latest steps from `since` to `step`, below what the canvas has. If it `fails`, that step has a frame."""
+    first = max(since, step - _MAX_STEPS + 1)
+    begun = [operation for operation in trace.operations if operation.began <= step]
+    run = Steps(replace(trace, frames=trace.frames[: step + 1], operations=begun))
     idle = run.idle_clients(first)
     names = [name for name in run.lanes if name not in idle]
     top = canvas.height + _LANE_HEIGHT
@@ -50,6 +50,10 @@ def draw_diagram(canvas: Canvas, trace: ProtocolTrace, step: int) -> None:
         canvas.text(0, y + 4, name, anchor="start", bold=True)
         legend += _draw_lane(canvas, _conditions(run.trace, name, first), left, y)
     canvas.reach(right, max(lanes.values()) + _LANE_HEIGHT / 2)
+    if fails:
+        x, _ = point(step, names[0])
+        box = {"x": x - _FRAME_WIDTH / 2, "y": top - 26, "height": canvas.height - top + 28}
+        canvas.shape("rect", "", **box, width=_FRAME_WIDTH, rx=4, fill="none", stroke=RED, stroke_width=2)
 
     frames = dict(enumerate(trace.frames[first : step + 1], first))
     in_flight = {message.id for frame in frames.values() for message in frame.sent}
@@ -62,6 +66,7 @@ def draw_diagram(canvas: Canvas, trace: ProtocolTrace, step: int) -> None:
             if message.source in lanes and message.target in lanes:
                 ends = point(run.sent[id], message.source), point(index, message.target)
                 _draw_arrow(canvas, *ends, BLUE if index == step else SOFT, is_lost=id in lost)
+                legend += ["Cross: a lost message"] if id in lost else []
     flying = [one for id, one in run.messages.items() if id in in_flight and one.source in lanes]
     for name, y in lanes.items():
         inbox = [message for message in flying if message.target == name]
@@ -132,6 +137,9 @@ def _draw_inbox(canvas: Canvas, run: Steps, messages: list[TracedMessage], x: fl
 def _word(run: Steps, frame: Frame) -> str:
     if frame.kind == "deliver":
         return label(run.messages[frame.message].text, run.lanes, _LABEL)
+    if frame.kind == "request":
+        request = next((effect.text for effect in frame.effects if effect.kind == "request"), "request")
+        return label(request, run.lanes, _LABEL)
     return _WORDS.get(frame.kind, "")
 
 
@@ -150,17 +158,17 @@ def _draw_arrow(
     is_lost: bool = False,
     is_in_flight: bool = False,
 ) -> None:
-    """Draw a message. A lost one ends halfway, in a cross."""
+    """Draw a message. A lost one ends in a cross, shortly before its receiver's lane."""
     across = end[0] - start[0]
     down = end[1] - start[1]
     length = math.hypot(across, down)
-    tip = round(length / 2 if is_lost else length - _DOT)
+    share = 1 - _SHORTFALL / max(abs(down), _LANE_HEIGHT)
+    tip = round(length * share if is_lost else length - _DOT)
     place = f"translate({start[0]:g} {start[1]:g}) rotate({math.degrees(math.atan2(down, across)):.1f})"
     dashes = DASHES if is_in_flight else None
     canvas.shape("path", d=f"M0 0H{tip}", transform=place, stroke=colour, stroke_dasharray=dashes)
     if is_lost:
-        canvas.shape(
-            "path", d=f"M{tip - 5} -5l10 10m0 -10l-10 10", transform=place, stroke=colour, stroke_width=2
-        )
+        corner = f"{start[0] + across * share - 5:.0f} {start[1] + down * share - 5:.0f}"
+        canvas.shape("path", d=f"M{corner}l10 10m0 -10l-10 10", stroke=RED, stroke_width=2)
     else:
         canvas.shape("path", d=f"M{tip} 0l-{_ARROWHEAD} -3.5v7z", transform=place, fill=colour)

@@ -112,8 +112,8 @@ def grid_at(trace: ProtocolTrace, step: int, *, walkthrough: bool = False) -> Gr
     before = trace.frames[previous].picture if previous >= 0 else None
 
     violation = trace.violation
-    is_last = step == len(trace.frames) - 1
-    blamed = violation.look if violation is not None and is_last else ()
+    last = len(trace.frames) - 1
+    blamed = violation.look if violation is not None and step in (last, violation.stalled) else ()
     return lay_out(
         frame.picture,
         before or (),

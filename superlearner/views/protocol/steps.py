@@ -65,6 +65,8 @@ class EffectLine(NamedTuple):
     kind: str
     verb: str
     text: str
+    #: The ids of the messages that it sends.
+    messages: tuple[str, ...] = ()
 
 
 @dataclass
@@ -226,26 +228,35 @@ class Steps:
         )
 
     def _effects(self, frame: Frame) -> list[EffectLine]:
-        """Describe a frame's effects; a message that goes to several members is listed once, as is a write."""
-        targets: dict[EffectLine, list[str]] = {}
-        lines: list[EffectLine] = []
+        """Describe a frame's effects in order; a write that repeats the one before it is left out.
+
+        A message that goes to several members is listed once, unless there is a write between its copies.
+        """
+        lines: list[tuple[EffectLine, list[TracedMessage]]] = []
+        since_write: dict[EffectLine, list[TracedMessage]] = {}
+        last_write = None
         for effect in frame.effects:
             message = self.messages.get(effect.text) if effect.kind == "send" else None
             line = EffectLine(
                 effect.kind, _verb(effect, frame, message), message.text if message else effect.text
             )
-            if effect.kind == "error" and effect.text.startswith(UNKNOWN_MEMBER):
-                line = EffectLine("misaddressed", "cannot send:", effect.text)
-            if effect.kind not in {"send", "write"} or line not in lines:
-                lines.append(line)
             if message:
-                targets.setdefault(line, []).append(message.target)
+                if line not in since_write:
+                    lines.append((line, since_write.setdefault(line, [])))
+                since_write[line].append(message)
+            elif effect.kind == "error" and effect.text.startswith(UNKNOWN_MEMBER):
+                lines.append((EffectLine("misaddressed", "cannot send:", effect.text), []))
+            elif line != last_write:
+                lines.append((line, []))
+                if effect.kind == "write":
+                    last_write = line
+                    since_write = {}
 
         described = []
-        for line in lines:
+        for line, copies in lines:
             is_prose = line.kind in {"print", "misaddressed"}
-            text = line.text if is_prose else self.plain(line.text) + _to(targets.get(line, ()))
-            described.append(EffectLine(line.kind, line.verb, text))
+            text = line.text if is_prose else self.plain(line.text) + _to([one.target for one in copies])
+            described.append(EffectLine(line.kind, line.verb, text, tuple(one.id for one in copies)))
         for id in frame.lost:
             if id != frame.message and id in self.messages:  # the sentence describes the step's own message
                 lost = self.messages[id]
@@ -258,7 +269,7 @@ def _signature(
 ) -> Hashable:
     """Return what a step has in common with a repetition of it; timers and the variables' values may differ."""
     received = None if message is None else (message.source, message.text)
-    done = tuple(effect for effect in effects if effect.kind != "timer")
+    done = tuple((effect.verb, effect.text) for effect in effects if effect.kind != "timer")
     changed = tuple((name, tuple(values or ())) for name, values in changes.items())
     return frame.kind, frame.member, received, done, changed
 

@@ -366,6 +366,8 @@ class Debugger {
     const cards = this.cardsOfStep().filter(Boolean);
     const nothing = html("p", { class: "soft" }, "No message in this step.");
     this.cards.replaceChildren(...(cards.length ? cards : [nothing]));
+    this.cards.classList.remove("dense");
+    if (guided && this.cards.scrollHeight > this.cards.clientHeight) this.cards.classList.add("dense");
     const showAll = () => {
       this.listsAll = true;
       this.draw();

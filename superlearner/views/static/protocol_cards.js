@@ -64,22 +64,24 @@ export function stepCards(run, index, brief) {
     cards.push(messageCard(message, kind, fate, ` from ${message.source} to ${message.target}`));
   }
 
-  const sends = [];
   const sent = step.kind === "duplicate" ? [] : run.find(step.sent);
   const isLost = (/** @type {Message} */ { id }) => step.lost.includes(id);
-  const groups = Map.groupBy(sent, (each) => JSON.stringify([each.source, each.text, isLost(each)]));
-  for (const same of groups.values()) {
-    const [first] = same;
-    const sender = arrives && first.source === step.member ? "and" : first.source;
-    const targets = `${same.map(({ target }) => target).join(", ")}${isLost(first) ? " (lost)" : ""}`;
-    const verb = SENDS[first.kind] ?? "sends";
-    const [before, after] = first.kind === "call" ? [`${verb} ${targets}:`, ""] : [verb, ` to ${targets}`];
-    sends.push(messageCard(first, isLost(first) ? "failed" : "sent", `${sender} ${before}`, after));
-  }
+  /** A card for each message, which names all receivers of its copies. @param {Message[]} messages */
+  const sendCards = (messages) => {
+    const groups = Map.groupBy(messages, (each) => JSON.stringify([each.source, each.text, isLost(each)]));
+    return [...groups.values()].map((same) => {
+      const [first] = same;
+      const sender = arrives && first.source === step.member ? "and" : first.source;
+      const targets = `${same.map(({ target }) => target).join(", ")}${isLost(first) ? " (lost)" : ""}`;
+      const verb = SENDS[first.kind] ?? "sends";
+      const [before, after] = first.kind === "call" ? [`${verb} ${targets}:`, ""] : [verb, ` to ${targets}`];
+      return messageCard(first, isLost(first) ? "failed" : "sent", `${sender} ${before}`, after);
+    });
+  };
 
   const alarms = [];
-  for (const [kind, verb, text] of step.effects) {
-    if (kind === "send") cards.push(...sends.splice(0));
+  for (const [kind, verb, text, ids] of step.effects) {
+    cards.push(...sendCards(run.find(ids)));
     if (kind === "send" || kind === "timer" || (kind === "lost" && sent.some(isLost))) continue;
     const fails = ["error", "misaddressed", "power_failure", "lost"].includes(kind);
     const line = html(
@@ -91,7 +93,8 @@ export function stepCards(run, index, brief) {
     if (kind === "error" || kind === "misaddressed") alarms.push(line);
     else cards.push(line);
   }
-  cards.push(...sends);
+  const listed = new Set(step.effects.flatMap(([, , , ids]) => ids));
+  cards.push(...sendCards(sent.filter(({ id }) => !listed.has(id))));
   const timers = step.effects.flatMap(([kind, , text]) => (kind === "timer" && !brief ? text : []));
   if (timers.length)
     cards.push(

@@ -55,7 +55,7 @@ export class CodeView {
       role: "group",
       "aria-label": "Lines of code",
     });
-    this.element = html("section", { class: "code", "aria-label": "Your code" }, this.tabs, this.lines);
+    this.element = html("section", { class: "code", "aria-label": "Code" }, this.tabs, this.lines);
     /** The function that the reader has chosen; it stays on top in the steps in which it runs. */
     this.chosen = "";
   }
@@ -68,7 +68,8 @@ export class CodeView {
     const listed = executionsFor(run, index);
     if (!listed.length) {
       this.tabs.replaceChildren();
-      this.lines.replaceChildren(html("p", { class: "soft" }, "None of your code ran in this step."));
+      const none = run.view.actions?.puzzle ? "No code" : "None of your code";
+      this.lines.replaceChildren(html("p", { class: "soft" }, `${none} ran in this step.`));
       return;
     }
     this.show(run, index, listed, listed.find(({ call }) => call.source === this.chosen) ?? listed[0]);
@@ -82,8 +83,9 @@ export class CodeView {
   show = (run, index, listed, top) => {
     const { omittedCalls } = run.view.steps[top.step];
     const when = top.step === index ? [] : [" in ", this.link(top.step)];
+    const heading = run.view.actions?.puzzle ? "The code" : "Your code";
     this.tabs.replaceChildren(
-      html("span", {}, html("b", {}, "Your code"), ` on ${top.call.member}`, ...when),
+      html("span", {}, html("b", {}, heading), ` on ${top.call.member}`, ...when),
       ...listed.flatMap((each) => this.tabsOf(run, index, listed, each, top)),
       omittedCalls ? html("span", { class: "soft" }, `${omittedCalls} more calls were not recorded`) : "",
     );

@@ -34,6 +34,10 @@ const ROOMY_PITCH = 72;
 const FOLD_WIDTH = 44;
 const STUB_X = 22;
 const STUB_Y = 10;
+/** Half the height of a client's bar. */
+const BAR = 8;
+/** The least spacing of lanes at which a label fits between two bars. */
+const LABELLED_BARS = 30;
 /** @type {Record<string, string>} What the axis says of the network's own steps. */
 const NETWORK = { start: "start", partition: "split", heal: "heal", stabilize: "calm", duplicate: "copy" };
 /** @type {Record<string, [disc: boolean, path: string]>} Symbols on a lane; the first that applies is drawn. */
@@ -137,7 +141,10 @@ export class Diagram {
     const message = kind === "duplicate" ? undefined : this.run.messages.get(id);
     const side = message && this.y(message.source) > this.y(message.target) ? 1 : -1;
     const labels = [];
-    if (message) {
+    // Between two bars there is no room for a label.
+    const isBetweenBars =
+      message && this.isClient(this.run.lanes[this.run.lanes.indexOf(message.target) - 1]);
+    if (message && !(isBetweenBars && this.spacing < LABELLED_BARS)) {
       const whole = detailed && message.text.length <= MAX_LABEL;
       const text = whole ? message.text.replaceAll("''", '""').replaceAll("'", "") : message.label;
       const style = lost.includes(id) ? "lost" : "message";
@@ -182,10 +189,10 @@ export class Diagram {
       const bar = bars.get(column.last);
       const labels = this.crowded ? [] : column.labels;
       x += (column.minor ? pitch / 2 : pitch) + padding;
-      if (bar && bar.began < column.first && bar.began >= this.run.view.first)
+      if (bar && bar.began < column.first)
         x = Math.max(x, this.x(bar.began) + this.measure(shortened(describeOperation(bar))) + 16);
       for (const { text, lane, side } of labels) {
-        x = Math.max(x, (rows.get(row(lane, side)) ?? 0) + this.measure(text) / 2 + 8);
+        x = Math.max(x, (rows.get(row(lane, side)) ?? 0) + this.measure(text) / 2 + 10);
       }
       for (const { text, lane, side } of labels) rows.set(row(lane, side), x + this.measure(text) / 2);
       column.x = Math.round(x);
@@ -239,7 +246,7 @@ export class Diagram {
       if (arrow.firstChild) arrows.append(arrow);
     }
     arrows.append(...this.flying.map(this.flight));
-    this.canvas.replaceChildren(back, ...this.bars(left, right), arrows, front);
+    this.canvas.replaceChildren(back, arrows, ...this.bars(left, right), front);
   }
 
   /** The way of a message in flight to its label. @param {Message} message */
@@ -277,13 +284,14 @@ export class Diagram {
    * @type {(message: Message, x: number, style: string) => SVGElement}
    */
   arrow = ({ source, target, sent, kind, text }, x, style) => {
-    const [x0, y0] = [this.x(sent), this.y(source)];
+    const direction = Math.sign(this.y(target) - this.y(source));
+    const [x0, y0] = [this.x(sent), this.y(source) + (this.isClient(source) ? BAR * direction : 0)];
     const stub = style === "waiting" || x === x0;
     const rise = this.y(target) - y0;
     const onBar = this.isClient(target);
     const [dx, dy] = stub
-      ? [STUB_X, Math.sign(rise) * STUB_Y]
-      : [x - x0, rise - (onBar ? 8 * Math.sign(rise) : 0)];
+      ? [STUB_X, direction * STUB_Y]
+      : [x - x0, rise - (onBar ? (BAR + (style === "bad" ? 4 : 0)) * direction : 0)];
     const share = stub || onBar || style === "bad" ? 1 : 1 - 4 / Math.hypot(dx, dy);
     const [x1, y1] = [x0 + dx * share, y0 + dy * share];
     const bend = dy || stub ? "L" : `Q${x0 + dx / 2} ${y0 - 24} `;
@@ -324,7 +332,8 @@ export class Diagram {
         "dot",
         [false, ""],
       ];
-      if (kind === "dot" && this.isClient(name)) continue;
+      // A dot would cover a client's text, or the cross of a lost message.
+      if (kind === "dot" && (this.isClient(name) || step.lost.includes(step.message))) continue;
       // A client's bar has its text on the lane.
       const y = this.y(name) - (kind === "timer" && this.isClient(name) ? 12 : 0);
       const symbol = svg("g", { class: `symbol is-${kind}`, transform: `translate(${x} ${y})` });
@@ -400,7 +409,7 @@ export class Diagram {
         "g",
         { class: `operation ${style.filter(Boolean).join(" ")}` },
         svg("title", {}, whole),
-        svg("rect", { x: from, y: y - 8, width: to - from, height: 16, rx: 8 }),
+        svg("rect", { x: from, y: y - BAR, width: to - from, height: 2 * BAR, rx: BAR }),
         svg("text", { class: "small", x, y: y + 4 }, text),
       );
     });

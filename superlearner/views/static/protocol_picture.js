@@ -24,6 +24,7 @@ import { html, textWidth } from "./elements.js";
 
 /** In pixels; a column's width includes the gap to the next. */
 const COLUMN_PADDING = 16;
+const EMPTY_COLUMN = 24;
 const NARROWEST_COLUMN = 48;
 const WIDEST_COLUMN = 230;
 const WIDEST_LABEL = 124;
@@ -33,8 +34,9 @@ const MAX_WAS = 10;
 const ARRIVAL = 450;
 
 /** @type {(box: Box) => number} */
-function boxWidth({ cell, pins = [] }) {
-  const [text, tag] = cell ?? ["", ""];
+function boxWidth({ cell, was, pins = [] }) {
+  const [text, own] = cell ?? ["", ""];
+  const tag = own || (was && `was ${was}`.length <= MAX_WAS ? `was ${was}` : "");
   const pinned = pins.map(({ glyph, name }) => `${glyph} ${name}`).join(" ");
   return Math.max(textWidth(text, 12, 600), textWidth(tag, 10), textWidth(pinned, 10) - COLUMN_PADDING / 2);
 }
@@ -118,8 +120,12 @@ function tile({ cell, changed, was, marked }, numbered, large) {
  * @returns {HTMLElement[]} The heading, and the rows.
  */
 export function pictureRows(grid, { shape, lanes, large }) {
-  const sized = (/** @type {number} */ position) =>
-    `--width:${shape.widths.get(grid.columns[position].label)}px`;
+  /** Where room is short, an empty column gives way first. @param {number} position */
+  const sized = (position) => {
+    const isEmpty = grid.rows.every(({ boxes }) => !Object.keys(boxes[position]).length);
+    const width = `--width:${shape.widths.get(grid.columns[position].label)}px`;
+    return isEmpty ? `${width};flex-shrink:1000;min-width:${EMPTY_COLUMN}px` : width;
+  };
   const markedRows = grid.columns.map((_, position) =>
     grid.rows.flatMap((row, number) => (row.boxes[position].marked ? number : [])),
   );

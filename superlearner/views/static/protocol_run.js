@@ -68,7 +68,7 @@
  * @property {string[]} sent
  * @property {string[]} lost
  * @property {string[]} blocked The messages in flight that wait behind an earlier one on an ordered link.
- * @property {[kind: string, verb: string, text: string][]} effects
+ * @property {[kind: string, verb: string, text: string, messages: string[]][]} effects
  * @property {[member: string, kind: string][]} marks
  * @property {Record<string, Variables | null>} changes
  * @property {Record<string, boolean>} timers

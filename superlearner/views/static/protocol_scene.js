@@ -14,17 +14,25 @@ const SIDE_BY_SIDE = 660;
 const INBOX_WIDTH = 128;
 const ROWS = { lane: 24, small: 32, large: 55, pins: 6 };
 const CHIP_HEIGHT = 16;
+/** The least height of a walkthrough's cards with the legend, and their distance from the picture. */
+const MIN_ASIDE = 150;
+const ASIDE_GAP = 14;
 /** What an entry of the legend takes besides its text. */
 const LEGEND_GAP = 24;
 /** What a row may be squeezed to, the diagram's least width beside a picture, and what it would like for a step. */
 const TIGHTEST_COLUMN = 36;
 const NARROWEST_DIAGRAM = 220;
 const STEP_WIDTH = 20;
+/** Beside the messages in flight, the diagram gives way to the picture down to this width. */
+const NARROWEST_PLAYED = 190;
 /** A picture that would shrink to less than this share goes above the diagram, if their rows fit this height. */
 const SQUEEZE = 0.8;
 const MAX_STACKED = 205;
-/** A walkthrough with more rows than this has small cells. */
+/** The height for a walkthrough's rows and lanes, the most between two of its lanes, and the width of its cards. */
+const GUIDED = { height: 340, spacing: 36, cards: { least: 236, most: 330 } };
+/** A walkthrough with more rows than this has small cells. A large cell is this much wider, and at least so wide. */
 const MAX_LARGE_ROWS = 4;
+const LARGE = { extra: 14, least: 78 };
 /** In characters; a longer message is called by its tag. */
 const MAX_CHIP = 12;
 const DIAGRAM_KEYS = { timer: "◷ timer", request: "⊕ request", write: "▪ disk write", lost: "✕ lost" };
@@ -77,23 +85,32 @@ export class Scene {
     const room = width - nameWidth - (hasInboxes ? INBOX_WIDTH : 0);
     const lead = coversMembers ? shape.headingWidth + 6 : shape.labelWidth + 12;
     const wanted = Math.min(room * 0.4, (run.last - run.view.first + 2) * STEP_WIDTH);
-    const most = room - Math.max(NARROWEST_DIAGRAM - (hasInboxes ? 30 : 0), wanted);
+    const most = room - (hasInboxes ? NARROWEST_PLAYED : Math.max(NARROWEST_DIAGRAM, wanted));
     const smallRow = shape.pinned ? ROWS.small + ROWS.pins : ROWS.small;
     const isLow = shape.rows * smallRow + lanes.length * ROWS.lane <= MAX_STACKED;
     const needed = isLow ? shape.width * SQUEEZE : shape.columns * TIGHTEST_COLUMN;
     const fits = lead + needed <= most;
     const isBeside = grids.length > 0 && !guided && isWide && (fits || !isLow);
     const isAligned = isBeside && coversMembers && fits;
-    const large = guided && isWide && shape.rows <= MAX_LARGE_ROWS;
+    const largeRow = shape.pinned ? ROWS.large + ROWS.pins : ROWS.large;
+    const hasRoom = shape.rows * largeRow + lanes.length * ROWS.lane <= GUIDED.height;
+    const large = guided && isWide && shape.rows <= MAX_LARGE_ROWS && hasRoom;
     this.layout = { shape, lanes: isAligned ? lanes : null, large };
 
-    const largeRow = shape.pinned ? ROWS.large + ROWS.pins : ROWS.large;
-    const least = isAligned ? smallRow : ROWS.lane;
+    const spare =
+      (GUIDED.height - Math.max(MIN_ASIDE, shape.rows * (large ? largeRow : smallRow))) / lanes.length;
+    const roomy = guided ? Math.min(GUIDED.spacing, Math.floor(spare)) : 0;
+    const least = isAligned ? smallRow : Math.max(ROWS.lane, roomy);
     const spread = !grids.length ? (playing ? 168 : 96) : isBeside ? 72 : 0;
     const spacing = Math.max(least, Math.min(52, Math.floor(spread / Math.max(1, lanes.length - 1))));
     const row = isAligned ? spacing : large ? largeRow : smallRow;
     const margin = Math.max(20, Math.ceil(spacing / 2));
+    const cellsWidth = large
+      ? Math.max(shape.width + shape.columns * LARGE.extra, shape.columns * LARGE.least)
+      : shape.width;
+    const beside = width - shape.labelWidth - cellsWidth - ASIDE_GAP;
     const sizes = {
+      aside: Math.max(GUIDED.cards.least, Math.min(GUIDED.cards.most, beside)),
       names: isAligned ? nameWidth : 60,
       inbox: INBOX_WIDTH,
       spacing,
@@ -129,7 +146,7 @@ export class Scene {
         .slice(run.view.first)
         .flatMap((step) => [step.kind, ...step.effects.map(([kind]) => kind)]),
     );
-    if (kinds.has("drop")) kinds.add("lost");
+    if (run.view.steps.slice(run.view.first).some(({ lost }) => lost.length)) kinds.add("lost");
     this.keys = Object.entries(DIAGRAM_KEYS).flatMap(([kind, key]) => (kinds.has(kind) ? key : []));
     const entries = [...shape.meanings, "changed", ...this.keys];
     const legendWidth = entries.reduce((sum, text) => sum + textWidth(text, 10.5) + LEGEND_GAP, 0);
@@ -183,16 +200,15 @@ export class Scene {
       .replaceAll(", ", " ");
     const subject = `${text} from ${source} to ${target}`;
     const enabled = actions.allows("deliver") && this.run.isDeliverable(this.index, id);
-    const deliver = button(
-      compact.length <= MAX_CHIP ? compact : label,
-      () => enabled && actions.act("deliver", [id]),
-      {
-        tabindex: -1,
-        title: enabled ? `Deliver ${subject}` : subject,
-        "aria-disabled": String(!enabled),
-      },
+    const deliver = button("", () => enabled && actions.act("deliver", [id]), {
+      tabindex: -1,
+      title: enabled ? `Deliver ${subject}` : subject,
+      "aria-disabled": String(!enabled),
+    });
+    deliver.append(
+      html("span", { class: "soft sender" }, `${source}: `),
+      html("span", {}, compact.length <= MAX_CHIP ? compact : label),
     );
-    deliver.append(html("span", { class: "soft" }, ` ${source}`));
     const drop = button("✕", () => actions.act("drop", [id]), { tabindex: -1, title: `Drop ${subject}` });
     return html("div", { class: "chip" }, deliver, actions.allows("drop") ? drop : "");
   }

@@ -72,7 +72,7 @@ export function verdictLines(run, link) {
   }
   if (violation.stall) lines.push(line("Stalled", violation.stall));
 
-  const isMisaddressed = (/** @type {string[]} */ [kind]) => kind === "misaddressed";
+  const isMisaddressed = (/** @type {unknown[]} */ [kind]) => kind === "misaddressed";
   const typo = steps.findIndex(({ effects }) => effects.some(isMisaddressed));
   if (typo >= 0)
     lines.push(line("Not sent", "In ", link(typo), `: ${steps[typo].effects.find(isMisaddressed)?.[2]}`));
