@@ -207,14 +207,16 @@ def test_the_search_finds_a_mistake_of_raft(bug):
 
 
 @pytest.mark.full
-@pytest.mark.timeout(1200)
-@pytest.mark.parametrize("bug", raft.BUGS)
-def test_five_seeds_find_a_mistake_of_raft_and_shrink_it(bug):
-    reports = [search(bug, seed) for seed in range(5)]
-    lengths = [len(report.counterexample.run.steps) for report in reports if report.counterexample]
-    print(bug, "runs:", [report.runs for report in reports], "steps:", lengths)  # noqa: T201
-    assert len(lengths) == len(reports)
-    assert statistics.median(lengths) <= 40
+@pytest.mark.timeout(3600)
+def test_five_seeds_find_all_mistakes_of_raft_and_shrink_them():
+    all_lengths = []
+    for bug in raft.BUGS:
+        reports = [search(bug, seed) for seed in range(5)]
+        lengths = [len(report.counterexample.run.steps) for report in reports if report.counterexample]
+        print(bug, "runs:", [report.runs for report in reports], "steps:", lengths)  # noqa: T201
+        assert len(lengths) == len(reports), bug
+        all_lengths += lengths
+    assert statistics.median(all_lengths) <= 25
 
 
 def test_messages_that_multiply_are_a_flood():
