@@ -204,9 +204,13 @@ SCENARIOS = (
     DirectedRun("all nodes are cut off for a minute", long_isolation),
 )
 REPEATED_VOTES = DirectedRun("a vote arrives twice", repeated_votes)
+#: For the search. In hundreds of runs, a correct election may split its votes for 5 s by chance, but not for 10 s.
+PATIENT = ({"deadline": 2 * election.DEADLINE},)
 
 
-VOTER = Suite(election.network, (*SCENARIOS, REPEATED_VOTES), runs=200, features=election_features)
+VOTER = Suite(
+    election.network, (*SCENARIOS, REPEATED_VOTES), runs=200, features=election_features, searches=PATIENT
+)
 
 
 DURABLE_VOTER = Suite(
@@ -214,6 +218,7 @@ DURABLE_VOTER = Suite(
     (*SCENARIOS, DirectedRun("a voter restarts between two candidates", late_vote), REPEATED_VOTES),
     runs=250,
     features=election_features,
+    searches=PATIENT,
 )
 
 

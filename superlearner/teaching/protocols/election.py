@@ -172,7 +172,8 @@ def agree_on_a_leader(run: World) -> bool:
     leading = [name for name, status in statuses.items() if status.leader == name]
     what = f"do not all follow {names(leading)}" if leading else "have no leader"
     look = [(name, "leader") for name in statuses]
-    raise Contradiction(f"After {DEADLINE:g} s without faults, {names(statuses)} {what}.", look=look)
+    deadline = run.network.deadline
+    raise Contradiction(f"After {deadline:g} s without faults, {names(statuses)} {what}.", look=look)
 
 
 def leader_stays(run: World) -> None:
