@@ -64,9 +64,8 @@ def _read(value: Any) -> float:
     if isinstance(value, timedelta):
         return value.total_seconds()
     numpy = sys.modules.get("numpy")
-    if isinstance(
-        value, getattr(numpy, "timedelta64", ())
-    ):  # before `Real`, as NumPy counts it as an integer
+    # This comes before the test for `Real`, because NumPy counts a timedelta64 as an integer.
+    if isinstance(value, getattr(numpy, "timedelta64", ())):
         return _from_numpy(value, numpy)
     if isinstance(value, Real) and not isinstance(value, bool):
         return float(value)

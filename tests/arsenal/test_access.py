@@ -80,7 +80,8 @@ def test_rate_limit_is_never_exceeded(requests):
         now += wait
         begun.setdefault(who, now)
         refused = limit.take(who, now)
-        taken[who] += refused == 0
+        if refused == 0:
+            taken[who] += 1
         assert 0 <= refused <= 0.5
         assert taken[who] <= 3 + 2 * (now - begun[who]) + 1e-6
 

@@ -46,9 +46,8 @@ def fits(operation: Operation, status: int, body) -> None:
 
 def rest(world, server, operation: Operation, given):
     url, token = server.url, server.tokens[operation.access]
-    if (
-        operation.dangerous
-    ):  # an unconfirmed request has no effect: everything from the setup still exists afterwards
+    # An unconfirmed request has no effect: everything from the setup still exists afterwards.
+    if operation.dangerous:
         asked = by_rest(url, token, operation, given, confirm=False)
         assert (asked.status, asked.code) == (409, "not_confirmed")
     answer = by_rest(url, token, operation, given)

@@ -239,9 +239,8 @@ def test_page_opened_after_shutdown_shows_last_or_next_run(tmp_path):
 @pytest.mark.full
 @pytest.mark.browser
 @pytest.mark.skipif(lab.chromium() is None and not os.environ.get("CI"), reason="there is no Chromium here")
-@pytest.mark.filterwarnings(
-    "ignore::pytest.PytestUnraisableExceptionWarning"
-)  # Playwright closes its loop late
+# Playwright closes its loop late.
+@pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
 def test_page_keeps_view_during_outage_and_reconnects(world, tmp_path):
     sandbox, tokens = world.sandbox(), tmp_path / "tokens.json"
     running = Running(tokens)

@@ -62,9 +62,8 @@ def test_the_help_of_each_operation_fits_a_terminal(run, operation):
     done = run("op", operation.name, "--help")
     assert done.exit_code == 0
     wide = [line for line in done.output.splitlines() if len(line) > 80]
-    assert all(line.lstrip().startswith(("--", "'")) for line in wide), (
-        wide
-    )  # an example's value is not broken
+    # An example's value is never wrapped.
+    assert all(line.lstrip().startswith(("--", "'")) for line in wide), wide
 
 
 def test_a_token_file_without_a_server_is_refused(run, tmp_path):

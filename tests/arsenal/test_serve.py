@@ -55,9 +55,8 @@ def serves_until_it_is_stopped(number, tmp_path):
 # -- With a running cluster ----------------------------------------------------------------------------
 
 
-@pytest.mark.filterwarnings(
-    "ignore::pytest.PytestUnraisableExceptionWarning"
-)  # Tornado's, for the port that is in use
+# The warning comes from Tornado, when the port is in use.
+@pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
 def test_startup_failure_is_reported(cluster):
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))

@@ -349,9 +349,8 @@ async def _migrations() -> list[float]:
         callers = [asyncio.create_task(caller()) for _ in range(3)]
         for node in ("beta", "gamma", "alpha", "beta", "gamma", "alpha"):
             await box.migrate(node)
-            await box.call(
-                "counter", "value", 20
-            )  # calls that waited for the migration get their replies before this one
+            # Calls that waited for the migration get their replies before this one.
+            await box.call("counter", "value", 20)
             pauses.append(1e3 * longest)
             longest = 0.0
         moving = False

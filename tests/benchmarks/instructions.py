@@ -54,7 +54,8 @@ class Count:
         return self._step
 
     def _step(self, frame: Any, event: str, argument: Any) -> Callable[..., Any]:
-        self.value += event == "opcode"
+        if event == "opcode":
+            self.value += 1
         return self._step
 
 
@@ -131,7 +132,8 @@ def compare(now: dict[str, int], stored: dict[str, int]) -> list[str]:
             lines.append(f"{name}: {count:,} instructions, none stored for Python {VERSION}")
             continue
         more = count / stored[name] - 1
-        grown += more > TOLERANCE
+        if more > TOLERANCE:
+            grown += 1
         warning = "WARNING: " if more > TOLERANCE else ""
         lines.append(f"{warning}{name}: {count:,} instructions, {more:+.0%} to the stored {stored[name]:,}")
     return [

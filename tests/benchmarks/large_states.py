@@ -32,9 +32,8 @@ class Array(GenServer):
     """Has an array of some megabytes, and changes one number in it with each call."""
 
     def init(self, megabytes: float) -> Any:
-        return np.ones(
-            int(megabytes * MB / 8)
-        )  # quickly: this runs at each start, before the state is restored
+        # This must be fast: it runs at each start, before the state is restored.
+        return np.ones(int(megabytes * MB / 8))
 
     def handle_call(self, request: Any, sender: Any, state: Any) -> Any:
         state[0] += 1

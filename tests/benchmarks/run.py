@@ -411,9 +411,8 @@ def main() -> int:
         parser.error(f"no figure {', '.join(sorted(unknown))}; there are: {', '.join(FIGURES)}")
     if asked.repeat is not None and asked.repeat < 1:
         parser.error("--repeat is a number of times, at least 1")
-    signal.signal(
-        signal.SIGTERM, lambda *_: sys.exit(143)
-    )  # clean up the measurement's processes, as on Ctrl-C
+    # Clean up the measurement's processes, as on Ctrl-C.
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     measurements = Measurements(asked.repeat)
     results: dict[str, Any] = {}
     failed = 0

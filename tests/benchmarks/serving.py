@@ -55,9 +55,8 @@ def served(nodes: int) -> Iterator[tuple[sl.Cluster, Door]]:
     for name in ("SUPERLEARNER_RUNTIME_DIR", "SUPERLEARNER_STATE_DIR"):
         os.environ[name] = tempfile.mkdtemp(prefix="sl-")
     with sl.Cluster(nodes=nodes) as cluster:
-        cluster._session.connection_info.save(
-            connection_path()
-        )  # there the server looks for it, as commands do
+        # The server finds the cluster through this file, as commands do.
+        cluster._session.connection_info.save(connection_path())
         with serving() as door:
             yield cluster, door
 

@@ -187,4 +187,4 @@ def test_lost_node_gets_no_requests(cluster):
         cluster.chaos.kill_node("beta")
         # Such an order may have been given before its loss, and arrive after it.
         took = client.run(fetching, there["beta"], workers=[there["alpha"]])
-    assert took[there["alpha"]] < PEER_TIMEOUT / 2, "nothing listens there, so it would have retried forever"
+    assert took[there["alpha"]] < PEER_TIMEOUT / 2, "it does not retry the lost node until its timeout"

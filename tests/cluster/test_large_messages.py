@@ -189,9 +189,8 @@ def test_200_mib_need_two_copies_per_process_and_none_in_the_node(cluster, fresh
     node = next(node.pid for node in cluster.nodes() if node.name == info.node)
     before = {pid: peak(pid) for pid in (info.pid, node)}
     assert store.echo(array).result().sum() == len(array)
-    assert (
-        peak(info.pid) - before[info.pid] < 300 * MIB
-    )  # and the reply's shared memory, which it does not map
+    # And the reply's shared memory, which it does not map.
+    assert peak(info.pid) - before[info.pid] < 300 * MIB
     assert peak(node) - before[node] < 20 * MIB
 
 

@@ -303,9 +303,8 @@ class TestGuarantees:
                 calls = (sandbox.call("counter", "increment", timeout=30) for _ in range(500))
                 assert await asyncio.gather(*calls) == list(range(1, 501))
                 stored = await sandbox.checkpoint()
-                assert stored["seq"] < (
-                    500 if subject == "virtual" else 250
-                )  # virtual time passes in no store
+                # Storing a checkpoint takes no virtual time.
+                assert stored["seq"] < (500 if subject == "virtual" else 250)
                 await manager.destroy_sandbox(fresh)
 
         run(work())

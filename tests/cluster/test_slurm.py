@@ -51,9 +51,8 @@ def remote(tmp_path):
         (tmp_path / "slurm.conf").write_text(
             CONFIG.format(host=host, address=network.address("slurm"), folder=tmp_path)
         )
-        (tmp_path / "cgroup.conf").write_text(
-            "CgroupPlugin=cgroup/v1"
-        )  # unused, but Slurm cannot detect one here
+        # Unused, but Slurm cannot detect one here.
+        (tmp_path / "cgroup.conf").write_text("CgroupPlugin=cgroup/v1")
         (tmp_path / "slurmd").mkdir()
         (tmp_path / "munge.key").write_bytes(os.urandom(128))
         munge = [f"--{name}-file={tmp_path}/munge.{name}" for name in ("key", "pid", "seed")]

@@ -34,9 +34,8 @@ values = (
     st.none()
     | st.booleans()
     | st.integers()
-    | st.floats(allow_nan=False).filter(
-        lambda number: not number.is_integer()
-    )  # JSON takes 1.0 for an integer
+    # JSON takes 1.0 for an integer.
+    | st.floats(allow_nan=False).filter(lambda number: not number.is_integer())
     | st.sampled_from(["quorum", "5s", "soon", "-1s", "", "0.5"])
     | st.lists(st.integers(), max_size=2)
     | st.dictionaries(st.text(max_size=3), st.text(max_size=3) | st.integers(), max_size=2)

@@ -206,9 +206,8 @@ def pickled_by(version):
 
 async def saved_after_a_call(node, box, seq):
     await box.call("value")
-    reports = itertools.count(
-        1
-    )  # fewer than versions: of several concurrent ones, only the newest is replicated
+    # There are fewer reports than versions: of several concurrent ones, only the newest is replicated.
+    reports = itertools.count(1)
     while (await node.heard("checkpoint_stored", next(reports)))["seq"] < seq:
         pass
     return node.checkpoints.newest("shop")[0]

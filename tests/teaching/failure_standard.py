@@ -26,9 +26,8 @@ def assert_explains_itself(exercise: Exercise, seen: Observation) -> None:
     assert mismatch is not None, f"No requirement is stated.\n{text}"
     assert mismatch.requirement.endswith("."), text
     assert mismatch.observed not in ("", mismatch.expected), text
-    assert mismatch.expected or exercise.network, (
-        text
-    )  # a protocol's violation states both values in one sentence
+    # A protocol's violation states both values in one sentence.
+    assert mismatch.expected or exercise.network, text
     assert replay is not None, f"There is no replay.\n{text}"
     if isinstance(replay, ChartReplay):
         assert all(any(len(series.x) for series in plot.series) for plot in replay.plots), text

@@ -266,9 +266,8 @@ def test_a_lesson_of_the_course_loses_its_solutions_and_nothing_else(lesson, tmp
         content = path.read_text("utf-8")
         if name == RECORDINGS:
             content = json.loads(content)
-        elif name.endswith(
-            ".py"
-        ):  # an example is a string; the rules of a check may share a line with a solution
+        # An example is a string; the rules of a check may share a line with a solution.
+        elif name.endswith(".py"):
             content = [node.value for node in ast.walk(parse(content)) if isinstance(node, ast.Constant)]
         assert not [line for line in secrets if reveals(content, {line})], name
 

@@ -27,7 +27,8 @@ class Silent(GenServer):
         return state
 
     def handle_call(self, request, sender, state):
-        state["sold"] += request == "buy"
+        if request == "buy":
+            state["sold"] += 1
         return Reply(state["sold"], state)
 
 

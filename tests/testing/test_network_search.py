@@ -261,7 +261,7 @@ def test_requests_are_made_while_a_delayed_message_is_the_only_one():
             return 0
 
         def handle_cast(self, message, requests):
-            return requests + (message == "request")
+            return requests + 1 if message == "request" else requests
 
     def overtaken_by_three(run):
         return bool(run.in_flight) and sum(run.states.values()) >= 3

@@ -89,9 +89,8 @@ def test_escape_closes_actions_while_buttons_load(page):
     page.locator("[data-thing=hall]").focus()
     page.keyboard.press("Enter")
     page.wait_for_function("document.activeElement.dataset.action === 'move'")
-    page.evaluate(
-        "toolbar => told(toolbar)", toolbar(2, "shop", "move")
-    )  # a response to an earlier selection
+    # A response to an earlier selection.
+    page.evaluate("toolbar => told(toolbar)", toolbar(2, "shop", "move"))
     assert actions.locator("button").count() == 0
     page.keyboard.press("Escape")
     assert actions.is_hidden()

@@ -45,7 +45,7 @@ from superlearner.otp._state.references import SharingCheck, is_value
 K = TypeVar("K")
 V = TypeVar("V")
 T = TypeVar("T")
-#: A checkpoint stops checking untouched inline items, which it does in turn, when this many are still shared.
+#: Each checkpoint checks the untouched inline items in turn, and stops once it has found this many still shared.
 _RECHECKS = 4
 _CODE_TYPES = (type, FunctionType)
 
@@ -262,9 +262,8 @@ class DurableDict(MutableMapping[K, V]):
                 warn_if_many(self._inline.values())
                 break
 
-        self._inline = dict(
-            self._inline.items()
-        )  # frees the slots of removed keys, which slow down iteration
+        # Rebuilding the dict frees the slots of removed keys, which slow down iteration.
+        self._inline = dict(self._inline.items())
         self._code.prune()
         return self._log
 
@@ -273,6 +272,7 @@ class DurableDict(MutableMapping[K, V]):
         item = self._items.get(number)
         record: Record | None = item
         code: tuple[int, ...] = ()
+        # An item whose key and value are scalars is its own record.
         if item is not None and not (type(item[0]) in SCALARS and type(item[1]) in SCALARS):
             encoded = encoder.encode(item)
             if isinstance(encoded, Reason):
@@ -284,7 +284,8 @@ class DurableDict(MutableMapping[K, V]):
 
         old = self._log.records.get(number)
         # Only pickles are compared: equal scalars may differ, as 1 and True do.
-        if record is not old and not (type(record) is type(old) is bytes and record == old):
+        is_unchanged = record is old or (type(record) is type(old) is bytes and record == old)
+        if not is_unchanged:
             self._log.put(number, record)
         if self._code.objects:
             self._code.use(number, code)

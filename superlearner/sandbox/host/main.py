@@ -107,9 +107,8 @@ _MAX_TITLE = 15
 def main(sock: socket.socket) -> int:
     """Run a host over its socket; return the exit code."""
     if sys.version_info >= (3, 14):
-        faulthandler.enable(
-            c_stack=False
-        )  # it would push the application's last lines out of the retained output
+        # The C stack would push the application's last lines out of the retained output.
+        faulthandler.enable(c_stack=False)
     else:
         faulthandler.enable()
     sys.argv = ["sandbox"]

@@ -244,9 +244,8 @@ class Collector:
         for file in files:
             if file.problem:
                 continue
-            target = folder.joinpath(
-                *(part.replace(":", "_") for part in file.parts)
-            )  # never a Windows drive
+            # Without its colon, no part can name a Windows drive.
+            target = folder.joinpath(*(part.replace(":", "_") for part in file.parts))
             try:
                 if target.exists():
                     target = target.with_stem(f"{target.stem}-{next(self._numbers)}")

@@ -321,9 +321,8 @@ class Instance(_Loop, MemberGateway[Message]):
             self.world.background_error(self.member.name, error)
 
     def _process_crashed(self, traceback: str) -> None:
-        if (
-            self.member.instance is self
-        ):  # `stop` closes the coroutines, which their processes take for a crash
+        # `stop` closes the coroutines, which their processes take for a crash.
+        if self.member.instance is self:
             self.world.process_crashed(self.member.name, traceback)
 
     def stop(self) -> None:

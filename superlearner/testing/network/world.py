@@ -501,9 +501,8 @@ class World:
         """Count a write, and return whether the power fails during it."""
         self.writes += 1
         number = self.writes - self._writes_before
-        chosen = (
-            self.steps and not self.steps[-1].automatic
-        )  # only a chosen step can carry a fault into a replay
+        # Only a chosen step can carry a fault into a replay.
+        chosen = self.steps and not self.steps[-1].automatic
         if changes and chosen and self.power_fails is not None and self.power_fails():
             self.steps[-1] = self.steps[-1]._replace(failing_write=number)
             self._failing_write = number

@@ -252,9 +252,8 @@ class VirtualLoop(asyncio.BaseEventLoop):
             yield
             return
         asyncio._leave_task(self, task)  # noqa: SLF001 - asyncio's hook for other implementations of tasks
-        self.call_soon(
-            lambda: None
-        )  # schedules a turn, which runs the remaining calls of the interrupted one
+        # Schedules a turn, which runs the remaining calls of the interrupted one.
+        self.call_soon(lambda: None)
         try:
             yield
         finally:
